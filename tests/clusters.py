@@ -11,10 +11,10 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, TypeVar
 
-from master.ctl.asking import ask_every_master, quieten
-from master.ctl.embedded.cluster import EmbeddedCluster
-from master.ctl.objects import plain_task
 from protocol.messages.operator import MasterView
+from quorate.cli.client import ask_every_master, quieten
+from quorate.cli.dev.cluster import EmbeddedCluster
+from quorate.cli.output.json_views import plain_task
 
 POLL_S = 0.05
 WAIT_S_MAX = 120.0  # a loaded machine is slow, not wrong

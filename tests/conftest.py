@@ -8,7 +8,7 @@ import pytest
 import structlog
 from hypothesis import HealthCheck, settings
 
-from master.ctl.embedded import children
+from quorate.cli.dev import processes
 
 settings.register_profile(
     "quorate", deadline=None, derandomize=True, suppress_health_check=[HealthCheck.too_slow]
@@ -28,7 +28,7 @@ def pytest_configure(config: pytest.Config) -> None:
     """Who runs tests beside others finds free ports that none of them looks at."""
     if beside := getattr(config, "workerinput", None):
         place = int(beside["workerid"].removeprefix("gw"))
-        children.PORTS = children.PORTS[place :: beside["workercount"]]
+        processes.PORTS = processes.PORTS[place :: beside["workercount"]]
 
 
 @pytest.fixture(scope="module")

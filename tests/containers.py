@@ -19,8 +19,8 @@ from agent.containerizer.isolation import name_tree
 from agent.containerizer.native import NativeContainerizer
 from agent.containerizer.oci.containerizer import OciContainerizer
 from agent.containerizer.processes import read_stat
-from master.ctl.embedded.children import remove_cgroups
 from protocol.capabilities import CAPABILITIES
+from quorate.cli.dev.processes import remove_cgroups
 from tests.runtimes import find_runtime
 
 END_S_MAX = 120.0

@@ -11,9 +11,9 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from master.ctl.asking import ask_every_master
-from master.ctl.embedded.children import Child, free_ports, stop_all
-from master.ctl.target import Target
+from quorate.cli.client import ask_every_master
+from quorate.cli.dev.processes import Child, free_ports, stop_all
+from quorate.cli.target import Target
 from rlog.client import Connection, Election, connect
 from rlog.client.keeper import Held
 from rlog.spaces.messages import Fetch, Fetched

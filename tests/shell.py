@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
-from master.ctl.embedded.children import remove_cgroups
+from quorate.cli.dev.processes import remove_cgroups
 from tests.clusters import wait_for
 
 END_S_MAX = 180.0  # a whole demo fits in, on a machine that does much else

@@ -7,7 +7,7 @@ import subprocess
 import sys
 import time
 
-from master.ctl.embedded.children import end_with_parent
+from quorate.cli.dev.processes import end_with_parent
 from tests import bench
 from tests.bench.measure import ROOT, describe_place
 

@@ -10,7 +10,7 @@ from pathlib import Path
 import structlog
 import uvloop
 
-from master.ctl.embedded.cluster import EmbeddedCluster
+from quorate.cli.dev.cluster import EmbeddedCluster
 from rlog.client.journal import Journal
 from rlog.client.mirror import Mirror
 from rlog.spaces.messages import Change, Fetch, Fetched

@@ -12,7 +12,7 @@ from typing import Any
 
 import structlog
 
-from master.ctl.embedded.cluster import EmbeddedCluster
+from quorate.cli.dev.cluster import EmbeddedCluster
 from tests.bench.measure import describe_place
 from tests.bench.places import bench_directory
 from tests.faults.crowd import Crowd, Stream, driving, introduce

@@ -12,10 +12,10 @@ import psutil
 import structlog
 import uvloop
 
-from master.ctl.embedded.cluster import EmbeddedCluster
 from protocol.messages.framework import Offer
 from protocol.messages.values import TaskDescription, TaskState, TaskStatus
 from protocol.resources import parse_resources
+from quorate.cli.dev.cluster import EmbeddedCluster
 from schedulers.driver import Driver
 from schedulers.framework import Scheduler
 from tests.bench.hosts import Hosts, hosts, until_registered

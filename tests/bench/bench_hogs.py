@@ -7,9 +7,9 @@ from pathlib import Path
 
 import structlog
 
-from master.ctl.embedded.cluster import EmbeddedCluster
 from protocol.messages.values import TaskDescription
 from protocol.resources import parse_resources
+from quorate.cli.dev.cluster import EmbeddedCluster
 from tests.bench.measure import median, percentile
 from tests.bench.places import bench_directory
 from tests.containers import PYTHON

@@ -11,7 +11,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from master.ctl.embedded.children import free_ports
+from quorate.cli.dev.processes import free_ports
 from tests.bench.appending import Load, Milestones, Shape
 from tests.bench.history import write_history
 from tests.bench.measure import ROOT, median

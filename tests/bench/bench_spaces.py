@@ -7,7 +7,7 @@ from pathlib import Path
 
 import structlog
 
-from master.ctl.embedded.cluster import EmbeddedCluster
+from quorate.cli.dev.cluster import EmbeddedCluster
 from rlog.client.journal import Journal
 from schedulers.keeper import Keeper
 from tests.bench.duel import Contender, Verb, calls, measure

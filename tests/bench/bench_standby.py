@@ -10,8 +10,8 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
-from master.ctl.asking import quieten
-from master.ctl.embedded.children import Child
+from quorate.cli.client import quieten
+from quorate.cli.dev.processes import Child
 from rlog.client import Connection
 from tests.bench.measure import describe_place, median
 from tests.bench.places import bench_directory

@@ -11,8 +11,8 @@ from pathlib import Path
 import structlog
 import uvloop
 
-from master.ctl.embedded.cluster import EmbeddedCluster
 from protocol.resources import parse_resources
+from quorate.cli.dev.cluster import EmbeddedCluster
 from schedulers.driver import Driver
 from tests.bench.hosts import hosts, until_registered
 from tests.bench.launches import Launches, LaunchScheduler, Seen, framework

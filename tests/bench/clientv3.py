@@ -2,7 +2,7 @@
 
 import asyncio
 
-from master.ctl.embedded.children import end_with_parent
+from quorate.cli.dev.processes import end_with_parent
 from tests.bench.duel import Load, Seen
 from tests.bench.measure import ROOT
 

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from master.ctl.embedded.children import end_with_parent, free_ports
+from quorate.cli.dev.processes import end_with_parent, free_ports
 from tests.bench.grpc import CallError, Connection
 from tests.bench.measure import ROOT
 

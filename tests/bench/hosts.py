@@ -13,7 +13,6 @@ import uvloop
 
 from agent.probes import SilentProbe
 from agent.session import Session
-from master.ctl.target import Target
 from protocol.credentials import load_credentials
 from protocol.handshake import LinkIdentity
 from protocol.links import LinkPace
@@ -29,6 +28,7 @@ from protocol.messages.agent import (
 from protocol.messages.link import LinkRole
 from protocol.messages.values import TaskState, TaskStatus
 from protocol.resources import parse_resources
+from quorate.cli.target import Target
 
 RESOURCES = parse_resources("cpus:64;mem:256GiB")
 CLUSTER = "quorate"

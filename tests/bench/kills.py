@@ -4,7 +4,7 @@ import asyncio
 import time
 from pathlib import Path
 
-from master.ctl.embedded.cluster import EmbeddedCluster
+from quorate.cli.dev.cluster import EmbeddedCluster
 from schedulers.keeper import Keeper
 from tests.bench.etcd import TERM, Client, Etcd, etcd, number_in
 from tests.bench.measure import percentile

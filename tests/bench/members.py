@@ -15,12 +15,12 @@ from typing import Any
 import structlog
 import uvloop
 
-from master.ctl.embedded.children import end_with_parent, free_ports
 from protocol.credentials import Credentials
 from protocol.handshake import LinkIdentity
 from protocol.links import parse_address
 from protocol.messages.link import LinkRole
 from protocol.server import Server, ServerConfig
+from quorate.cli.dev.processes import end_with_parent, free_ports
 from rlog.config import LogConfig
 from rlog.replica import ReplicatedLog
 from rlog.snapshots.fork import ForkingDumper

@@ -7,11 +7,11 @@ from collections.abc import AsyncIterator, Sequence
 from pathlib import Path
 from typing import Any
 
-from master.ctl.embedded.cluster import EmbeddedCluster
 from protocol.credentials import load_credentials
 from protocol.messages.framework import Offer
 from protocol.messages.values import TaskDescription, TaskState, TaskStatus
 from protocol.resources import parse_resources
+from quorate.cli.dev.cluster import EmbeddedCluster
 from schedulers import Driver, Framework, Scheduler, is_ended
 from tests.faults.stage import until
 

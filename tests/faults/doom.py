@@ -116,7 +116,7 @@ def _await_end(agent: int, file: str) -> int:
 def main() -> None:
     from agent.containerizer import launcher
     from agent.main import main as run_agent
-    from master.ctl.embedded.children import end_with_parent
+    from quorate.cli.dev.processes import end_with_parent
 
     file = sys.argv[1]
     program = Path(file).parent / "containerizer" / "launcher.py"  # whoever clears up knows it so

@@ -7,8 +7,8 @@ import sys
 from collections.abc import AsyncIterator, Sequence
 from pathlib import Path
 
-from master.ctl.embedded.children import Child, kill_leftovers, remove_cgroups
-from master.ctl.embedded.cluster import EmbeddedCluster
+from quorate.cli.dev.cluster import EmbeddedCluster
+from quorate.cli.dev.processes import Child, kill_leftovers, remove_cgroups
 from tests.faults.stage import until
 
 COMMAND_S_MAX = 120.0

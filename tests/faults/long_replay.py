@@ -14,11 +14,11 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from pathlib import Path
 
-from master.ctl.asking import ask_every_master, identify, quieten
-from master.ctl.embedded.children import Child, free_ports
-from master.ctl.target import Target
 from protocol.client import OperatorClient
 from protocol.messages.operator import CompactLog, Failed, LogCompacted, MasterView
+from quorate.cli.client import ask_every_master, identify, quieten
+from quorate.cli.dev.processes import Child, free_ports
+from quorate.cli.target import Target
 from tests.bench.history import write_history
 
 EVENTS = 10_000_000

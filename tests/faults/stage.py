@@ -9,10 +9,10 @@ from pathlib import Path
 from typing import Any
 
 from agent.containerizer.processes import read_stat
-from master.ctl.asking import ask_every_master
-from master.ctl.embedded.cluster import EmbeddedCluster
 from protocol.errors import Fault
 from protocol.messages.operator import MasterView
+from quorate.cli.client import ask_every_master
+from quorate.cli.dev.cluster import EmbeddedCluster
 from tests.containers import find_groups, find_processes
 
 DEADLINE_S = 120.0  # nothing here is about speed: slow machines take their time

@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from agent.containerizer import records
-from master.ctl.embedded.children import LAUNCHER
-from master.ctl.embedded.cluster import EmbeddedCluster
 from protocol.messages.values import TaskState, TaskStatus
+from quorate.cli.dev.cluster import EmbeddedCluster
+from quorate.cli.dev.processes import LAUNCHER
 from tests.faults.crowd import Crowd, driving, introduce, run_canary
 from tests.faults.gates import Gates
 from tests.faults.stage import identify_processes, is_alive, play, staged, until, until_answered

@@ -6,11 +6,11 @@ from dataclasses import replace
 
 import pytest
 
-from master.ctl.embedded.cluster import EmbeddedCluster
 from protocol.errors import Denied
 from protocol.messages.framework import Offer
 from protocol.messages.values import TaskDescription, TaskState
 from protocol.resources import Resources, parse_resources
+from quorate.cli.dev.cluster import EmbeddedCluster
 from schedulers import Driver
 from tests.faults.crowd import NEED, Crowd, describe, driving, introduce, run_canary
 from tests.faults.guests import count_lines

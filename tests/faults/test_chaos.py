@@ -13,8 +13,8 @@ import time
 from collections.abc import Sequence
 from pathlib import Path
 
-from master.ctl.embedded.children import Child
-from master.ctl.embedded.cluster import EmbeddedCluster
+from quorate.cli.dev.cluster import EmbeddedCluster
+from quorate.cli.dev.processes import Child
 from tests.faults.crowd import Crowd, Stream, driving, introduce
 from tests.faults.stage import identify_processes, staged, until_whole
 

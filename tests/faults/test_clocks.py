@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from master.ctl.embedded.cluster import EmbeddedCluster
+from quorate.cli.dev.cluster import EmbeddedCluster
 from tests.faults.crowd import Crowd, Stream, driving, introduce
 from tests.faults.shim import set_clock
 from tests.faults.stage import find_leader, identify_processes, play, staged, until_whole

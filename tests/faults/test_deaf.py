@@ -7,13 +7,13 @@ from pathlib import Path
 
 import pytest
 
-from master.ctl.embedded.cluster import EmbeddedCluster
 from protocol.codecs.operator import encode_operator_message
 from protocol.credentials import load_credentials
 from protocol.frames import Payload
 from protocol.handshake import LinkIdentity
 from protocol.messages.link import LinkRole
 from protocol.messages.operator import ReadEntries
+from quorate.cli.dev.cluster import EmbeddedCluster
 from schedulers.keeper import Keeper
 from tests.faults.crowd import introduce
 from tests.faults.guests import count_lines

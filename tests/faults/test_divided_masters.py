@@ -8,11 +8,11 @@ from pathlib import Path
 
 import pytest
 
-from master.ctl.asking import ask_every_master, identify
-from master.ctl.embedded.children import Child, stop_all
-from master.ctl.target import Target
 from protocol.client import OperatorClient
 from protocol.messages.operator import AddMaster, Done, RemoveMaster
+from quorate.cli.client import ask_every_master, identify
+from quorate.cli.dev.processes import Child, stop_all
+from quorate.cli.target import Target
 from rlog.raft.membership import CONFIGURATION, kind_of, members_of
 from rlog.store.archive import open_archive
 from tests.faults.networks import Net, network

@@ -15,9 +15,9 @@ import pytest
 from agent.containerizer import records
 from agent.containerizer.processes import kill_all, read_stat
 from agent.paths import Paths
-from master.ctl.embedded.children import Child
-from master.ctl.embedded.cluster import EmbeddedCluster
 from protocol.messages.values import TaskReason, TaskState
+from quorate.cli.dev.cluster import EmbeddedCluster
+from quorate.cli.dev.processes import Child
 from schedulers import Driver
 from tests.containers import find_groups, find_processes
 from tests.faults.crowd import Crowd, driving, introduce

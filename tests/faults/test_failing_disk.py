@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from master.ctl.asking import quieten
-from master.ctl.embedded.children import stop_all
+from quorate.cli.client import quieten
+from quorate.cli.dev.processes import stop_all
 from rlog.client import Keeper
 from tests.faults.shim import failing_disk
 from tests.faults.stage import until

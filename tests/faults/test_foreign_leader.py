@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from master.ctl.embedded.cluster import EmbeddedCluster
+from quorate.cli.dev.cluster import EmbeddedCluster
 from tests.faults.crowd import Crowd, driving, introduce, run_canary
 from tests.faults.guests import count_lines, guest, master_arguments
 from tests.faults.stage import (

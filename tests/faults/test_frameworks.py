@@ -6,12 +6,12 @@ from pathlib import Path
 
 import pytest
 
-from master.ctl.asking import ask_for_list
-from master.ctl.embedded.children import Child
-from master.ctl.embedded.cluster import EmbeddedCluster
 from protocol.errors import Denied
 from protocol.messages.operator import FrameworkView, ListFrameworks, TaskView
 from protocol.messages.values import TaskState
+from quorate.cli.client import ask_for_list
+from quorate.cli.dev.cluster import EmbeddedCluster
+from quorate.cli.dev.processes import Child
 from schedulers import is_ended
 from tests.faults.crowd import Crowd, driving, introduce, run_canary
 from tests.faults.gates import Gates

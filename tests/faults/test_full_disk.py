@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from master.ctl.embedded.children import Child, stop_all
-from master.ctl.embedded.cluster import EmbeddedCluster
 from protocol.messages.values import TaskState
+from quorate.cli.dev.cluster import EmbeddedCluster
+from quorate.cli.dev.processes import Child, stop_all
 from tests.clusters import wait_for
 from tests.faults.crowd import Crowd, Stream, driving, introduce, run_canary
 from tests.faults.disks import fill, small_disk

@@ -6,10 +6,10 @@ from pathlib import Path
 import pytest
 
 from agent.cgroups.mounts import OURS, parse_mounts
-from master.ctl.embedded.children import LAUNCHER
-from master.ctl.embedded.cluster import EmbeddedCluster
 from protocol.messages.values import TaskDescription, TaskState
 from protocol.resources import parse_resources
+from quorate.cli.dev.cluster import EmbeddedCluster
+from quorate.cli.dev.processes import LAUNCHER
 from tests.containers import PYTHON, find_processes, held_capabilities, needs_root, read_oom_score
 from tests.faults.crowd import Crowd, driving, introduce, run_canary
 from tests.faults.stage import identify_processes, play, staged, until

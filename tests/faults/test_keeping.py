@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from master.ctl.embedded.cluster import EmbeddedCluster
+from quorate.cli.dev.cluster import EmbeddedCluster
 from rlog.spaces.messages import Change, Condition
 from schedulers.keeper import Keeper, Refusal
 from tests.faults.crowd import find_runs, introduce

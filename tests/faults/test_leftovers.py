@@ -11,7 +11,6 @@ import pytest
 
 from agent.containerizer.isolation import name_tree
 from agent.mounts import find_memory
-from master.ctl.embedded.cluster import EmbeddedCluster
 from protocol.messages.agent import KeepVolumes, Launch, LaunchTasks
 from protocol.messages.values import (
     Container,
@@ -24,6 +23,7 @@ from protocol.messages.values import (
     Volume,
 )
 from protocol.resources import parse_resources
+from quorate.cli.dev.cluster import EmbeddedCluster
 from tests.apart import Outside, run_apart
 from tests.containers import find_groups, find_processes
 from tests.faults.crowd import Crowd, Stream, driving, introduce

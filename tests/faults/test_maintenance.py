@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from master.ctl.embedded.cluster import EmbeddedCluster
 from protocol.messages.framework import InverseOffer, Offer
 from protocol.messages.values import TaskReason, TaskState
+from quorate.cli.dev.cluster import EmbeddedCluster
 from schedulers import Driver
 from tests.faults.crowd import Crowd, driving, introduce
 from tests.faults.stage import play, staged, until

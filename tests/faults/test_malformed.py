@@ -8,8 +8,6 @@ from collections.abc import AsyncIterator, Iterator, Sequence
 
 import pytest
 
-from master.ctl.asking import ask_for_list
-from master.ctl.embedded.cluster import EmbeddedCluster
 from protocol.codecs.agent import encode_agent_message
 from protocol.codecs.framework import encode_framework_message
 from protocol.codecs.operator import encode_operator_message
@@ -23,6 +21,8 @@ from protocol.messages.link import Hello, Leader, LinkRole
 from protocol.messages.operator import ListAgents, ListTasks, ReadFile, Tasks
 from protocol.messages.values import TaskState, TaskStatus
 from protocol.peer import Peer
+from quorate.cli.client import ask_for_list
+from quorate.cli.dev.cluster import EmbeddedCluster
 from tests.faults.crowd import run_canary
 from tests.faults.guests import count_lines
 from tests.faults.stage import play, staged, until

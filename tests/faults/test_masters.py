@@ -12,13 +12,13 @@ from pathlib import Path
 
 import pytest
 
-from master.ctl.asking import ask_for_list, identify
-from master.ctl.embedded.cluster import EmbeddedCluster
 from protocol.client import OperatorClient
 from protocol.errors import TimedOut
 from protocol.messages.operator import ListRoles, SetWeight
 from protocol.messages.values import TaskDescription
 from protocol.resources import parse_resources
+from quorate.cli.client import ask_for_list, identify
+from quorate.cli.dev.cluster import EmbeddedCluster
 from schedulers import Driver
 from tests.bench.hosts import hosts
 from tests.faults.conftest import Lasting

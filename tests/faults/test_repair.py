@@ -7,10 +7,6 @@ from pathlib import Path
 
 import pytest
 
-from master.ctl.asking import ask, ask_for_list, quieten
-from master.ctl.embedded.children import Child, free_ports
-from master.ctl.embedded.cluster import EmbeddedCluster
-from master.ctl.log.compact import compact_masters
 from protocol.messages.operator import (
     AddMaster,
     Done,
@@ -21,6 +17,10 @@ from protocol.messages.operator import (
     SetWeight,
     TransferLeadership,
 )
+from quorate.cli.client import ask, ask_for_list, quieten
+from quorate.cli.commands.log.compact import compact_masters
+from quorate.cli.dev.cluster import EmbeddedCluster
+from quorate.cli.dev.processes import Child, free_ports
 from rlog.store.repair import KEPT
 from tests.faults.disks import fill, small_disk
 from tests.faults.stage import (

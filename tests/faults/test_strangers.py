@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from master.ctl.embedded.children import free_ports
-from master.ctl.embedded.cluster import EmbeddedCluster
+from quorate.cli.dev.cluster import EmbeddedCluster
+from quorate.cli.dev.processes import free_ports
 from tests.faults.crowd import run_canary
 from tests.faults.guests import (
     agent_arguments,

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from master.ctl.embedded.children import Child
-from master.ctl.embedded.cluster import EmbeddedCluster
+from quorate.cli.dev.cluster import EmbeddedCluster
+from quorate.cli.dev.processes import Child
 from tests.clusters import Cluster, wait_for
 
 SHIM = "tests.faults.other_version"

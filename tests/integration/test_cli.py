@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from master.ctl.embedded.children import kill_leftovers
+from quorate.cli.dev.processes import kill_leftovers
 from tests.clusters import SLEEPER, Cluster, running_cluster, wait_for
 
 

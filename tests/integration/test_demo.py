@@ -18,7 +18,7 @@ ROOT = Path(__file__).parents[2]
 PACKAGES = Path(pytest.__file__).parents[1]
 COLUMNS = 80
 GROUPS = Path("/sys/fs/cgroup")
-PROBE = "import capnp, lmdb, uvloop, master.ctl.embedded.demo"
+PROBE = "import capnp, lmdb, uvloop, quorate.cli.dev.demo"
 
 
 @pytest.fixture

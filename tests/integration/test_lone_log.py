@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from master.ctl.asking import quieten
-from master.ctl.embedded.children import free_ports
+from quorate.cli.client import quieten
+from quorate.cli.dev.processes import free_ports
 from rlog.client import Journal, Keeper
 from rlog.client.asking import Refusal
 from rlog.spaces.messages import Change, Condition

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from master.ctl.asking import quieten
+from quorate.cli.client import quieten
 from rlog.client.asking import Refusal
 from rlog.spaces.messages import Change
 from tests.clusters import Cluster, running_cluster, wait_for

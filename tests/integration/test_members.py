@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from master.ctl.embedded.children import Child, free_ports
+from quorate.cli.dev.processes import Child, free_ports
 from tests.clusters import Cluster, running_cluster, wait_for
 
 

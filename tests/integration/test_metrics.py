@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from master.ctl.embedded.children import free_ports
+from quorate.cli.dev.processes import free_ports
 from tests.clusters import wait_for
 from tests.shell import run_quorate, running_quorate
 from tests.unit.observability.test_alerts import promtool

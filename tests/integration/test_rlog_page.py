@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from mypy import api
 
-from master.ctl.embedded.children import free_ports
+from quorate.cli.dev.processes import free_ports
 from rlog.spaces.history import HISTORY_MAX
 
 PAGE = Path(__file__).parents[2] / "docs" / "rlog.md"

@@ -13,8 +13,8 @@ from typing import Any
 
 import pytest
 
-from master.ctl.embedded.onlooker import Onlooker
 from protocol.credentials import load_credentials
+from quorate.cli.dev.demo_framework import Onlooker
 from schedulers import Framework
 from schedulers.keeper import Keeper
 from tests.clusters import SLEEPER, Cluster, is_alive, running_cluster, wait_for

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from master.ctl.embedded.children import free_ports
+from quorate.cli.dev.processes import free_ports
 from tests.clusters import wait_for
 from tests.shell import Command, run_quorate, running_quorate
 

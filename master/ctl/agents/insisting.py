@@ -6,10 +6,10 @@ from typing import Any
 
 import typer
 
-from master.ctl.asking import ask_over, run
-from master.ctl.target import CommandError, RefusedError
 from protocol.client import OperatorClient
 from protocol.messages.operator import Done, OperatorMessage, ShowNeed
+from quorate.cli.client import ask_over, run
+from quorate.cli.target import CommandError, RefusedError
 
 COSTLY = "AGENTS_NEEDED", "VOLUMES_LOST"
 

@@ -4,8 +4,8 @@ from typing import Annotated
 
 import typer
 
-from master.ctl.options import FindTarget, Output, may_ask_cluster, on_cluster
-from master.ctl.target import Target
+from quorate.cli.options import FindTarget, Output, may_ask_cluster, on_cluster
+from quorate.cli.target import Target
 
 app = typer.Typer()
 
@@ -36,7 +36,7 @@ def show_events(
     output: Output = "table",
 ) -> None:
     """Print what was decided, event by event, from the masters' log."""
-    from master.ctl.log.events import Choice, show_events
+    from quorate.cli.commands.log.events import Choice, show_events
 
     choice = Choice(
         first, last, count, tuple(only or ()), tuple(about or ()), follow, snapshot, output
@@ -60,16 +60,16 @@ def replay(
     output: Output = "table",
 ) -> None:
     """Rebuild the cluster's state as it was at a point of the log, and show it."""
-    from master.ctl.log import past
-    from master.ctl.log.replay import open_masters_log, replay
-    from master.ctl.target import MisuseError
+    from quorate.cli.commands.log import sources
+    from quorate.cli.commands.log.replay import open_masters_log, replay
+    from quorate.cli.target import MisuseError
 
     if data_dir and backup:
         raise MisuseError("--data-dir and --backup: give one of both")
     if data_dir:
         with open_masters_log(data_dir) as archive:
-            replay(past.past_of_archive(archive), until, 0, output)
+            replay(sources.past_of_archive(archive), until, 0, output)
     elif backup:
-        replay(past.past_of_backup(backup), until, 0, output)
+        replay(sources.past_of_backup(backup), until, 0, output)
     else:
-        replay(past.past_of_cluster(find()), until, 0, output)
+        replay(sources.past_of_cluster(find()), until, 0, output)

@@ -5,10 +5,10 @@ from base64 import b64encode
 from enum import Enum
 from typing import Any
 
-from master.ctl.objects import plain_resources
 from protocol.messages.values import Image, Uri
 from protocol.resources import Resources
 from protocol.uris import conceal_secrets
+from quorate.cli.output.json_views import plain_resources
 from rlog.spaces.messages import KeysStored, Packed
 from rlog.spaces.packed import unpack, unpack_names
 

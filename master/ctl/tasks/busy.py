@@ -4,8 +4,8 @@ from typing import Annotated, Literal
 
 import typer
 
-from master.ctl.options import Output, on_cluster
-from master.ctl.target import Target
+from quorate.cli.options import Output, on_cluster
+from quorate.cli.target import Target
 
 app = typer.Typer()
 
@@ -29,7 +29,7 @@ def show_busiest(
     output: Output = "table",
 ) -> None:
     """List the tasks that use most, as their agents see it."""
-    from master.ctl.tasks.usage import show_busiest, show_samples
+    from quorate.cli.commands.task.top import show_busiest, show_samples
 
     if task:
         show_samples(target, task, output)

@@ -2,8 +2,8 @@
 
 import pytest
 
-from master.ctl.actions import describe_removal
 from protocol.messages.operator import FrameworkView
+from quorate.cli.commands.actions import describe_removal
 
 
 @pytest.mark.parametrize(

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from master.ctl.log.backup import back_up_directory, restore
-from master.ctl.log.past import past_of_backup
+from quorate.cli.commands.log.backup import back_up_directory, restore
+from quorate.cli.commands.log.sources import past_of_backup
 from rlog.messages import Entry
 from rlog.raft.membership import noop_command
 from rlog.store.store import Store

@@ -10,13 +10,7 @@ from threading import Event, Thread
 import pytest
 
 from agent.containerizer.isolation import name_tree
-from master.ctl.embedded.children import (
-    Child,
-    free_ports,
-    kill_leftovers,
-    remove_cgroups,
-    stop_all,
-)
+from quorate.cli.dev.processes import Child, free_ports, kill_leftovers, remove_cgroups, stop_all
 from tests.containers import needs_root
 
 

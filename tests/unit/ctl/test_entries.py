@@ -6,9 +6,6 @@ from dataclasses import dataclass, field
 
 import pytest
 
-from master.ctl.log import entries
-from master.ctl.log.entries import Bounds, Compacted, EntryReader
-from master.ctl.target import CommandError
 from protocol.messages.operator import (
     EntriesPart,
     Failed,
@@ -18,6 +15,9 @@ from protocol.messages.operator import (
     ReadSnapshot,
     SnapshotPart,
 )
+from quorate.cli.commands.log import remote_reader
+from quorate.cli.commands.log.remote_reader import Bounds, Compacted, EntryReader
+from quorate.cli.target import CommandError
 
 Answer = Callable[[OperatorMessage], OperatorMessage]
 
@@ -46,8 +46,8 @@ class Client:
 
 @pytest.fixture(autouse=True)
 def impatience(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(entries, "NOT_NOW_S", 0.0)
-    monkeypatch.setattr(entries, "STREAM_S", 0.0)
+    monkeypatch.setattr(remote_reader, "NOT_NOW_S", 0.0)
+    monkeypatch.setattr(remote_reader, "STREAM_S", 0.0)
 
 
 async def read(client: Client, first: int, last: int) -> list[int]:
@@ -92,7 +92,7 @@ def test_other_trouble_is_told_as_it_was_said() -> None:
 
 
 def test_master_that_takes_no_part_for_ever_is_given_up() -> None:
-    client = Client([lambda message: Failed(0, "NOT_NOW")] * entries.NOT_NOW_MAX)
+    client = Client([lambda message: Failed(0, "NOT_NOW")] * remote_reader.NOT_NOW_MAX)
     with pytest.raises(CommandError, match="takes no part"):
         asyncio.run(read(client, 3, 9))
 

@@ -6,11 +6,11 @@ from pathlib import Path
 
 import pytest
 
-from master.ctl.log.backup import back_up_directory, restore
-from master.ctl.log.files import verify
-from master.ctl.log.kinds import LONE, MASTERS, kind_of_archive
-from master.ctl.log.past import past_of_archive, past_of_backup
-from master.ctl.log.replay import open_masters_log, replay
+from quorate.cli.commands.log.backup import back_up_directory, restore
+from quorate.cli.commands.log.log_types import LONE, MASTERS, kind_of_archive
+from quorate.cli.commands.log.replay import open_masters_log, replay
+from quorate.cli.commands.log.sources import past_of_archive, past_of_backup
+from quorate.cli.commands.log.verify_export import verify
 from rlog.alone.core.state import digest, dump
 from rlog.messages import Entry
 from rlog.raft.membership import configuration_command, payload_command

@@ -12,11 +12,11 @@ import pytest
 
 from master.core.snapshot import dump
 from master.core.state import State
-from master.ctl.log.files import export, verify
-from master.ctl.log.past import past_of_archive
-from master.ctl.log.replay import Replay, open_masters_log, replay
-from master.ctl.target import CommandError, MisuseError
 from protocol.errors import Broken
+from quorate.cli.commands.log.replay import Replay, open_masters_log, replay
+from quorate.cli.commands.log.sources import past_of_archive
+from quorate.cli.commands.log.verify_export import export, verify
+from quorate.cli.target import CommandError, MisuseError
 from rlog.messages import Entry
 from rlog.raft.membership import configuration_command, noop_command, payload_command
 from rlog.snapshots.dump import WholeDump

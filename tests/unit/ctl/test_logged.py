@@ -3,11 +3,11 @@
 from collections.abc import Iterator
 
 from master.core.events import FrameworkSubscribed, TaskLaunched, WindowScheduled
-from master.ctl.log.kinds import MASTERS
-from master.ctl.log.logged import MOMENTS, Told, lines_of, tell
-from master.ctl.moments import SECOND_NS
 from protocol.messages.values import Container, Image, TaskDescription, Uri
 from protocol.reflection import snake
+from quorate.cli.commands.log.format import MOMENTS, Told, lines_of, tell
+from quorate.cli.commands.log.log_types import MASTERS
+from quorate.cli.output.durations import SECOND_NS
 from rlog.messages import Entry
 from rlog.raft.membership import (
     configuration_command,

@@ -2,8 +2,8 @@
 
 from dataclasses import replace
 
-from master.ctl.tasks.logs import explain_silence
 from protocol.messages.values import TaskReason, TaskState, TaskStatus
+from quorate.cli.commands.task.logs import explain_silence
 
 UNFETCHED = TaskStatus(
     framework_id="fw-1",

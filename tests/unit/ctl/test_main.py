@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from master.ctl.become import _own_words
+from quorate.cli.dispatch import _own_words
 
 COMMANDS = (
     "ps", "agents", "frameworks", "offers", "masters", "roles", "weight", "quota", "explain",
@@ -38,7 +38,7 @@ def test_help_imports_nothing_heavy() -> None:
     code = f"""
 import sys
 sys.argv = ["quorate", "--help"]
-from master.ctl.main import main
+from quorate.cli.main import main
 try:
     main()
 except SystemExit:
@@ -86,7 +86,7 @@ def test_silent_masters_are_listed_as_unreachable(tmp_path: Path) -> None:
 def test_closed_streams_lead_nowhere_also_for_who_takes_our_place() -> None:
     code = """
 import os
-from master.ctl.main import open_closed_streams
+from quorate.cli.main import open_closed_streams
 open_closed_streams()
 os.execvp("sh", ["sh", "-c", "found=$(readlink /proc/$$/fd/0 /proc/$$/fd/1); echo $found >&2"])
 """

@@ -5,8 +5,8 @@ from pathlib import Path
 import pytest
 from typer.testing import CliRunner
 
-from master.ctl.options import group_of, on_cluster
-from master.ctl.target import Target
+from quorate.cli.options import group_of, on_cluster
+from quorate.cli.target import Target
 
 
 @pytest.fixture(autouse=True)

@@ -4,8 +4,8 @@ import random
 
 import pytest
 
-from master.ctl.moments import format_time, parse_time
-from master.ctl.target import MisuseError
+from quorate.cli.output.durations import format_time, parse_time
+from quorate.cli.target import MisuseError
 
 NOON_NS = 1_700_049_600 * 1_000_000_000
 

@@ -5,9 +5,9 @@ from pathlib import Path
 
 import pytest
 
-from master.ctl.log.backup import back_up_directory, restore
-from master.ctl.log.compact import compact_directory
-from master.ctl.log.files import export, verify
+from quorate.cli.commands.log.backup import back_up_directory, restore
+from quorate.cli.commands.log.compact import compact_directory
+from quorate.cli.commands.log.verify_export import export, verify
 from rlog.messages import Entry
 from rlog.raft.membership import configuration_command, payload_command
 from rlog.store.archive import open_archive

@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from master.ctl.sharing.quota import read_quotas
-from master.ctl.target import MisuseError
+from quorate.cli.commands.resources.quota import read_quotas
+from quorate.cli.target import MisuseError
 
 
 def test_role_has_what_its_table_says(tmp_path: Path) -> None:

@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from master.ctl.log.recover import recover_log
-from master.ctl.target import MisuseError
+from quorate.cli.commands.log.recover import recover_log
+from quorate.cli.target import MisuseError
 from rlog.operators.recovery import inspect
 from tests.unit.ctl.test_log_files import write_log
 from tests.unit.master.test_machine import busy_leader

@@ -12,15 +12,15 @@ from master.core.offers.offers import AcceptOffers
 from master.core.offers.policies import SetPolicy
 from master.core.settings import DAY_NS, SECOND_NS
 from master.core.shares.quotas import SetQuota
-from master.ctl.log.kinds import MASTERS
-from master.ctl.log.past import Past
-from master.ctl.log.replay import LISTS, replay
-from master.ctl.objects import PLAIN
 from protocol.ids import AgentId
 from protocol.messages.framework import Accept, CreateVolume, LaunchTask, Reserve
 from protocol.messages.operator import MasterView, OfferView
 from protocol.messages.values import Booking
 from protocol.resources import parse_resources
+from quorate.cli.commands.log.log_types import MASTERS
+from quorate.cli.commands.log.replay import LISTS, replay
+from quorate.cli.commands.log.sources import Past
+from quorate.cli.output.json_views import PLAIN
 from rlog.log import Committed
 from tests.unit.master.leader import Leader, description, offers_of, registration, subscription
 from tests.unit.master.test_machine import F1, keep_spaces

@@ -8,7 +8,6 @@ from dataclasses import replace
 import pytest
 from rich.console import Console
 
-from master.ctl.tables import amount, exit_of, format_age, progress_of, share, show, weight
 from protocol.messages.operator import (
     AgentView,
     FrameworkView,
@@ -31,6 +30,7 @@ from protocol.messages.values import (
 )
 from protocol.resources import Resources
 from protocol.tables import Column, shorten, tabulate
+from quorate.cli.output.tables import amount, exit_of, format_age, progress_of, share, show, weight
 
 SECOND_NS = 1_000_000_000
 NOW_NS = 1_000_000 * SECOND_NS

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from master.ctl.target import (
+from quorate.cli.target import (
     CommandError,
     Target,
     find_target,

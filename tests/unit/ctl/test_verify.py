@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from master.ctl.log.files import verify
-from master.ctl.target import CommandError
+from quorate.cli.commands.log.verify_export import verify
+from quorate.cli.target import CommandError
 from rlog.store.store import Store
 
 

@@ -2,9 +2,9 @@
 
 import pytest
 
-from master.ctl.moments import parse_duration, parse_start
-from master.ctl.tables import format_when
-from master.ctl.target import MisuseError
+from quorate.cli.output.durations import parse_duration, parse_start
+from quorate.cli.output.tables import format_when
+from quorate.cli.target import MisuseError
 
 SECOND_NS = 1_000_000_000
 NOW_NS = 1_700_000_000 * SECOND_NS

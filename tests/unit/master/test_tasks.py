@@ -15,7 +15,6 @@ from master.core.tasks.tasks import KillTasks, ReconcileTasks
 from master.core.tasks.updates import AcknowledgeUpdates, UpdateStatuses
 from master.core.validity import weigh_description
 from master.core.view import view_tasks
-from master.ctl.objects import plain_task
 from protocol.decision import Decision, Refused
 from protocol.ids import AgentId, FrameworkId
 from protocol.messages.framework import Accept, Acknowledgement, Decline, KillTask, LaunchTask
@@ -31,6 +30,7 @@ from protocol.messages.values import (
     Variable,
 )
 from protocol.resources import Resources
+from quorate.cli.output.json_views import plain_task
 from tests.unit.master.leader import (
     Leader,
     acceptance,

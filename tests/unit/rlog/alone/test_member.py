@@ -12,7 +12,6 @@ import msgspec
 import pytest
 from structlog.testing import capture_logs
 
-from master.ctl.embedded.children import free_ports
 from protocol.client import OperatorClient
 from protocol.credentials import Credentials, parse_credentials
 from protocol.errors import Denied, TimedOut
@@ -28,6 +27,7 @@ from protocol.messages.operator import (
     OperatorMessage,
     ReadEntries,
 )
+from quorate.cli.dev.processes import free_ports
 from rlog.alone.config import LoneConfig
 from rlog.alone.member import LoneMember
 from rlog.client import Connection, Election, Journal, connect

@@ -2,9 +2,9 @@
 
 import pytest
 
+from quorate.cli.commands.state.output import BRIEF_CHARS_MAX, brief, print_items, print_records
 from rlog.client.journal import Record
 from rlog.spaces.messages import Item
-from schedulers.state.show import BRIEF_CHARS_MAX, brief, print_items, print_records
 
 
 @pytest.mark.parametrize(

@@ -1,1 +1,0 @@
-"""Who may have what: quotas, policies, reservations, bookings and volumes."""

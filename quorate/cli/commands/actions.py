@@ -1,0 +1,176 @@
+"""The commands that change something: kill tasks, remove a framework, set a weight."""
+
+import sys
+from collections.abc import Sequence
+
+from protocol.client import OperatorClient
+from protocol.flags import confirm
+from protocol.messages.operator import (
+    Done,
+    FrameworkView,
+    KillTaskByOperator,
+    ListFrameworks,
+    ListOffers,
+    ListRoles,
+    ListTasks,
+    OfferView,
+    RemoveFramework,
+    SetWeight,
+    TaskView,
+)
+from protocol.remarks import say
+from protocol.states import TERMINAL
+from protocol.wording import count_of
+from quorate.cli.client import ask, ask_over, connect, list_all, run
+from quorate.cli.commands.agent.drain import print_some
+from quorate.cli.target import CommandError, Target
+
+SECOND_NS = 1_000_000_000
+CANDIDATES_MAX = 10
+DEFAULT_GRACE_NS = 0  # the task's own, or the agent's
+
+
+def set_weight(target: Target, role: str, weight_milli: int, *, is_plan: bool) -> None:
+    """Set a role's weight. Raises: CommandError."""
+    run(_set_weight(target, role, weight_milli, is_plan))
+
+
+def remove_framework(target: Target, framework: str, *, is_plan: bool, is_agreed: bool) -> None:
+    """Remove the framework with this id, or the only one with this name, if that is confirmed.
+
+    `is_plan`: say what would become of its offers and tasks, and do nothing. Raises: CommandError.
+    """
+    view = run(_find_framework(target, framework, is_plan))
+    if is_plan:
+        return
+    losses = f", kill {count_of(view.tasks, 'task')}" if view.tasks else ""
+    confirm(f"remove {view.framework_id} ({view.name}) for good{losses}?", is_agreed=is_agreed)
+    run(ask(target, RemoveFramework(framework_id=view.framework_id), Done))
+    sys.stdout.write(f"{describe_removal(view)}\n")
+
+
+def kill_tasks(
+    target: Target, tasks: Sequence[str], grace_s: float | None, *, is_plan: bool
+) -> None:
+    """Kill the tasks named `task` or `framework/task`.
+
+    Raises: CommandError for the first that cannot be found or killed.
+    """
+    run(_kill_tasks(target, tasks, grace_s, is_plan))
+
+
+async def find_task(client: OperatorClient, name: str, *, is_all: bool) -> TaskView:
+    """Return the one task of this name; among several launches of it, the newest.
+
+    `is_all`: ended ones count too, where none of this name lives.
+    Raises: CommandError when there is none, or when several frameworks have a task of this id.
+    """
+    views = await list_all(client, ListTasks(task=name))
+    living = [view for view in views if view.status.state not in TERMINAL]
+    if living or not is_all:
+        views = living
+    if not views:
+        kind = "task" if is_all else "running task"
+        raise CommandError(f"no {kind} {name}; see `quorate ps{' -a' if is_all else ''}`")
+    keys = {f"{view.status.framework_id}/{view.status.task_id}": None for view in views}
+    if len(keys) > 1:
+        listed = "\n".join(f"  {key}" for key in list(keys)[:CANDIDATES_MAX])
+        more = "" if len(keys) <= CANDIDATES_MAX else f"\n  and {len(keys) - CANDIDATES_MAX} more"
+        raise CommandError(f"{name} is ambiguous; name one of\n{listed}{more}")
+    newest: TaskView = max(views, key=lambda view: view.status.launch)
+    return newest
+
+
+async def _set_weight(target: Target, role: str, weight_milli: int, is_plan: bool) -> None:
+    client = await connect(target)
+    try:
+        question = SetWeight(role=role, weight_milli=weight_milli, plan=is_plan)
+        done = await ask_over(client, question, Done)
+        planned = describe_plan(done) if is_plan else ""
+        sys.stdout.write(f"{role}: weight {weight_milli / 1000:g}{planned}\n")
+        views = await list_all(client, ListRoles())
+    finally:
+        await client.close()
+    if not any(view.role == role and view.frameworks for view in views):
+        sys.stderr.write(f"quorate: role {role} has no framework yet\n")
+
+
+async def find_contained(client: OperatorClient, name: str, *, is_all: bool) -> TaskView:
+    """Return the task whose container a task is in: itself, or its executor.
+
+    Raises: CommandError.
+    """
+    view = await find_task(client, name, is_all=is_all)
+    if executor := view.description.execution.executor:
+        return await find_task(client, f"{view.status.framework_id}/{executor}", is_all=is_all)
+    return view
+
+
+def describe_plan(done: Done) -> str:
+    """Return what the masters say that a change would do, after the change itself."""
+    return f"; would be {done.text}; nothing was done"
+
+
+def describe_removal(view: FrameworkView) -> str:
+    """Return what the removal of a framework does to its tasks."""
+    ends = "it has no tasks"
+    if view.tasks:
+        ends = "its task is killed" if view.tasks == 1 else f"its {view.tasks} tasks are killed"
+    return f"{view.framework_id}: removed; {ends}"
+
+
+async def _kill_tasks(
+    target: Target, tasks: Sequence[str], grace_s: float | None, is_plan: bool
+) -> None:
+    grace_ns = DEFAULT_GRACE_NS if grace_s is None else max(1, int(grace_s * SECOND_NS))
+    client = await connect(target)
+    try:
+        for name in tasks:
+            view = await find_task(client, name, is_all=False)
+            status = view.status
+            if is_plan:
+                where = f"{status.state.name} on {view.agent_hostname}"
+                text = f"{status.framework_id}/{status.task_id}: {where}, would be killed"
+                sys.stdout.write(f"{text}; nothing was done\n")
+                continue
+            question = KillTaskByOperator(
+                framework_id=status.framework_id, task_id=status.task_id, grace_ns=grace_ns
+            )
+            await ask_over(client, question, Done)
+            say(f"{status.framework_id}/{status.task_id}: kill requested")
+    finally:
+        await client.close()
+
+
+async def _find_framework(target: Target, name: str, is_told: bool) -> FrameworkView:
+    """Return the framework of this id or name; `is_told`: say what its removal would do."""
+    client = await connect(target)
+    try:
+        views: list[FrameworkView] = await list_all(client, ListFrameworks())
+        found = [view for view in views if name == view.framework_id] or [
+            view for view in views if name == view.name
+        ]
+        if not found:
+            raise CommandError(f"no framework {name}; see `quorate frameworks`")
+        if len(found) > 1:
+            listed = "\n".join(f"  {view.framework_id}" for view in found[:CANDIDATES_MAX])
+            raise CommandError(
+                f"{name} is the name of {len(found)} frameworks; name one of\n{listed}"
+            )
+        if is_told:
+            await _tell_removal(client, found[0])
+        return found[0]
+    finally:
+        await client.close()
+
+
+async def _tell_removal(client: OperatorClient, view: FrameworkView) -> None:
+    """Print what would become of a framework's offers and tasks."""
+    tasks: list[TaskView] = await list_all(client, ListTasks(framework_id=view.framework_id))
+    offers: list[OfferView] = await list_all(client, ListOffers())
+    offers = [each for each in offers if each.framework_id == view.framework_id]
+    sys.stdout.write(f"{view.framework_id} ({view.name}) would be removed; nothing was done\n")
+    sys.stdout.write(f"{count_of(len(offers), 'offer')} would be taken back\n")
+    print_some([f"{each.offer_id} of {each.hostname}" for each in offers])
+    sys.stdout.write(f"{count_of(len(tasks), 'task')} would be killed\n")
+    print_some([f"{each.status.task_id} {each.status.state.name}" for each in tasks])

@@ -1,0 +1,190 @@
+"""`quorate replay`: the masters' state at any point that a log still reaches back to."""
+
+import json
+import sys
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from typing import Any
+
+from master.core.holdings.view import (
+    view_bookings,
+    view_operations,
+    view_reservations,
+    view_volumes,
+)
+from master.core.state import State
+from master.core.view import (
+    view_agents,
+    view_frameworks,
+    view_policies,
+    view_quotas,
+    view_roles,
+    view_tasks,
+    view_windows,
+)
+from protocol.errors import CorruptLog
+from protocol.messages.operator import (
+    AgentView,
+    BookingView,
+    FrameworkView,
+    OperationView,
+    PolicyView,
+    QuotaView,
+    ReservationView,
+    RoleView,
+    TaskView,
+    VolumeView,
+    WindowView,
+)
+from protocol.tables import open_console
+from quorate.cli.commands.log.log_types import AnyState, Kind, kind_of_archive
+from quorate.cli.commands.log.sources import Past
+from quorate.cli.output.durations import format_time, parse_time
+from quorate.cli.output.json_views import PLAIN
+from quorate.cli.output.progress import Advance, progress
+from quorate.cli.output.tables import show
+from quorate.cli.target import CommandError, MisuseError
+from rlog.log import Committed
+from rlog.spaces.views import SpaceView, view_spaces
+from rlog.store.archive import Archive, open_archive
+
+List = tuple[type, Callable[[Any], Sequence[Any]]]  # what is in it, and how it is made of a state
+SPACES: Mapping[str, List] = {"spaces": (SpaceView, lambda state: view_spaces(state.spaces))}
+LISTS: Mapping[str, List] = {
+    "frameworks": (FrameworkView, lambda state: view_frameworks(state, is_all=True)),
+    "agents": (AgentView, view_agents),
+    "tasks": (TaskView, lambda state: view_tasks(state, is_all=True)),
+    "roles": (RoleView, view_roles),
+    "quotas": (QuotaView, view_quotas),
+    "policies": (PolicyView, view_policies),
+    "reservations": (ReservationView, view_reservations),
+    "volumes": (VolumeView, view_volumes),
+    "bookings": (BookingView, view_bookings),
+    "windows": (WindowView, view_windows),
+    "operations": (OperationView, view_operations),
+    **SPACES,
+}
+
+
+@contextmanager
+def open_masters_log(directory: str) -> Iterator[Archive]:
+    """Give the log in a master's data directory. Raises: CorruptLog, MisuseError."""
+    with open_archive(directory) as archive:
+        if not archive.outline.last:
+            raise MisuseError(f"{directory} holds no entries yet")
+        if not archive.outline.is_replicated:
+            raise MisuseError(
+                f"{directory} holds the log of {archive.outline.identity.name}, not of a master"
+            )
+        yield archive
+
+
+class Replay:
+    """A state folded entry by entry from a snapshot on, or from nothing."""
+
+    def __init__(self, kind: Kind, content: bytes | None, index: int) -> None:
+        """`content` is what the snapshot of entry `index` holds."""
+        self.kind = kind
+        self._machine = kind.machine
+        self.state: AnyState = (
+            self._machine.empty() if content is None else self._machine.load(content)
+        )
+        self.index = index
+        self.events = 0  # folded by this replay
+        self.until_ns: int | None = None  # entries stamped later are left out
+        self.digest_every = 0  # events from one printed digest to the next
+
+    @classmethod
+    def of_archive(cls, archive: Archive) -> "Replay":
+        """Begin with the snapshot of a directory. Raises: CorruptLog."""
+        content = archive.snapshot_content()
+        return cls(kind_of_archive(archive), content, archive.outline.snapshot.index)
+
+    def run(self, payloads: Iterable[Committed], on_entry: Advance) -> None:
+        """Fold payloads, which go on from the snapshot. Raises: CorruptLog."""
+        for entry in payloads:
+            if not self._fold(entry):
+                return
+            self.index = entry.index
+            on_entry(entry.index)
+
+    def dump(self) -> bytes:
+        """Return the state as snapshots hold it."""
+        content: bytes = self._machine.dump(self.state)
+        return content
+
+    def _fold(self, entry: Committed) -> bool:
+        stamp_ns, events = self._machine.decode(entry.payload)
+        if self.until_ns is not None and stamp_ns > self.until_ns:
+            return False
+        self.state.now_ns = stamp_ns
+        try:
+            for event in events:
+                self._machine.apply(self.state, event)
+        except Exception as error:
+            raise CorruptLog(f"entry {entry.index} cannot be folded: {error!r}") from error
+        before, self.events = self.events, self.events + len(events)
+        if self.digest_every and before // self.digest_every < self.events // self.digest_every:
+            sys.stdout.write(f"{entry.index} {self.events} {self.kind.digest(self.state)}\n")
+        return True
+
+
+def replay(past: Past, until: str, digest_every: int, form: str) -> None:
+    """Fold a log to a point, and show the state there. Raises: CommandError, CorruptLog."""
+    last, until_ns = _parse_until(until, past)
+    replayed = Replay(past.kind, past.content, past.index)
+    replayed.until_ns, replayed.digest_every = until_ns, digest_every
+    if until_ns is not None and replayed.state.now_ns > until_ns:
+        raise _too_early(past, format_time(replayed.state.now_ns))
+    with progress("entries", past.index + 1, last) as advance:
+        replayed.run(past.payloads(last), advance)
+    _show_state(replayed, form)
+    if past.last > past.committed and not until:
+        sys.stderr.write(
+            f"quorate: this copy does not know whether what follows is committed; "
+            f"--until {past.last} folds it too\n"
+        )
+
+
+def _parse_until(until: str, past: Past) -> tuple[int, int | None]:
+    """Return the last entry to fold, and the time in ns after which not to.
+
+    Raises: CommandError.
+    """
+    if not until:
+        return past.committed, None
+    if until.isdecimal():
+        if int(until) > past.last:
+            raise MisuseError(f"--until: the log ends at entry {past.last}")
+        if int(until) < past.index:
+            raise _too_early(past, f"entry {past.index}")
+        return int(until), None
+    return past.committed, parse_time("--until", until, is_last=True)
+
+
+def _too_early(past: Past, first: str) -> CommandError:
+    return CommandError(
+        f"--until: this log begins with the snapshot of entry {past.index}; "
+        f"the earliest state it has is that of {first}"
+    )
+
+
+def _show_state(replayed: Replay, form: str) -> None:
+    state, digest = replayed.state, replayed.kind.digest(replayed.state)
+    lists = LISTS if isinstance(state, State) else SPACES
+    if form == "json":
+        found: dict[str, Any] = {
+            "index": replayed.index,
+            "stamp_ns": state.now_ns,
+            "digest": digest,
+        }
+        for name, (kind, view) in lists.items():
+            found[name] = [PLAIN[kind](each) for each in view(state)]
+        sys.stdout.write(json.dumps(found, indent=2) + "\n")
+        return
+    console = open_console()
+    for kind, view in lists.values():
+        if what := view(state):
+            show(console, kind, what, form, state.now_ns)
+    when = format_time(state.now_ns) if state.now_ns else "the beginning"
+    console.print(f"entry {replayed.index}, {when}\nstate {digest}", soft_wrap=True)

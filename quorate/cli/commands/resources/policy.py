@@ -1,0 +1,108 @@
+"""`quorate policy`: how roles are offered anything."""
+
+import sys
+from dataclasses import replace
+from typing import Annotated, Any
+
+import typer
+
+from quorate.cli.options import Plan, group_of, on_cluster
+from quorate.cli.target import Target
+
+app = group_of(
+    "policies", "List how roles are offered anything, where it was chosen; or set and remove it."
+)
+
+Role = Annotated[str, typer.Argument(metavar="ROLE", help="Such as eng or eng/search.")]
+
+
+@app.command("set")
+@on_cluster
+def set_policy(
+    target: Target,
+    role: Role,
+    least: Annotated[
+        str | None,
+        typer.Option(metavar="AMOUNTS", help="No smaller offers are made: cpus:1;mem:1GiB."),
+    ] = None,
+    sharers: Annotated[
+        int | None,
+        typer.Option(
+            min=1, max=16, metavar="N", help="How many frameworks are offered the same at once."
+        ),
+    ] = None,
+    is_open: Annotated[
+        bool | None,
+        typer.Option(
+            "--open/--offers", help="Offer what is reserved alone; take transactions on the rest."
+        ),
+    ] = None,
+    reclaims: Annotated[
+        bool | None,
+        typer.Option(
+            "--reclaim/--no-reclaim",
+            help="End preemptible tasks of others for it, within its share.",
+        ),
+    ] = None,
+    plan: Plan = False,
+) -> None:
+    """Choose for a role and all below it, but for those with a policy of their own.
+
+    What is not given stays as it was chosen before.
+    """
+    from protocol.quantities import listed_quantities, parse_quantities
+    from quorate.cli.target import MisuseError
+
+    changed: dict[str, Any] = {"sharers": sharers, "is_open": is_open, "reclaims": reclaims}
+    if least is not None:
+        try:
+            changed["least"] = listed_quantities(parse_quantities(least))
+        except ValueError as error:
+            raise MisuseError(f"--least: {error}") from None
+    changed = {name: value for name, value in changed.items() if value is not None}
+    if not changed:
+        raise typer.BadParameter("give --least, --sharers, --open, --reclaim or several of them")
+    _change(target, role, changed, is_plan=plan)
+
+
+@app.command("remove")
+@on_cluster
+def remove_policy(
+    target: Target,
+    role: Role,
+    plan: Plan = False,
+) -> None:
+    """Let a role be offered things as the role above it is."""
+    none = {"least": (), "sharers": 1, "is_open": False, "reclaims": False}
+    _change(target, role, none, is_plan=plan)
+
+
+def _change(target: Target, role: str, changed: dict[str, Any], *, is_plan: bool) -> None:
+    from protocol.messages.operator import Done, ListPolicies, PolicyView, SetPolicy
+    from protocol.quantities import amounts_of, format_quantities
+    from quorate.cli.client import ask, ask_for_list, run
+    from quorate.cli.commands.actions import describe_plan
+
+    async def change() -> tuple[PolicyView, Done]:
+        known = {each.role: each for each in await ask_for_list(target, ListPolicies())}
+        policy: PolicyView = replace(known.get(role, PolicyView(role, sharers=1)), **changed)
+        question = SetPolicy(
+            role=role,
+            least=policy.least,
+            sharers=policy.sharers,
+            is_open=policy.is_open,
+            reclaims=policy.reclaims,
+            plan=is_plan,
+        )
+        return policy, await ask(target, question, Done)
+
+    policy, done = run(change())
+    planned = describe_plan(done) if is_plan else ""
+    words = [f"least {format_quantities(amounts_of(policy.least))}"] if policy.least else []
+    if policy.sharers > 1:
+        words.append(f"shared by up to {policy.sharers}")
+    if policy.is_open:
+        words.append("open to transactions")
+    if policy.reclaims:
+        words.append("reclaims its share")
+    sys.stdout.write(f"{role}: {', '.join(words) or 'no policy'}{planned}\n")

@@ -1,0 +1,127 @@
+"""`quorate quota`: what roles are promised, and the most that they may have."""
+
+import sys
+import tomllib
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from quorate.cli.options import Plan, group_of, on_cluster
+from quorate.cli.target import MisuseError, Target
+
+if TYPE_CHECKING:
+    from protocol.messages.values import Quantity
+
+AMOUNTS = "cpus:4;mem:8GiB;ports:100"
+WORDS = ("guarantee", "limit")
+Texts = tuple[str, str]  # of both
+
+app = group_of(
+    "quotas",
+    "List the quotas and what is used of them; or set and remove them.",
+)
+
+Role = Annotated[str, typer.Argument(metavar="ROLE", help="Such as eng or eng/search.")]
+Force = Annotated[
+    bool, typer.Option("--force", help="Promise more than there is; allow less than is in use.")
+]
+
+
+@app.command("set")
+@on_cluster
+def set_quota(
+    target: Target,
+    role: Role,
+    guarantee: Annotated[
+        str, typer.Option(metavar="AMOUNTS", help=f"Kept for it: {AMOUNTS}.")
+    ] = "",
+    limit: Annotated[str, typer.Option(metavar="AMOUNTS", help="The most that it may have.")] = "",
+    force: Force = False,
+    plan: Plan = False,
+) -> None:
+    """Give a role and all below it a guarantee, a limit or both, instead of those it had."""
+    if not guarantee and not limit:
+        raise typer.BadParameter("give --guarantee, --limit or both")
+    _set(target, {role: (guarantee, limit)}, is_forced=force, is_plan=plan)
+
+
+@app.command("apply")
+@on_cluster
+def apply_quotas(
+    target: Target,
+    file: Annotated[
+        Path, typer.Argument(metavar="FILE", help='TOML: [role], guarantee = "…", limit = "…".')
+    ],
+    force: Force = False,
+    plan: Plan = False,
+) -> None:
+    """Set the quotas of all roles in a file at the same moment, or none; others stay."""
+    _set(target, read_quotas(file), is_forced=force, is_plan=plan)
+
+
+@app.command("remove")
+@on_cluster
+def remove_quota(
+    target: Target,
+    role: Role,
+    plan: Plan = False,
+) -> None:
+    """Promise a role nothing, and bound it no more."""
+    _set(target, {role: ("", "")}, is_forced=True, is_plan=plan)
+
+
+def read_quotas(file: Path) -> dict[str, Texts]:
+    """Return the guarantee and the limit of each role in a file. Raises: MisuseError."""
+    try:
+        roles = tomllib.loads(file.read_text())
+    except (tomllib.TOMLDecodeError, UnicodeDecodeError) as error:
+        raise MisuseError(f"{file} is no TOML: {error}") from None
+    if not roles:
+        raise MisuseError(f"{file} names no role; begin with [eng]")
+    for role, quota in roles.items():
+        is_table = isinstance(quota, dict)
+        if not is_table or set(quota) - set(WORDS) or not all(map(_is_text, quota.values())):
+            raise MisuseError(f'{file}: {role}: expected only guarantee = "{AMOUNTS}" and limit')
+    return {
+        role: (quota.get("guarantee", ""), quota.get("limit", "")) for role, quota in roles.items()
+    }
+
+
+def _is_text(value: object) -> bool:
+    return isinstance(value, str)
+
+
+def _set(target: Target, wanted: dict[str, Texts], *, is_forced: bool, is_plan: bool) -> None:
+    from protocol.messages.operator import Done, RoleQuota, SetQuota
+    from quorate.cli.client import ask, run
+    from quorate.cli.commands.actions import describe_plan
+
+    first, *others = (
+        RoleQuota(
+            role, _parse(f"guarantee of {role}", texts[0]), _parse(f"limit of {role}", texts[1])
+        )
+        for role, texts in wanted.items()
+    )
+    question = SetQuota(
+        role=first.role,
+        guarantee=first.guarantee,
+        limit=first.limit,
+        force=is_forced,
+        plan=is_plan,
+        others=tuple(others),
+    )
+    done = run(ask(target, question, Done))
+    planned = describe_plan(done) if is_plan else ""
+    for role, texts in wanted.items():
+        said = ", ".join(f"{word} {text}" for word, text in zip(WORDS, texts, strict=True) if text)
+        sys.stdout.write(f"{role}: {said or 'no quota'}{planned}\n")
+
+
+def _parse(what: str, text: str) -> "tuple[Quantity, ...]":
+    from protocol.quantities import listed_quantities, parse_quantities
+
+    try:
+        return listed_quantities(parse_quantities(text))
+    except ValueError as error:
+        raise MisuseError(f"{what}: {error}") from None

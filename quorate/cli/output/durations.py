@@ -1,0 +1,56 @@
+"""Times and durations as operators write and read them."""
+
+import re
+from datetime import UTC, datetime, tzinfo
+
+from quorate.cli.target import MisuseError
+
+SECOND_NS = 1_000_000_000
+EPOCH = datetime.fromtimestamp(0, UTC)
+FRACTION = re.compile(r"[.,](\d+)")
+DURATION = re.compile(r"(\d+(?:\.\d+)?)([smhd])")
+UNITS_S = {"s": 1, "m": 60, "h": 3600, "d": 86_400}
+
+
+def format_time(stamp_ns: int) -> str:
+    """Return a wall time as ISO 8601 in UTC, to the microsecond."""
+    seconds, rest_ns = divmod(stamp_ns, SECOND_NS)
+    moment = datetime.fromtimestamp(seconds, UTC).replace(microsecond=rest_ns // 1000)
+    return moment.isoformat(timespec="microseconds").replace("+00:00", "Z")
+
+
+def parse_time(option: str, text: str, *, zone: tzinfo | None = None, is_last: bool = False) -> int:
+    """Return the wall time in ns that an option names as ISO 8601.
+
+    One without an offset from UTC is of `zone`, this machine's unless given. `is_last`: the last ns
+    of what a time with a fraction stands for, so that an event is within the time that was printed
+    of it.
+    Raises: MisuseError.
+    """
+    try:
+        moment = datetime.fromisoformat(text)
+    except ValueError:
+        raise MisuseError(f"{option}: {text!r} is no time such as 2026-01-31T12:00:00Z") from None
+    if moment.tzinfo is None and zone is not None:
+        moment = moment.replace(tzinfo=zone)
+    since = moment.astimezone(UTC) - EPOCH
+    stamp_ns = (since.days * 86_400 + since.seconds) * SECOND_NS + since.microseconds * 1000
+    fraction = FRACTION.search(text)
+    if is_last and fraction is not None:
+        stamp_ns += max(1000, 10 ** (9 - len(fraction[1]))) - 1
+    return stamp_ns
+
+
+def parse_start(option: str, text: str, now_ns: int) -> int:
+    """Return the time that `+2h`, from now on, or an ISO time names. Raises: MisuseError."""
+    if text.startswith("+"):
+        return now_ns + parse_duration(option, text[1:])
+    return parse_time(option, text)
+
+
+def parse_duration(option: str, text: str) -> int:
+    """Return nanoseconds of `90s`, `30m`, `1.5h`, `3d`. Raises: MisuseError."""
+    found = DURATION.fullmatch(text)
+    if found is None:
+        raise MisuseError(f"{option}: {text!r} is no duration: give 90s, 30m, 2h or 3d")
+    return round(float(found[1]) * UNITS_S[found[2]] * SECOND_NS)

@@ -1,1 +1,0 @@
-"""`quorate state`: the spaces of schedulers from the command line."""

@@ -1,5 +1,0 @@
-"""Starts `quorate state` as a process of its own."""
-
-from schedulers.state.main import main
-
-main()
