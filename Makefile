@@ -24,14 +24,14 @@ check: $(VENV)/installed-dev
 	$(BIN)/ruff check $(CODE)
 	$(BIN)/mypy
 	$(BIN)/lint-imports --no-cache
-	$(BIN)/python -m protocol.generate --check
+	$(BIN)/python -m protocol.codegen.generate --check
 	$(BIN)/python -m pytest -q tests/test_tidy.py
 
 bench: $(VENV)/installed-dev $(addprefix $(VENV)/debian/usr/,bin/etcd bin/clientv3 sbin/runc bin/crun bin/bwrap)
 	$(BIN)/python -m tests.bench $(ARGS)
 
 generate: $(VENV)/installed-dev
-	$(BIN)/python -m protocol.generate
+	$(BIN)/python -m protocol.codegen.generate
 
 install: $(VENV)/installed
 

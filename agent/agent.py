@@ -42,16 +42,16 @@ from agent.usage.lending import Lending, choose_estimator
 from agent.usage.series import Series
 from agent.usage.statistics import Statistics
 from protocol.credentials import Credentials, load_credentials
-from protocol.decision import Refused
-from protocol.descriptors import bound_connections
 from protocol.errors import Broken
-from protocol.handshake import LinkIdentity
-from protocol.links import LinkPace
 from protocol.messages.agent import RegisterAgent
 from protocol.messages.link import LinkRole
-from protocol.permissions import ALLOWS
+from protocol.model.task_permissions import ALLOWS
 from protocol.resources import parse_resources
-from protocol.server import Server, ServerConfig
+from protocol.security.handshake import LinkIdentity
+from protocol.support.decision import Refused
+from protocol.support.fd_limit import bound_connections
+from protocol.transport.reconnecting_client import LinkPace
+from protocol.transport.server import Server, ServerConfig
 from rlog.log import Log
 from rlog.loop import Loop
 

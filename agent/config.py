@@ -8,9 +8,9 @@ from typing import Annotated, Literal
 import msgspec
 
 from protocol.messages.values import Attribute, StaticReservation
-from protocol.permissions import fault_of_permission
+from protocol.model.task_permissions import fault_of_permission
 from protocol.resources import check_name, parse_resources
-from protocol.settings import ConfigError, load_settings
+from protocol.support.settings import ConfigError, load_settings
 
 GIB = 1 << 30
 ATTRIBUTES_MAX = 64
@@ -57,7 +57,9 @@ class AgentConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_on
     backend: Literal["auto", "native", "process", "oci"] = "auto"
     oci_runtime: str = "runc"  # of the oci backend: its name or path
     oci_changes: str = ""  # file with a JSON merge patch of each config.json that the runtime gets
-    allow: tuple[str, ...] = ()  # what tasks may ask of their isolation (protocol/permissions.py)
+    allow: tuple[
+        str, ...
+    ] = ()  # what tasks may ask of their isolation (protocol/model/task_permissions.py)
     kill_grace_s: Seconds = 5.0  # from the polite to the forced end, where nobody chose another
     metrics: str = ""  # address of the Prometheus page; empty: none
     log_format: Literal["console", "json"] = "console"

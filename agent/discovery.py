@@ -10,9 +10,9 @@ from pathlib import Path
 import psutil
 
 from agent.paths import Paths
-from protocol.ranges import Ranges, meet_ranges, merge_ranges, remove_ranges
+from protocol.model.ranges import Ranges, meet_ranges, merge_ranges, remove_ranges
 from protocol.resources import DISKS, Resources, is_whole, parse_resources
-from protocol.settings import ConfigError
+from protocol.support.settings import ConfigError
 
 MIB = 1 << 20
 MEMORY_KEPT_MIN = 512 * MIB  # for the kernel and the daemons beside us

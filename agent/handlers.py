@@ -16,9 +16,7 @@ from agent.core.tasks import AcceptLaunch
 from agent.core.updates import AcknowledgeStatus, TellTasks, Told
 from agent.core.volumes import KeepVolume, RemoveVolume
 from agent.session import Session
-from protocol.decision import Refused
 from protocol.errors import Fault, Overloaded, UnknownMessage
-from protocol.ids import task_key
 from protocol.messages.agent import (
     AcknowledgeStatuses,
     AgentMessage,
@@ -32,6 +30,8 @@ from protocol.messages.agent import (
     ResizeTasks,
 )
 from protocol.messages.values import TaskStatus
+from protocol.model.ids import task_key
+from protocol.support.decision import Refused
 
 log = structlog.get_logger()
 

@@ -42,12 +42,12 @@ from agent.paths import Paths
 from observability.agent_metrics import AgentMetrics
 from observability.exporter import Exporter, serve
 from observability.logs import configure
-from protocol import flags
 from protocol.credentials import CredentialsError
-from protocol.descriptors import raise_descriptor_limit
 from protocol.errors import Broken, Fault, StorageLost
 from protocol.resources import format_resources, parse_resources
-from protocol.settings import ConfigError
+from protocol.support import flags
+from protocol.support.fd_limit import raise_descriptor_limit
+from protocol.support.settings import ConfigError
 from rlog.local import LocalLog, LocalLogConfig
 from rlog.store.pen import BRIEF_S, Pen
 

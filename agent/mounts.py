@@ -22,9 +22,9 @@ from agent.fetching.archive import Owner
 from agent.gathering import DIRECTORY, share_directory
 from agent.paths import Paths
 from agent.volumes import group_of, is_open_to_group, make_volume
-from protocol.containing import SECRETS
 from protocol.groups import members_of
 from protocol.messages.agent import Launch
+from protocol.model.container_validation import SECRETS
 
 SECRET_BYTES_MAX = 1 << 20
 OWNER = "work_dir"  # a link to that of the agent whose secrets these are

@@ -22,7 +22,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from protocol.ids import check_id
+from protocol.model.ids import check_id
 
 NO_DISKS: Mapping[str, str] = {}
 DEPTH_MAX = 64  # components of a path inside a sandbox

@@ -42,12 +42,12 @@ from agent.sandbox import mark_ended
 from agent.session import Session
 from agent.starter import Starter, amounts_of, outcome_of
 from agent.volumes import TooMuchInside, make_volume, wipe_volume
-from protocol.decision import Refused
 from protocol.errors import Overloaded, Unavailable
 from protocol.messages.agent import Launch
 from protocol.messages.executor import KillInExecutor, ShutdownExecutor
 from protocol.messages.values import Execution, TaskStatus, Volume
 from protocol.resources import EMPTY, format_resources
+from protocol.support.decision import Refused
 
 log = structlog.get_logger()
 

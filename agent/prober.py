@@ -18,7 +18,7 @@ from agent.core.tallies import timeout_of
 from agent.probes import AgentProbe
 from protocol.errors import Unavailable
 from protocol.messages.values import Check, CheckKind
-from protocol.publishing import find_published
+from protocol.model.port_mappings import find_published
 
 log = structlog.get_logger()
 

@@ -15,7 +15,7 @@ from agent.disk.usage import measure
 from agent.fetching.archive import Owner
 from agent.paths import Paths, Sandbox
 from protocol.errors import Fault
-from protocol.permissions import USER, may_be
+from protocol.model.task_permissions import USER, may_be
 
 KEPT_MIN = 200  # ended sandboxes that stay whatever their age
 KEPT_MAX = 5000  # ended sandboxes that stay whatever their youth: a disk has only so many inodes

@@ -9,9 +9,6 @@ import structlog
 
 from agent.probes import AgentProbe
 from protocol.codecs.agent import decode_agent_message, encode_agent_message
-from protocol.handshake import LinkIdentity
-from protocol.links import LinkPace
-from protocol.master_links import MasterLinks
 from protocol.messages.agent import (
     AgentMessage,
     AgentRefused,
@@ -24,7 +21,10 @@ from protocol.messages.agent import (
     VolumeReports,
 )
 from protocol.messages.values import TaskStatus
-from protocol.peer import Peer
+from protocol.security.handshake import LinkIdentity
+from protocol.transport.connection import Peer
+from protocol.transport.master_connections import MasterLinks
+from protocol.transport.reconnecting_client import LinkPace
 
 log = structlog.get_logger()
 

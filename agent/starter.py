@@ -47,9 +47,9 @@ from protocol.errors import Unavailable
 from protocol.groups import members_of
 from protocol.messages.agent import Launch
 from protocol.messages.values import TaskDescription, TaskReason
-from protocol.permissions import find_forbidden
-from protocol.publishing import settle_published
-from protocol.ranges import Ranges
+from protocol.model.port_mappings import settle_published
+from protocol.model.ranges import Ranges
+from protocol.model.task_permissions import find_forbidden
 from protocol.resources import Resources
 
 log = structlog.get_logger()

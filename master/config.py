@@ -6,7 +6,7 @@ from typing import Annotated, ClassVar, Literal
 import msgspec
 
 from master.core import versions
-from protocol.settings import load_settings
+from protocol.support.settings import load_settings
 from rlog.member import Count, MemberConfig, Seconds
 
 SECOND_NS = 1_000_000_000

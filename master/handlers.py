@@ -30,11 +30,9 @@ from master.portions import Portions
 from master.probes import MasterProbe
 from master.sessions import Link, Sessions
 from protocol.codecs.agent import decode_agent_message
+from protocol.codecs.fast_path import KEEP
 from protocol.codecs.framework import decode_framework_message
-from protocol.decision import Refused
-from protocol.envelopes import KEEP
 from protocol.errors import Fault, Malformed, NotLeader
-from protocol.ids import AgentId, FrameworkId, TaskId
 from protocol.messages import framework as framework_wire
 from protocol.messages.agent import (
     AgentRefused,
@@ -67,6 +65,8 @@ from protocol.messages.framework import (
 )
 from protocol.messages.framework import ResizeTask as ResizeCall
 from protocol.messages.link import Leader
+from protocol.model.ids import AgentId, FrameworkId, TaskId
+from protocol.support.decision import Refused
 from rlog.answers import Outcome, Submit, reason_of
 from rlog.commands import OWED
 from rlog.requests import SpaceReceiver

@@ -15,12 +15,12 @@ from master.master import Master
 from observability.logs import configure
 from observability.master_metrics import MasterMetrics
 from observability.projections import ClusterTotals, Holding, Share
-from protocol import flags
-from protocol.descriptors import raise_descriptor_limit
-from protocol.ids import FrameworkId
-from protocol.links import parse_address
-from protocol.quantities import amounts_of
-from protocol.settings import ConfigError
+from protocol.model.ids import FrameworkId
+from protocol.model.quantities import amounts_of
+from protocol.support import flags
+from protocol.support.fd_limit import raise_descriptor_limit
+from protocol.support.settings import ConfigError
+from protocol.transport.reconnecting_client import parse_address
 from rlog.daemon import Exporter, flags_of, give_up, run_member, serve_until_stopped
 from rlog.snapshots.fork import ForkingDumper
 from rlog.store.pen import BRIEF_S, Pen

@@ -19,9 +19,9 @@ from master.registrar import Registrar
 from master.sessions import Sessions
 from protocol.credentials import Credentials, load_credentials
 from protocol.errors import Fault
-from protocol.handshake import LinkIdentity
 from protocol.messages.link import LinkRole
-from protocol.server import Server
+from protocol.security.handshake import LinkIdentity
+from protocol.transport.server import Server
 from rlog.loop import Loop
 from rlog.operators.copying import LogCopier
 from rlog.operators.operators import LogDesk, list_members

@@ -19,11 +19,8 @@ from master.core.state import State
 from master.probes import MasterProbe
 from master.requests import command_of
 from master.sessions import Link
-from protocol.changes import Change
 from protocol.codecs.operator import decode_operator_message, encode_operator_message
-from protocol.decision import Refused
 from protocol.errors import Fault, Malformed
-from protocol.ids import AgentId
 from protocol.messages.link import Leader
 from protocol.messages.operator import (
     Agents,
@@ -63,6 +60,9 @@ from protocol.messages.operator import (
     Volumes,
     Windows,
 )
+from protocol.model.ids import AgentId
+from protocol.model.operator_calls import Change
+from protocol.support.decision import Refused
 from protocol.views import List, Look
 from rlog.answers import Outcome, Submit, reason_of
 from rlog.operators.operators import LogDesk, LogQuestion, failed

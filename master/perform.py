@@ -34,8 +34,8 @@ from master.core.effects import (
 from master.probes import MasterProbe
 from master.sessions import Link, Sessions
 from protocol.codecs.agent import encode_agent_message
+from protocol.codecs.fast_path import KEPT
 from protocol.codecs.framework import encode_framework_message
-from protocol.envelopes import KEPT
 from protocol.messages import agent as wire
 from protocol.messages.agent import (
     AcknowledgeStatuses,

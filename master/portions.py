@@ -7,8 +7,8 @@ from master.core.effects import TellRest
 from master.core.machine import Command
 from master.core.tasks.tasks import ReconcileTasks
 from master.sessions import Link, Sessions
-from protocol.decision import Refused
 from protocol.errors import Fault
+from protocol.support.decision import Refused
 from rlog.answers import Outcome, Submit
 from rlog.commands import OWED
 

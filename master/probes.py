@@ -2,8 +2,8 @@
 
 from typing import Protocol
 
-from protocol.ids import AgentId
 from protocol.messages.agent import FrameworkUsage
+from protocol.model.ids import AgentId
 from rlog.probes import LogProbe, LoopProbe, SilentLogProbe, SilentLoopProbe
 
 

@@ -13,9 +13,9 @@ from master.core.machine import Command, Machine
 from master.core.reasons import Reason
 from master.core.state import State
 from master.entries import decode_entry, encode_entry
-from protocol.decision import Refused
 from protocol.errors import CorruptLog, Malformed
-from protocol.handshake import no_id
+from protocol.security.handshake import no_id
+from protocol.support.decision import Refused
 from rlog.versions import Slowest, mark, needed_by, nobody, object_to, unmark
 
 

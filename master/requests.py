@@ -15,8 +15,6 @@ from master.core.shares.roles import SetWeight
 from master.core.tasks.resizes import ResizeTask
 from master.core.tasks.tasks import KillByOperator
 from master.sessions import Link
-from protocol.changes import Change, DutyChange
-from protocol.ids import AgentId, FrameworkId, TaskId
 from protocol.messages.framework import Reserve
 from protocol.messages.operator import ActivateAgent as ActivateCall
 from protocol.messages.operator import (
@@ -38,7 +36,9 @@ from protocol.messages.operator import SetPolicy as SetPolicyCall
 from protocol.messages.operator import SetQuota as SetQuotaCall
 from protocol.messages.operator import SetWeight as SetWeightCall
 from protocol.messages.operator import UnreserveByOperator as UnreserveCall
-from protocol.quantities import amounts_of
+from protocol.model.ids import AgentId, FrameworkId, TaskId
+from protocol.model.operator_calls import Change, DutyChange
+from protocol.model.quantities import amounts_of
 
 
 def command_of(request: Change, peer: Link) -> Command:

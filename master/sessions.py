@@ -3,11 +3,11 @@
 from collections.abc import Callable
 from typing import Generic, Protocol, TypeVar
 
-from protocol.ids import AgentId, FrameworkId
+from protocol.model.ids import AgentId, FrameworkId
 
 
 class Link(Protocol):
-    """What the master's shell uses of a `protocol.peer.Peer`."""
+    """What the master's shell uses of a `protocol.transport.connection.Peer`."""
 
     @property
     def name(self) -> str: ...

@@ -5,7 +5,7 @@ from collections.abc import Iterable
 from typing import Protocol
 
 from protocol.messages.values import Attribute, Constraint
-from protocol.patterns import fault_of, matches
+from protocol.model.patterns import fault_of, matches
 
 HOSTNAME, AGENT = "hostname", "agent"  # what every agent has without saying so
 NUMBER = re.compile(r"(\d{1,15})(?:\.(\d{1,3}))?", re.ASCII)

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from functools import lru_cache
 from typing import TypeVar
 
-from protocol.ranges import (
+from protocol.model.ranges import (
     Ranges,
     arrange_ranges,
     first_of_ranges,

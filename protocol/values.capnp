@@ -103,7 +103,7 @@ struct Image {                    # the root file system that a task runs in
 }
 struct HostPath { source @0 :Text; path @1 :Text; isReadOnly @2 :Bool; }   # of the machine; path: inside, empty: the same
 struct ProcessLimit { name @0 :Text; soft @1 :UInt64; hard @2 :UInt64; }   # of each process: NOFILE, CORE, …; the largest number: none
-struct Isolation {                # what a task wants of its walls; what opens them must be allowed by its agent (protocol/permissions.py)
+struct Isolation {                # what a task wants of its walls; what opens them must be allowed by its agent (protocol/model/task_permissions.py)
   capabilities @0 :List(Text);    # of the machine's root, such as NET_ADMIN
   isUnfiltered @1 :Bool;          # no call to the kernel is forbidden
   isRootWritable @2 :Bool;        # the machine's files may be changed

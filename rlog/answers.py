@@ -3,8 +3,8 @@
 from collections.abc import Callable
 from typing import Any, Protocol, TypeAlias, TypeVar
 
-from protocol.decision import Refused
 from protocol.errors import Fault, NotLeader, Overloaded
+from protocol.support.decision import Refused
 
 Outcome: TypeAlias = object  # a reply, None, Refused or a Fault
 C_contra = TypeVar("C_contra", contravariant=True)

@@ -5,7 +5,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any, Generic
 
-from protocol.records import record
+from protocol.support.records import record
 from rlog.machine import C
 
 Done = Callable[[Any], None]

@@ -12,7 +12,7 @@ import structlog
 import uvloop
 
 from protocol.errors import Broken, CorruptLog, Fault, NewerLog
-from protocol.settings import ConfigError
+from protocol.support.settings import ConfigError
 from rlog.heap import keep_memory
 from rlog.member import MemberConfig
 from rlog.serving import ServedMember

@@ -6,8 +6,8 @@ from typing import Generic
 
 import structlog
 
-from protocol.decision import Refused
 from protocol.errors import Fault
+from protocol.support.decision import Refused
 from rlog.commands import Queued
 from rlog.machine import C, E, F, Machine, R, S
 from rlog.outbox import Answer

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from typing import Any, Generic
 
 from protocol.errors import Diverged
-from protocol.records import record
+from protocol.support.records import record
 from rlog.log import Committed, Log
 from rlog.machine import E, Machine, S
 from rlog.snapshots.garbage import uncollected

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from typing import Protocol
 
 from protocol.errors import Broken
-from protocol.records import record
+from protocol.support.records import record
 
 
 @record

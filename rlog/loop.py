@@ -8,8 +8,8 @@ from typing import Generic, TypeVar
 
 import structlog
 
-from protocol.decision import Refused
 from protocol.errors import Broken, Diverged, Fault, NotLeader, Overloaded
+from protocol.support.decision import Refused
 from rlog.commands import CommandQueue, Done, LoopLimits, Queued
 from rlog.deciding import Decided, Decider
 from rlog.fold import Flight, Fold

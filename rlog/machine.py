@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import Protocol, TypeVar
 
-from protocol.decision import Decision, Refused
+from protocol.support.decision import Decision, Refused
 
 
 class Stamped(Protocol):

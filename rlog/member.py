@@ -5,10 +5,10 @@ from typing import Annotated, ClassVar, Literal, Self
 import msgspec
 
 from protocol.credentials import Credentials
-from protocol.descriptors import bound_connections
-from protocol.links import parse_address
-from protocol.server import ServerConfig
-from protocol.settings import ConfigError
+from protocol.support.fd_limit import bound_connections
+from protocol.support.settings import ConfigError
+from protocol.transport.reconnecting_client import parse_address
+from protocol.transport.server import ServerConfig
 from rlog.config import LogConfig
 from rlog.spaces.records import SpaceLimits
 from rlog.versions import FIRST

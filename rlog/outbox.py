@@ -7,7 +7,7 @@ from typing import Generic
 import structlog
 
 from protocol.errors import Fault
-from protocol.records import record
+from protocol.support.records import record
 from rlog.commands import Done
 from rlog.machine import F
 from rlog.probes import LoopProbe

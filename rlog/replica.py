@@ -7,8 +7,8 @@ from collections.abc import Callable, Iterable
 import structlog
 
 from protocol.errors import Broken, CorruptLog, DiskFull, Diverged, NotLeader
-from protocol.handshake import Admit, LinkIdentity
-from protocol.peer import Receiver
+from protocol.security.handshake import Admit, LinkIdentity
+from protocol.transport.connection import Receiver
 from rlog.config import LogConfig
 from rlog.log import Committed, LogReader
 from rlog.messages import Appended, RaftMessage

@@ -7,8 +7,8 @@ from typing import Any, Protocol
 
 import structlog
 
-from protocol.decision import Refused
 from protocol.errors import Fault
+from protocol.support.decision import Refused
 from rlog.allowance import LEASES, Allowance, count_changed, count_read
 from rlog.answers import Outcome, Submit, reason_of
 from rlog.spaces.commands import ChangeSpace

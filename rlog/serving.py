@@ -7,9 +7,9 @@ from typing import Any, Generic, Protocol, TypeVar
 import structlog
 
 from protocol.errors import Broken
-from protocol.links import parse_address
 from protocol.messages.link import Leader
-from protocol.server import Server
+from protocol.transport.reconnecting_client import parse_address
+from protocol.transport.server import Server
 from rlog.loop import Loop
 from rlog.machine import Stamped
 from rlog.member import MemberConfig

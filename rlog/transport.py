@@ -9,10 +9,10 @@ from typing import Protocol, TypeVar
 import structlog
 
 from protocol.errors import Malformed
-from protocol.handshake import LinkIdentity
-from protocol.links import Link, LinkPace
 from protocol.messages.link import Hello, Leader, LinkRefused, LinkRole
-from protocol.peer import Peer
+from protocol.security.handshake import LinkIdentity
+from protocol.transport.connection import Peer
+from protocol.transport.reconnecting_client import Link, LinkPace
 from rlog.config import LogConfig
 from rlog.messages import AppendEntries, InstallSnapshot, RaftMessage, RequestVote
 from rlog.quick_codec import decode_message, encode_message

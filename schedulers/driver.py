@@ -10,9 +10,6 @@ from typing import TypeVar
 
 from protocol.codecs.framework import decode_framework_message, encode_framework_message
 from protocol.errors import Denied, UnknownMessage
-from protocol.links import LinkPace
-from protocol.logs import log
-from protocol.master_links import MasterLinks
 from protocol.messages.framework import (
     Accept,
     AcknowledgeOperations,
@@ -39,7 +36,10 @@ from protocol.messages.framework import (
     Updates,
 )
 from protocol.messages.values import OperationState, OperationStatus, TaskState, TaskStatus
-from protocol.peer import Peer
+from protocol.support.library_logging import log
+from protocol.transport.connection import Peer
+from protocol.transport.master_connections import MasterLinks
+from protocol.transport.reconnecting_client import LinkPace
 from schedulers.calls import Call, Calls, operation_key
 from schedulers.framework import Framework, Scheduler
 from schedulers.offers import OffersInHand

@@ -27,7 +27,7 @@ from protocol.messages.executor import (
     SubscribeExecutor,
 )
 from protocol.messages.values import TaskDescription, TaskState
-from protocol.streams import read_content
+from protocol.transport.streams import read_content
 
 SOCKET = "executor.sock"
 AGAIN_S_MIN, AGAIN_S_MAX = 0.05, 2.0  # between attempts to reach the agent

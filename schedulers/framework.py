@@ -9,7 +9,6 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from protocol.credentials import Credentials, load_credentials
-from protocol.handshake import LinkIdentity
 from protocol.messages.framework import (
     ClusterView,
     InverseOffer,
@@ -22,6 +21,7 @@ from protocol.messages.framework import (
 )
 from protocol.messages.link import LinkRole
 from protocol.messages.values import Label, OperationStatus, TaskStatus
+from protocol.security.handshake import LinkIdentity
 
 if TYPE_CHECKING:
     from schedulers.driver import Driver

@@ -2,10 +2,10 @@
 
 import random
 
+from protocol.codecs.fast_path import KEEP, KEPT
 from protocol.codecs.framework import decode_framework_message
-from protocol.envelopes import KEEP, KEPT
-from protocol.links import LinkPace
 from protocol.messages.framework import Kept
+from protocol.transport.reconnecting_client import LinkPace
 from rlog.client import keeper
 from rlog.client.asking import DEADLINE_S, Asking, Door, Refusal
 from rlog.client.keeper import Held

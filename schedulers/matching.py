@@ -6,7 +6,7 @@ from dataclasses import dataclass, field, replace
 from protocol.constraints import format_constraints, is_admitted
 from protocol.messages.framework import Offer, Want
 from protocol.messages.values import Constraint
-from protocol.quantities import listed_quantities
+from protocol.model.quantities import listed_quantities
 from protocol.resources import (
     EMPTY,
     Resources,

@@ -19,7 +19,7 @@ from agent.containerizer.isolation import name_tree
 from agent.containerizer.native import NativeContainerizer
 from agent.containerizer.oci.containerizer import OciContainerizer
 from agent.containerizer.processes import read_stat
-from protocol.capabilities import CAPABILITIES
+from protocol.model.capabilities import CAPABILITIES
 from quorate.cli.dev.processes import remove_cgroups
 from tests.runtimes import find_runtime
 

@@ -7,8 +7,8 @@ from contextlib import asynccontextmanager
 from protocol.credentials import load_credentials
 from protocol.messages.framework import Offer
 from protocol.messages.values import TaskDescription, TaskStatus
+from protocol.model.task import is_ended
 from protocol.resources import Resources, sum_resources
-from protocol.states import is_ended
 from schedulers import Driver, Framework, Scheduler
 from tests.clusters import WAIT_S_MAX, Cluster
 

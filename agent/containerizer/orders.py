@@ -3,7 +3,7 @@
 from agent.containerizer.containerizer import ContainerSpec
 from agent.containerizer.isolation import Isolation
 from agent.containerizer.records import Order
-from protocol.capabilities import CAPABILITIES
+from protocol.model.capabilities import CAPABILITIES
 
 
 def order_of(spec: ContainerSpec, chosen: Isolation, cpus: str) -> Order:

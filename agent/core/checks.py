@@ -11,8 +11,8 @@ from agent.core.state import State
 from agent.core.tallies import Tally, ask, judge, sum_up
 from agent.core.updates import Outcome, next_status, plan_retry
 from protocol.checks import describe_check
-from protocol.decision import Decision
 from protocol.messages.values import Check, TaskReason, Verdict
+from protocol.support.decision import Decision
 
 ASKED_MAX = 64  # in one decision; the others are due at once again
 PENDING_MAX = 8  # statuses of one launch without acknowledgement; beyond it none tells of checks

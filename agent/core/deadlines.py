@@ -4,8 +4,8 @@ from agent.core import checks, executors, fences, updates
 from agent.core.kills import kill_of, kill_together
 from agent.core.state import State
 from agent.core.updates import Outcome
-from protocol.decision import Decision
 from protocol.messages.values import TaskReason
+from protocol.support.decision import Decision
 
 SECOND_NS = 1_000_000_000
 KILLS_MAX = 256  # in one decision; the others are due at once again

@@ -3,8 +3,8 @@
 from protocol.messages.agent import Launch, VolumeReport
 from protocol.messages.executor import ExecutorMessage
 from protocol.messages.values import TaskStatus, Volume
-from protocol.records import record
 from protocol.resources import Resources
+from protocol.support.records import record
 
 
 @record

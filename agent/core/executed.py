@@ -8,9 +8,9 @@ from agent.core.kills import destroy
 from agent.core.records import TaskRecord
 from agent.core.state import State
 from agent.core.updates import next_status
-from protocol.ids import task_key
 from protocol.messages.agent import Launch
 from protocol.messages.values import TaskReason, TaskState, TaskStatus
+from protocol.model.ids import task_key
 from protocol.resources import Resources, sum_resources
 
 

@@ -11,9 +11,9 @@ from agent.core.records import TaskRecord
 from agent.core.state import State
 from agent.core.tasks import end_task
 from agent.core.updates import Outcome, next_status, plan_retry
-from protocol.decision import Decision, Refused
 from protocol.messages.executor import ExecutorAcknowledge, ExecutorStatus, LaunchInExecutor
 from protocol.messages.values import TaskReason, TaskState, TaskStatus
+from protocol.support.decision import Decision, Refused
 
 SILENCE_NS_MAX = 60_000_000_000  # an executor that does not subscribe for so long is ended
 OVERDUE_NS = 500_000_000  # beyond the grace; then a task's executor is ended with it, at once

@@ -10,8 +10,8 @@ from dataclasses import dataclass
 from agent.core.kills import AcceptKill, kill_of
 from agent.core.state import State
 from agent.core.updates import Outcome
-from protocol.decision import Decision
 from protocol.messages.values import TaskReason
+from protocol.support.decision import Decision
 
 
 @dataclass(frozen=True, slots=True)

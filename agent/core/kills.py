@@ -10,11 +10,11 @@ from agent.core.reasons import Reason
 from agent.core.records import KillIntent, TaskRecord
 from agent.core.state import State
 from agent.core.updates import Decided, Outcome, next_status, plan_retry
-from protocol.decision import Decision, Refused
 from protocol.groups import members_of
-from protocol.ids import task_key
 from protocol.messages.agent import Kill, Launch
 from protocol.messages.values import TaskReason, TaskState, TaskStatus, Verdict
+from protocol.model.ids import task_key
+from protocol.support.decision import Decision, Refused
 
 GRACE_NS_MAX = 3600 * 1_000_000_000  # an hour: who needs longer should not call it a kill
 # Ended for these: failed.

@@ -5,8 +5,8 @@ from dataclasses import dataclass
 from agent.core.kills import decide_kill, kill_of
 from agent.core.state import State
 from agent.core.updates import Outcome, find_live
-from protocol.decision import Refused
 from protocol.messages.values import TaskReason
+from protocol.support.decision import Refused
 
 AT_ONCE_NS = 1  # whoever is asked politely goes on writing
 

@@ -2,10 +2,10 @@
 
 from dataclasses import dataclass, field
 
-from protocol.ids import TaskKey, task_key
 from protocol.messages.agent import Launch
 from protocol.messages.values import TaskDescription, TaskReason, TaskStatus
-from protocol.states import is_ended
+from protocol.model.ids import TaskKey, task_key
+from protocol.model.task import is_ended
 
 
 @dataclass(frozen=True, slots=True)

@@ -18,8 +18,8 @@ from agent.core.state import State
 from agent.core.tasks import ContainerEnded, ContainerStarted, decide_started, ended_status
 from agent.core.updates import Outcome, next_status
 from agent.core.volumes import unfinished
-from protocol.decision import Decision, Refused
 from protocol.messages.values import TaskReason, TaskState
+from protocol.support.decision import Decision, Refused
 
 
 @dataclass(frozen=True, slots=True)

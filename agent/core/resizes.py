@@ -7,11 +7,11 @@ from agent.core.events import StateChanged
 from agent.core.reasons import Reason
 from agent.core.state import State
 from agent.core.updates import Outcome, next_status, plan_retry
-from protocol.decision import Decision, Refused
-from protocol.ids import task_key
 from protocol.messages.agent import Resize
 from protocol.messages.values import TaskReason
+from protocol.model.ids import task_key
 from protocol.resources import EMPTY, Resources, format_resources
+from protocol.support.decision import Decision, Refused
 
 PENDING_MAX = 8  # statuses of one launch without acknowledgement; beyond it none is resized
 

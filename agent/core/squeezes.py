@@ -6,8 +6,8 @@ from agent.core.effects import SendStatuses
 from agent.core.events import StateChanged
 from agent.core.state import State
 from agent.core.updates import Outcome, next_status, plan_retry
-from protocol.decision import Decision
 from protocol.messages.values import TaskReason
+from protocol.support.decision import Decision
 
 PENDING_MAX = 8  # statuses of one launch without acknowledgement; beyond it none tells of this
 

@@ -7,8 +7,8 @@ from agent.core.events import StateChanged
 from agent.core.reasons import Reason
 from agent.core.state import State
 from agent.core.updates import Outcome, find_live, next_status, plan_retry
-from protocol.decision import Decision, Refused
 from protocol.messages.values import TaskReason, TaskState
+from protocol.support.decision import Decision, Refused
 
 
 @dataclass(frozen=True, slots=True)

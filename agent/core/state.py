@@ -4,8 +4,8 @@ from dataclasses import dataclass, field
 
 from agent.core.records import TaskRecord
 from agent.core.tallies import Tally
-from protocol.ids import TaskKey
 from protocol.messages.values import Volume
+from protocol.model.ids import TaskKey
 
 TASKS_MAX = 2048  # live and not yet acknowledged launches; all fit one registration
 VOLUMES_MAX = 1000  # all fit one registration

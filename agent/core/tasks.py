@@ -22,13 +22,13 @@ from agent.core.records import TaskRecord
 from agent.core.state import TASKS_MAX, State
 from agent.core.updates import Decided, Outcome, find_live, next_status, plan_retry
 from agent.core.volumes import fault_of_mounts
-from protocol.containing import fault_of_container, fault_of_places
-from protocol.decision import Decision, Refused
-from protocol.ids import check_id, task_key
 from protocol.messages.agent import Launch
 from protocol.messages.executor import LaunchInExecutor
 from protocol.messages.values import TaskReason, TaskState, TaskStatus
-from protocol.publishing import fault_of_network
+from protocol.model.container_validation import fault_of_container, fault_of_places
+from protocol.model.ids import check_id, task_key
+from protocol.model.port_mappings import fault_of_network
+from protocol.support.decision import Decision, Refused
 
 SIGNAL_MAX = 64
 

@@ -8,10 +8,10 @@ from agent.core.reasons import Reason
 from agent.core.records import TaskRecord
 from agent.core.state import FORGOTTEN_MAX, State
 from agent.core.tallies import begin_tallies
-from protocol.decision import Decision, Refused
 from protocol.messages.agent import StatusAcknowledgement
 from protocol.messages.values import TaskReason, TaskState, TaskStatus, Volume
-from protocol.wording import escape
+from protocol.support.decision import Decision, Refused
+from protocol.support.text import escape
 
 RETRY_NS = 5_000_000_000
 MESSAGE_CHARS_MAX = 500  # a registration with every task still fits one frame

@@ -13,11 +13,11 @@ from agent.core.events import VolumeDropped, VolumeKept, VolumeWiped
 from agent.core.reasons import Reason
 from agent.core.state import VOLUMES_MAX, State
 from agent.core.updates import Outcome
-from protocol.decision import Decision, Refused
 from protocol.groups import members_of
-from protocol.ids import check_id
 from protocol.messages.agent import Launch, VolumeReport
 from protocol.messages.values import Volume, VolumeState
+from protocol.model.ids import check_id
+from protocol.support.decision import Decision, Refused
 
 
 @dataclass(frozen=True, slots=True)

@@ -15,7 +15,6 @@ from agent.core.state import State
 from agent.executors.door import listen, make_key, token_of
 from agent.paths import Paths
 from protocol.codecs.executor import decode_executor_message, encode_executor_message
-from protocol.decision import Refused
 from protocol.errors import Fault, Malformed, UnknownMessage
 from protocol.messages.agent import PassedNote
 from protocol.messages.executor import (
@@ -25,7 +24,8 @@ from protocol.messages.executor import (
     ExecutorSubscribed,
     SubscribeExecutor,
 )
-from protocol.streams import read_content
+from protocol.support.decision import Refused
+from protocol.transport.streams import read_content
 
 log = structlog.get_logger()
 

@@ -18,10 +18,10 @@ from agent.fetching.transfer import Transfer, check_digest, length_of, text_of
 from agent.fetching.unpacking import Kind, unpack_apart
 from agent.fetching.web import SCHEMES, PageError, Web, WebPolicy
 from agent.paths import split_inside
-from protocol.digests import parse_digest
 from protocol.errors import Fault
 from protocol.messages.values import Uri
-from protocol.uris import conceal_secrets
+from protocol.model.digests import parse_digest
+from protocol.model.uris import conceal_secrets
 
 CACHE_TRIES = 3  # what is damaged is fetched anew
 NOT_MODIFIED = 304

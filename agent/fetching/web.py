@@ -22,7 +22,7 @@ import psutil
 
 from agent.fetching.cancellation import Cancellation
 from agent.fetching.names import find_addresses
-from protocol.uris import conceal_secrets
+from protocol.model.uris import conceal_secrets
 
 SCHEMES = ("http", "https")
 STALL_S = 60.0  # a server that is silent for so long is given up

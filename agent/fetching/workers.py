@@ -8,7 +8,7 @@ from typing import TypeVar
 from agent.core.state import TASKS_MAX
 from agent.fetching.places import Owner, Places
 from agent.fetching.transfer import Transfer
-from protocol.descriptors import bound_connections
+from protocol.support.fd_limit import bound_connections
 
 LOOK_S = 2.0  # between two looks how much has come
 SLOW_BYTES = 128 << 10  # who gets less in that time is in nobody's way

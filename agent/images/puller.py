@@ -22,7 +22,7 @@ from agent.images.registry import Registry
 from agent.images.sources import Source
 from agent.images.store import Image, ImageStore
 from protocol.messages.values import Uri
-from protocol.uris import conceal_secrets
+from protocol.model.uris import conceal_secrets
 
 PACKED = "image"  # what the file of an archive is called here
 

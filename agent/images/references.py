@@ -11,8 +11,8 @@ import re
 from dataclasses import dataclass
 from enum import Enum
 
-from protocol.digests import KIND, parse_digest
-from protocol.permissions import directory_of
+from protocol.model.digests import KIND, parse_digest
+from protocol.model.task_permissions import directory_of
 
 REPOSITORY = re.compile(
     r"[a-z0-9]+(?:(?:\.|_{1,2}|-+)[a-z0-9]+)*(?:/[a-z0-9]+(?:[._-]+[a-z0-9]+)*)*"

@@ -32,7 +32,7 @@ from agent.images.manifests import (
     decode,
 )
 from agent.images.sources import Source
-from protocol.digests import parse_digest
+from protocol.model.digests import parse_digest
 
 MakeDirectory = Callable[[str], None]
 

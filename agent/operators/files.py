@@ -17,7 +17,6 @@ from agent.core.state import State
 from agent.paths import Paths, Sandbox, open_inside, split_inside
 from protocol.codecs.operator import encode_operator_message
 from protocol.errors import Fault
-from protocol.ids import task_key
 from protocol.messages.operator import (
     Failed,
     FileChunk,
@@ -28,7 +27,8 @@ from protocol.messages.operator import (
     ReadFile,
 )
 from protocol.messages.values import Volume
-from protocol.peer import Peer
+from protocol.model.ids import task_key
+from protocol.transport.connection import Peer
 
 log = structlog.get_logger()
 

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from agent.containerizer.containerizer import Visit
 from protocol.codecs.operator import encode_operator_message
 from protocol.messages.operator import StreamEnded, StreamInput, StreamOutput
-from protocol.peer import Peer
+from protocol.transport.connection import Peer
 
 CREDIT_BYTES = 256 << 10  # on their way in one direction; protocol/operator.capnp promises it
 CHUNK_BYTES = 64 << 10

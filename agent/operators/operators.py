@@ -15,7 +15,6 @@ from agent.usage.series import Series
 from agent.usage.statistics import answer_usage
 from protocol.codecs.operator import decode_operator_message, encode_operator_message
 from protocol.errors import Unavailable
-from protocol.ids import task_key
 from protocol.messages.link import Leader
 from protocol.messages.operator import (
     AttachToTask,
@@ -28,7 +27,8 @@ from protocol.messages.operator import (
     StreamEnded,
     StreamInput,
 )
-from protocol.peer import Peer
+from protocol.model.ids import task_key
+from protocol.transport.connection import Peer
 
 log = structlog.get_logger()
 

@@ -15,10 +15,10 @@ from agent.paths import Paths
 from agent.probes import AgentProbe
 from agent.session import Session
 from agent.usage.series import Series
-from protocol.ids import task_key
 from protocol.messages.agent import AgentUsage, FrameworkUsage
 from protocol.messages.operator import ListUsage, TaskUsage, Usages
 from protocol.messages.values import CONTAINER_USAGE_UNSET, ContainerUsage
+from protocol.model.ids import task_key
 
 log = structlog.get_logger()
 

@@ -32,11 +32,11 @@ from master.core.offers.touched import AgentsTouched
 from master.core.settings import Settings
 from master.core.soft import AlarmSet, SoftEvent
 from master.core.validity import weigh_description
-from protocol.decision import Decision, Refused
-from protocol.ids import AgentId, FrameworkId, OfferId
 from protocol.messages.agent import Kill, Launch, Resize, StatusAcknowledgement
 from protocol.messages.framework import InverseOffer, Offer, Recall, Subscribed, Transacted
 from protocol.messages.values import OperationStatus, TaskStatus, Volume
+from protocol.model.ids import AgentId, FrameworkId, OfferId
+from protocol.support.decision import Decision, Refused
 from rlog.spaces.commands import SpaceReply, SpaceTouched
 
 ITEMS_MAX = 500  # of one effect, so that its frame stays small

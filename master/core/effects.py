@@ -7,7 +7,6 @@ link, drops them: `tick` and `reconcile` find what is outstanding again.
 from typing import TypeAlias
 
 from master.core.records import Zone
-from protocol.ids import AgentId, FrameworkId, OfferId
 from protocol.messages.agent import (
     AgentRegistered,
     Kill,
@@ -18,7 +17,8 @@ from protocol.messages.agent import (
 )
 from protocol.messages.framework import ClusterView, InverseOffer, Note, Offer, Recall
 from protocol.messages.values import OperationStatus, TaskStatus, Volume
-from protocol.records import record
+from protocol.model.ids import AgentId, FrameworkId, OfferId
+from protocol.support.records import record
 from rlog.spaces.commands import SpaceTouched
 
 

@@ -32,10 +32,10 @@ from master.core.state import State, find_framework
 from master.core.tasks.tasks import draft_answers
 from master.core.tasks.updates import forget_removed, retire, trim_history
 from master.core.validity import check_subscribe, check_texts
-from protocol.decision import Decision, Refused
-from protocol.ids import FrameworkId, task_key
 from protocol.messages.framework import Subscribe, Subscribed
 from protocol.messages.values import TaskReason, TaskStatus
+from protocol.model.ids import FrameworkId, task_key
+from protocol.support.decision import Decision, Refused
 
 DOOMED_MAX = 2000  # tasks whose kills are ordered in one decision
 REMINDED_MAX = 1000  # updates without acknowledgement that are sent again in one

@@ -12,9 +12,9 @@ from master.core.shares.spare import excess_of, lent_offers, spare_of
 from master.core.state import State, charge, charge_role, charged_by_role, free_of, idle_of
 from master.core.tasks.updates import HISTORY_MAX, PENDING_MAX, REMOVED_HISTORY_MAX, REMOVED_MAX
 from master.core.validity import weigh_description
-from protocol.ids import task_key
+from protocol.model.ids import task_key
+from protocol.model.task import TERMINAL
 from protocol.resources import sum_resources
-from protocol.states import TERMINAL
 from rlog.spaces import invariants as spaces
 
 DEFAULTS = Settings()

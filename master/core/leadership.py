@@ -24,8 +24,8 @@ from master.core.state import State
 from master.core.tasks.orders import order_kill, order_launch, order_resize, order_updates
 from master.core.tasks.tasks import draft_answers
 from master.core.validity import format_duration
-from protocol.ids import AgentId, FrameworkId, TaskKey
 from protocol.messages.values import TaskState
+from protocol.model.ids import AgentId, FrameworkId, TaskKey
 from rlog.spaces.alarms import AlarmsTaken
 from rlog.spaces.commands import run_leases
 from rlog.spaces.resuming import floor_of, resume_at, resume_spaces

@@ -47,7 +47,7 @@ from master.core.tasks.notes import PassToExecutor, PassToFramework
 from master.core.tasks.resizes import ResizeTask
 from master.core.tasks.tasks import KillByOperator, KillTasks, ReconcileTasks
 from master.core.tasks.updates import AcknowledgeUpdates, UpdateStatuses
-from protocol.decision import Refused
+from protocol.support.decision import Refused
 from rlog.spaces.commands import APPLY as SPACE_EVENTS
 from rlog.spaces.commands import ChangeSpace
 from rlog.versions import needed_by

@@ -10,8 +10,8 @@ from master.core.events import ChangeAnswered
 from master.core.reasons import Reason
 from master.core.state import State
 from master.core.validity import check_texts
-from protocol.decision import Decision, Refused
-from protocol.ids import check_id
+from protocol.model.ids import check_id
+from protocol.support.decision import Decision, Refused
 
 
 @dataclass(frozen=True, slots=True)

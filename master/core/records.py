@@ -3,7 +3,6 @@
 from dataclasses import dataclass, field
 
 from master.core.holdings.records import Reservation, Volume, unreserved_of
-from protocol.ids import AgentId, FrameworkId, OfferId, TaskId, TaskKey, task_key
 from protocol.messages.values import (
     Attribute,
     Draw,
@@ -15,8 +14,9 @@ from protocol.messages.values import (
     TaskState,
     TaskStatus,
 )
+from protocol.model.ids import AgentId, FrameworkId, OfferId, TaskId, TaskKey, task_key
+from protocol.model.task import is_ended
 from protocol.resources import EMPTY, Resources
-from protocol.states import is_ended
 
 
 @dataclass(frozen=True, slots=True)

@@ -12,10 +12,10 @@ from master.core.offers.standing import StandingEvent
 from master.core.offers.touched import LookEvent
 from master.core.records import LENDING, Offer, Refusal, Zone
 from master.core.state import Soft, State
-from protocol.ids import AgentId, FrameworkId, OfferId
 from protocol.messages.framework import OfferFilter, Revocable
-from protocol.records import record
+from protocol.model.ids import AgentId, FrameworkId, OfferId
 from protocol.resources import EMPTY, Resources
+from protocol.support.records import record
 from rlog.spaces.alarms import AlarmsTaken
 from rlog.spaces.commands import LeaseRuns
 

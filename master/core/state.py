@@ -26,11 +26,11 @@ from master.core.records import (
     Window,
     Zone,
 )
-from protocol.decision import Refused
-from protocol.ids import AgentId, FrameworkId, OfferId, TaskKey
 from protocol.messages.framework import OfferFilter, Revocable
 from protocol.messages.values import Booking
+from protocol.model.ids import AgentId, FrameworkId, OfferId, TaskKey
 from protocol.resources import Resources, sum_resources
+from protocol.support.decision import Refused
 from rlog.spaces.alarms import Alarms
 from rlog.spaces.records import Spaces
 from rlog.versions import FIRST

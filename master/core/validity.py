@@ -9,17 +9,17 @@ from master.core.reasons import Reason
 from master.core.settings import DAY_NS, SECOND_NS, Settings
 from master.core.tasks.checks import check_checks
 from master.core.tasks.executions import check_execution
-from protocol.containing import fault_of_container, fault_of_places
-from protocol.decision import Refused
-from protocol.digests import parse_digest
-from protocol.ids import check_id
 from protocol.messages.agent import RegisterAgent
 from protocol.messages.framework import Subscribe
 from protocol.messages.values import Attribute, Label, TaskDescription, Uri
-from protocol.permissions import texts_of
-from protocol.publishing import fault_of_network
+from protocol.model.container_validation import fault_of_container, fault_of_places
+from protocol.model.digests import parse_digest
+from protocol.model.ids import check_id
+from protocol.model.port_mappings import fault_of_network
+from protocol.model.task_permissions import texts_of
+from protocol.model.uris import conceal_secrets
 from protocol.resources import DISKS, Resources, format_amount, format_resources, validate
-from protocol.uris import conceal_secrets
+from protocol.support.decision import Refused
 
 NAME_CHARACTERS_MAX = 256
 LABEL_CHARACTERS_MAX = 1024

@@ -19,7 +19,6 @@ from master.core.state import (
     shared_capacity,
     weight_of,
 )
-from protocol.ids import AgentId, FrameworkId, task_key
 from protocol.messages.operator import (
     AgentView,
     FrameworkView,
@@ -31,7 +30,8 @@ from protocol.messages.operator import (
     WindowView,
 )
 from protocol.messages.values import Quantity
-from protocol.quantities import listed_quantities
+from protocol.model.ids import AgentId, FrameworkId, task_key
+from protocol.model.quantities import listed_quantities
 from protocol.resources import EMPTY, Resources, dominant_share
 
 Amounts = dict[str, int]

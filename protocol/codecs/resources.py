@@ -2,11 +2,11 @@
 
 from typing import Any
 
-from protocol import schema
-from protocol.ranges import arrange_ranges
+from protocol.codecs import loader
+from protocol.model.ranges import arrange_ranges
 from protocol.resources import Resources
 
-_VALUES = schema.load("protocol/values.capnp")
+_VALUES = loader.load("protocol/values.capnp")
 _RESOURCES = _VALUES.Resources.schema.fields
 _RESOURCES__SCALARS = _RESOURCES["scalars"]
 _RESOURCES__RANGES = _RESOURCES["ranges"]
@@ -55,15 +55,15 @@ def read_resources(reader: Any) -> Resources:
 def write_resources(message: Resources, builder: Any) -> None:
     """Set the lists in the order of their names, so that equal resources give equal bytes."""
     if message.scalars:
-        schema.write_structs(
+        loader.write_structs(
             builder, _RESOURCES__SCALARS, sorted(message.scalars.items()), _write_scalar
         )
     if message.ranges:
-        schema.write_structs(
+        loader.write_structs(
             builder, _RESOURCES__RANGES, sorted(message.ranges.items()), _write_ranges
         )
     if message.sets:
-        schema.write_structs(builder, _RESOURCES__SETS, sorted(message.sets.items()), _write_items)
+        loader.write_structs(builder, _RESOURCES__SETS, sorted(message.sets.items()), _write_items)
 
 
 def _read_ranges(reader: Any) -> list[tuple[int, int]]:
@@ -79,7 +79,7 @@ def _write_scalar(entry: tuple[str, int], builder: Any) -> None:
 
 def _write_ranges(entry: tuple[str, tuple[tuple[int, int], ...]], builder: Any) -> None:
     builder._set_by_field(_RANGES__NAME, entry[0])
-    schema.write_structs(builder, _RANGES__RANGES, entry[1], _write_range)
+    loader.write_structs(builder, _RANGES__RANGES, entry[1], _write_range)
 
 
 def _write_range(entry: tuple[int, int], builder: Any) -> None:
@@ -89,4 +89,4 @@ def _write_range(entry: tuple[int, int], builder: Any) -> None:
 
 def _write_items(entry: tuple[str, tuple[str, ...]], builder: Any) -> None:
     builder._set_by_field(_ITEMS__NAME, entry[0])
-    schema.write_values(builder, _ITEMS__ITEMS, entry[1])
+    loader.write_values(builder, _ITEMS__ITEMS, entry[1])

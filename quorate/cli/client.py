@@ -13,10 +13,8 @@ from typing import Any, TypeVar
 import structlog
 import uvloop
 
-from protocol.client import OperatorClient
 from protocol.credentials import Credentials, CredentialsError, load_credentials
 from protocol.errors import Denied, Unavailable
-from protocol.handshake import LinkIdentity
 from protocol.messages.link import LinkRole
 from protocol.messages.operator import (
     Agents,
@@ -50,6 +48,8 @@ from protocol.messages.operator import (
     Volumes,
     Windows,
 )
+from protocol.security.handshake import LinkIdentity
+from protocol.transport.operator_client import OperatorClient
 from protocol.views import List
 from quorate.cli.target import CommandError, MisuseError, RefusedError, Target
 

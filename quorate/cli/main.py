@@ -8,7 +8,7 @@ import typer
 
 from master.ctl.log import history
 from master.ctl.tasks import busy
-from protocol.flags import Yes
+from protocol.support.flags import Yes
 from quorate.cli.commands import masters
 from quorate.cli.commands.agent import commands as agents
 from quorate.cli.commands.agent import maintenance

@@ -6,7 +6,7 @@ from typing import Annotated, Literal, TypeAlias
 
 import typer
 
-from protocol.flags import gathered_by
+from protocol.support.flags import gathered_by
 from quorate.cli.target import Target, find_target
 
 FindTarget: TypeAlias = Callable[[], Target]

@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 from typing import ClassVar
 
-from protocol.settings import load_settings
+from protocol.support.settings import load_settings
 from rlog.alone.core import versions
 from rlog.member import MemberConfig
 

@@ -10,10 +10,10 @@ from prometheus_client import CollectorRegistry
 
 from observability.log_metrics import LogMetrics
 from observability.logs import configure
-from protocol import flags
-from protocol.descriptors import raise_descriptor_limit
-from protocol.links import parse_address
-from protocol.settings import ConfigError
+from protocol.support import flags
+from protocol.support.fd_limit import raise_descriptor_limit
+from protocol.support.settings import ConfigError
+from protocol.transport.reconnecting_client import parse_address
 from rlog.alone.config import LoneConfig, load_config
 from rlog.alone.member import LoneMember
 from rlog.daemon import Exporter, flags_of, give_up, run_member, serve_until_stopped

@@ -7,10 +7,10 @@ from functools import partial
 
 from protocol.credentials import Credentials, load_credentials
 from protocol.errors import Malformed
-from protocol.handshake import LinkIdentity
 from protocol.messages.link import Leader, LinkRole
-from protocol.peer import Peer
-from protocol.server import Server
+from protocol.security.handshake import LinkIdentity
+from protocol.transport.connection import Peer
+from protocol.transport.server import Server
 from rlog.alone.config import LoneConfig
 from rlog.alone.core.state import State
 from rlog.alone.registrar import LoneRegistrar

@@ -5,9 +5,9 @@ from dataclasses import dataclass
 
 import msgspec
 
-from protocol.decision import Refused
 from protocol.errors import CorruptLog, Malformed
-from protocol.handshake import no_id
+from protocol.security.handshake import no_id
+from protocol.support.decision import Refused
 from rlog.alone.codec import decode_log_batch, encode_log_batch
 from rlog.alone.core import versions
 from rlog.alone.core.events import LogBatch, LogEvent

@@ -9,10 +9,10 @@ from math import inf
 from typing import Any, TypeAlias, TypeVar
 
 from protocol.errors import Denied, Disconnected, Fault, TimedOut
-from protocol.handshake import LinkIdentity
-from protocol.links import LinkPace
-from protocol.master_links import MasterLinks
-from protocol.peer import Peer
+from protocol.security.handshake import LinkIdentity
+from protocol.transport.connection import Peer
+from protocol.transport.master_connections import MasterLinks
+from protocol.transport.reconnecting_client import LinkPace
 from rlog.spaces.messages import SpaceAnswer, SpaceRefused, SpaceRequest
 from rlog.storing import decode_answer, encode_request
 

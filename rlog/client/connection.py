@@ -4,9 +4,9 @@ import os
 import random
 
 from protocol.credentials import Credentials, load_credentials
-from protocol.handshake import LinkIdentity
-from protocol.links import LinkPace
 from protocol.messages.link import LinkRole
+from protocol.security.handshake import LinkIdentity
+from protocol.transport.reconnecting_client import LinkPace
 from rlog.client.asking import DEADLINE_S, Asking, Door
 from rlog.client.keeper import Keeper
 

@@ -6,7 +6,6 @@ from typing import Protocol, TypeAlias
 
 from protocol.codecs.operator import decode_operator_message, encode_operator_message
 from protocol.errors import Fault, Malformed, NotLeader, TimedOut
-from protocol.links import parse_address
 from protocol.messages.link import Leader
 from protocol.messages.operator import (
     AddMaster,
@@ -24,7 +23,8 @@ from protocol.messages.operator import (
     RemoveMaster,
     TransferLeadership,
 )
-from protocol.peer import Peer
+from protocol.transport.connection import Peer
+from protocol.transport.reconnecting_client import parse_address
 from rlog.answers import reason_of
 from rlog.following import Caller
 from rlog.log import LogHealth

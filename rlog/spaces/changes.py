@@ -1,6 +1,6 @@
 """Transactions: conditions and fences that must hold, and changes that then happen together."""
 
-from protocol.decision import Refused
+from protocol.support.decision import Refused
 from rlog.spaces.history import keep_history
 from rlog.spaces.messages import Change, Fence, Revision, SpaceChanged, SpaceOpened, Transact
 from rlog.spaces.quotas import check_room, check_spaces

@@ -4,8 +4,8 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Any, TypeAlias
 
-from protocol.decision import Decision, Refused
-from protocol.records import record
+from protocol.support.decision import Decision, Refused
+from protocol.support.records import record
 from rlog.spaces import changes, journals, leases, stores
 from rlog.spaces.history import bound_histories
 from rlog.spaces.messages import (

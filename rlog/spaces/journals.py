@@ -3,7 +3,7 @@
 from bisect import bisect_right
 from itertools import accumulate
 
-from protocol.decision import Refused
+from protocol.support.decision import Refused
 from rlog.spaces import packed
 from rlog.spaces.changes import (
     change_space,

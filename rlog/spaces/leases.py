@@ -1,6 +1,6 @@
 """Leases: who holds a name for a while, under a token that tells later holders from earlier."""
 
-from protocol.decision import Refused
+from protocol.support.decision import Refused
 from rlog.spaces.changes import (
     change_space,
     check_name,

@@ -1,6 +1,6 @@
 """Quotas: how much there may be in one space, and in all spaces of one owner."""
 
-from protocol.decision import Refused
+from protocol.support.decision import Refused
 from rlog.spaces.records import Space, SpaceLimits, SpaceReason, Spaces, Usage
 
 

@@ -2,7 +2,7 @@
 
 from itertools import repeat
 
-from protocol.decision import Refused
+from protocol.support.decision import Refused
 from rlog.spaces.changes import check_token, decide_transact, open_space
 from rlog.spaces.history import keep_history
 from rlog.spaces.messages import (

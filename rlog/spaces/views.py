@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from itertools import accumulate, takewhile
 from typing import TypeAlias, TypeVar
 
-from protocol.decision import Refused
+from protocol.support.decision import Refused
 from rlog.spaces.changes import find_space
 from rlog.spaces.journals import read
 from rlog.spaces.messages import (

@@ -10,7 +10,7 @@ from abc import ABC, abstractmethod
 from dataclasses import field
 
 from protocol.errors import CorruptLog
-from protocol.records import record
+from protocol.support.records import record
 from rlog.messages import Entry
 from rlog.snapshots.dump import Dumping, Outline
 from rlog.store.chunks import ChunkQueue

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from protocol.errors import DamagedLog
-from protocol.records import record
+from protocol.support.records import record
 from rlog.messages import Entry
 from rlog.raft.membership import names_of
 

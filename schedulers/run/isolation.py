@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from protocol.messages.values import HostPath, Isolation, ProcessLimit
-from protocol.permissions import fault_of_isolation
+from protocol.model.task_permissions import fault_of_isolation
 from protocol.resources import parse_resources
 from schedulers.run.errors import JobError
 

@@ -8,7 +8,6 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from protocol.constraints import parse_constraint
-from protocol.ids import check_id
 from protocol.messages.values import (
     Console,
     Container,
@@ -18,8 +17,9 @@ from protocol.messages.values import (
     Uri,
     Variable,
 )
+from protocol.model.ids import check_id
+from protocol.model.uris import conceal_secrets
 from protocol.resources import parse_resources, sum_resources
-from protocol.uris import conceal_secrets
 from schedulers.groups import make_group
 from schedulers.matching import Demand, Placement, list_ports, pick_ports
 from schedulers.run.checks import AS_AGENTS_DO, Pace, parse_checks

@@ -4,7 +4,7 @@ import re
 from collections.abc import Sequence
 
 from protocol.messages.values import Container, Network, PublishedPort
-from protocol.ranges import merge_ranges
+from protocol.model.ranges import merge_ranges
 from protocol.resources import Resources
 from schedulers.run.errors import JobError
 

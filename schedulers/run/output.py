@@ -5,11 +5,11 @@ import sys
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 
-from protocol.client import OperatorClient
 from protocol.errors import Denied, Fault
-from protocol.handshake import LinkIdentity
 from protocol.messages.operator import FileChunk, ReadFile
-from protocol.pieces import Pieces
+from protocol.model.file_chunks import Pieces
+from protocol.security.handshake import LinkIdentity
+from protocol.transport.operator_client import OperatorClient
 
 CHUNK_BYTES = 256 << 10
 POLL_S_MIN = 0.05

@@ -2,9 +2,7 @@
 
 from collections.abc import Collection
 
-from protocol.client import OperatorClient
 from protocol.errors import Fault
-from protocol.handshake import LinkIdentity
 from protocol.messages.operator import (
     Explain,
     Explanation,
@@ -14,6 +12,8 @@ from protocol.messages.operator import (
     Tasks,
     Volumes,
 )
+from protocol.security.handshake import LinkIdentity
+from protocol.transport.operator_client import OperatorClient
 from schedulers.run.output import Source
 
 ANSWER_S = 3.0  # for the masters to say it

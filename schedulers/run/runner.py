@@ -11,9 +11,9 @@ from math import inf
 from typing import TYPE_CHECKING
 
 from protocol.errors import Denied, TimedOut
-from protocol.handshake import LinkIdentity
 from protocol.messages.values import TaskState, TaskStatus
-from protocol.states import is_ended
+from protocol.model.task import is_ended
+from protocol.security.handshake import LinkIdentity
 from schedulers.driver import Driver
 from schedulers.framework import Framework
 from schedulers.run.errors import NotKept, TakenOver

@@ -8,7 +8,7 @@ from rich.text import Text
 
 from protocol.checks import HEALTH, READINESS, describe_checks
 from protocol.messages.values import TaskReason, TaskState, TaskStatus
-from protocol.remarks import say
+from protocol.support.stdout import say
 
 STYLES = {
     TaskState.RUNNING: "green",

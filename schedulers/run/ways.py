@@ -4,8 +4,8 @@ import getpass
 import socket
 from dataclasses import replace
 
-from protocol.handshake import LinkIdentity
 from protocol.messages.link import LinkRole
+from protocol.security.handshake import LinkIdentity
 from schedulers.framework import Framework
 from schedulers.run.job import Job
 from schedulers.run.runner import DETACHED_FAILOVER_S, Runner, RunOptions

@@ -9,9 +9,9 @@ from master.core.offers.requests import RequestResources
 from master.core.settings import Settings
 from master.core.shares.quotas import SetQuota
 from master.core.shares.roles import SuppressOffers
-from protocol.ids import FrameworkId
 from protocol.messages.framework import Decline, Request, Subscribe, Suppress, Want
 from protocol.messages.values import Quantity
+from protocol.model.ids import FrameworkId
 from tests.bench.bench_core import LONG_NS, Bench, seconds
 from tests.bench.measure import percentile
 

@@ -3,10 +3,9 @@
 import time
 from collections.abc import Callable
 
-from protocol import schema
+from protocol.codecs import loader
 from protocol.codecs.agent import decode_agent_message, encode_agent_message
 from protocol.codecs.values import decode_task_description, encode_task_description
-from protocol.frames import Frame, Payload, decode_frame, encode_frame
 from protocol.messages.agent import StatusUpdates
 from protocol.messages.values import (
     Label,
@@ -18,6 +17,7 @@ from protocol.messages.values import (
     Variable,
 )
 from protocol.resources import parse_resources
+from protocol.transport.frames import Frame, Payload, decode_frame, encode_frame
 
 REPEATS = 5
 BATCH = 100
@@ -73,7 +73,7 @@ def main() -> None:
     single = encode_agent_message(StatusUpdates((status(1),)))
     description = encode_task_description(DESCRIPTION)
     frame = Frame(7, Payload(single))
-    segments = schema.split_segments(encode_frame(frame))
+    segments = loader.split_segments(encode_frame(frame))
     rows: list[tuple[str, float, float, float]] = [
         (
             f"status, {BATCH} in a message",

@@ -11,8 +11,6 @@ from master.core.offers.offers import AcceptOffers, DeclineOffers
 from master.core.settings import SECOND_NS, Settings
 from master.core.snapshot import digest, dump, load
 from master.core.tasks.updates import AcknowledgeUpdates, UpdateStatuses
-from protocol.decision import Decision
-from protocol.ids import split_key
 from protocol.messages.agent import RegisterAgent as Registration
 from protocol.messages.framework import (
     Accept,
@@ -22,7 +20,9 @@ from protocol.messages.framework import (
     Subscribe,
 )
 from protocol.messages.values import TaskDescription, TaskState, TaskStatus
+from protocol.model.ids import split_key
 from protocol.resources import parse_resources
+from protocol.support.decision import Decision
 
 TASK = parse_resources("cpus:0.1;mem:64MiB")
 TASKS_PER_AGENT = 20

@@ -11,11 +11,11 @@ import structlog
 import uvloop
 
 from protocol.credentials import Credentials
-from protocol.handshake import LinkIdentity
-from protocol.links import Link
 from protocol.messages.link import Leader, LinkRole
-from protocol.peer import Peer
-from protocol.server import Server, ServerConfig
+from protocol.security.handshake import LinkIdentity
+from protocol.transport.connection import Peer
+from protocol.transport.reconnecting_client import Link
+from protocol.transport.server import Server, ServerConfig
 
 HOST = "127.0.0.1"
 CREDENTIALS = Credentials.insecure()

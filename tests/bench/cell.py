@@ -13,8 +13,6 @@ from master.core.machine import Command, Machine
 from master.core.offers.policies import SetPolicy
 from master.core.settings import SECOND_NS, Settings
 from master.core.tasks.updates import AcknowledgeUpdates, UpdateStatuses
-from protocol.decision import Decision
-from protocol.ids import AgentId, FrameworkId
 from protocol.messages.agent import RegisterAgent as Registration
 from protocol.messages.framework import (
     Acknowledgement,
@@ -24,7 +22,9 @@ from protocol.messages.framework import (
     Subscribed,
 )
 from protocol.messages.values import TaskState, TaskStatus
+from protocol.model.ids import AgentId, FrameworkId
 from protocol.resources import Resources
+from protocol.support.decision import Decision
 
 LONG_NS = 10**6 * SECOND_NS
 

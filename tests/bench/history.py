@@ -4,8 +4,8 @@ from dataclasses import dataclass
 
 from master.core.machine import Command
 from master.registrar import Registrar
-from protocol.decision import Decision
 from protocol.messages.values import TaskState
+from protocol.support.decision import Decision
 from rlog.messages import Entry
 from rlog.raft.membership import founding_command, payload_command
 from rlog.store.store import Store

@@ -14,8 +14,6 @@ import uvloop
 from agent.probes import SilentProbe
 from agent.session import Session
 from protocol.credentials import load_credentials
-from protocol.handshake import LinkIdentity
-from protocol.links import LinkPace
 from protocol.messages.agent import (
     AcknowledgeStatuses,
     AgentMessage,
@@ -28,6 +26,8 @@ from protocol.messages.agent import (
 from protocol.messages.link import LinkRole
 from protocol.messages.values import TaskState, TaskStatus
 from protocol.resources import parse_resources
+from protocol.security.handshake import LinkIdentity
+from protocol.transport.reconnecting_client import LinkPace
 from quorate.cli.target import Target
 
 RESOURCES = parse_resources("cpus:64;mem:256GiB")

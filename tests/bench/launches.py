@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from protocol.credentials import load_credentials
 from protocol.messages.framework import Offer
 from protocol.messages.values import TaskDescription, TaskState, TaskStatus
+from protocol.model.task import is_ended
 from protocol.resources import Resources
-from protocol.states import is_ended
 from quorate.cli.target import Target
 from schedulers.driver import Driver
 from schedulers.framework import Framework, Scheduler

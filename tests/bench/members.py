@@ -16,10 +16,10 @@ import structlog
 import uvloop
 
 from protocol.credentials import Credentials
-from protocol.handshake import LinkIdentity
-from protocol.links import parse_address
 from protocol.messages.link import LinkRole
-from protocol.server import Server, ServerConfig
+from protocol.security.handshake import LinkIdentity
+from protocol.transport.reconnecting_client import parse_address
+from protocol.transport.server import Server, ServerConfig
 from quorate.cli.dev.processes import end_with_parent, free_ports
 from rlog.config import LogConfig
 from rlog.replica import ReplicatedLog

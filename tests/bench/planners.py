@@ -10,7 +10,6 @@ from master.core.offers.offers import AcceptOffers, DeclineOffers
 from master.core.offers.requests import RequestResources
 from master.core.offers.transactions import ObserveCluster, TransactLaunches
 from master.core.shares.roles import ReviveOffers, SuppressOffers
-from protocol.decision import Decision, Refused
 from protocol.messages.framework import (
     Accept,
     ClusterView,
@@ -27,8 +26,9 @@ from protocol.messages.framework import (
     Want,
 )
 from protocol.messages.values import TaskDescription
-from protocol.quantities import listed_quantities
+from protocol.model.quantities import listed_quantities
 from protocol.resources import Resources
+from protocol.support.decision import Decision, Refused
 from tests.bench.cell import Cell, Listener
 
 GATHER_S = 0.05  # after the first offer: the others of a pass come by then

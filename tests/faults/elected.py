@@ -11,8 +11,8 @@ from dataclasses import replace
 from protocol.credentials import load_credentials
 from protocol.messages.framework import Offer
 from protocol.messages.values import TaskDescription, TaskState, TaskStatus
+from protocol.model.task import TERMINAL
 from protocol.resources import parse_resources
-from protocol.states import TERMINAL
 from rlog.client.election import Election, Leadership
 from rlog.spaces.messages import Change, Condition
 from schedulers import Driver, Framework, Scheduler

@@ -19,10 +19,10 @@ import structlog
 
 from protocol.credentials import Credentials
 from protocol.errors import Broken, NotLeader, Overloaded
-from protocol.handshake import LinkIdentity
-from protocol.links import parse_address
 from protocol.messages.link import LinkRole
-from protocol.server import Server, ServerConfig
+from protocol.security.handshake import LinkIdentity
+from protocol.transport.reconnecting_client import parse_address
+from protocol.transport.server import Server, ServerConfig
 from rlog.config import LogConfig
 from rlog.log import Capture, Committed
 from rlog.probes import SilentLogProbe

@@ -14,8 +14,8 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from pathlib import Path
 
-from protocol.client import OperatorClient
 from protocol.messages.operator import CompactLog, Failed, LogCompacted, MasterView
+from protocol.transport.operator_client import OperatorClient
 from quorate.cli.client import ask_every_master, identify, quieten
 from quorate.cli.dev.processes import Child, free_ports
 from quorate.cli.target import Target

@@ -9,10 +9,10 @@ import pytest
 
 from protocol.codecs.operator import encode_operator_message
 from protocol.credentials import load_credentials
-from protocol.frames import Payload
-from protocol.handshake import LinkIdentity
 from protocol.messages.link import LinkRole
 from protocol.messages.operator import ReadEntries
+from protocol.security.handshake import LinkIdentity
+from protocol.transport.frames import Payload
 from quorate.cli.dev.cluster import EmbeddedCluster
 from schedulers.keeper import Keeper
 from tests.faults.crowd import introduce

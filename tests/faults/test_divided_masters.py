@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from protocol.client import OperatorClient
 from protocol.messages.operator import AddMaster, Done, RemoveMaster
+from protocol.transport.operator_client import OperatorClient
 from quorate.cli.client import ask_every_master, identify
 from quorate.cli.dev.processes import Child, stop_all
 from quorate.cli.target import Target

@@ -12,15 +12,15 @@ from protocol.codecs.agent import encode_agent_message
 from protocol.codecs.framework import encode_framework_message
 from protocol.codecs.operator import encode_operator_message
 from protocol.credentials import load_credentials
-from protocol.frames import Frame, Payload, Ping, encode_frame
-from protocol.handshake import LinkIdentity
-from protocol.links import Link
 from protocol.messages.agent import RegisterAgent, StatusUpdates
 from protocol.messages.framework import KillTasksCall, Subscribe
 from protocol.messages.link import Hello, Leader, LinkRole
 from protocol.messages.operator import ListAgents, ListTasks, ReadFile, Tasks
 from protocol.messages.values import TaskState, TaskStatus
-from protocol.peer import Peer
+from protocol.security.handshake import LinkIdentity
+from protocol.transport.connection import Peer
+from protocol.transport.frames import Frame, Payload, Ping, encode_frame
+from protocol.transport.reconnecting_client import Link
 from quorate.cli.client import ask_for_list
 from quorate.cli.dev.cluster import EmbeddedCluster
 from tests.faults.crowd import run_canary

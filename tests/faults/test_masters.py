@@ -12,11 +12,11 @@ from pathlib import Path
 
 import pytest
 
-from protocol.client import OperatorClient
 from protocol.errors import TimedOut
 from protocol.messages.operator import ListRoles, SetWeight
 from protocol.messages.values import TaskDescription
 from protocol.resources import parse_resources
+from protocol.transport.operator_client import OperatorClient
 from quorate.cli.client import ask_for_list, identify
 from quorate.cli.dev.cluster import EmbeddedCluster
 from schedulers import Driver

@@ -25,10 +25,10 @@ from protocol.messages.agent import (
 )
 from protocol.messages.link import Leader, LinkRole
 from protocol.messages.values import TaskDescription, TaskReason, TaskState, TaskStatus, Uri
-from protocol.peer import Peer
+from protocol.model.task import is_ended
 from protocol.resources import parse_resources
-from protocol.server import Server, ServerConfig
-from protocol.states import is_ended
+from protocol.transport.connection import Peer
+from protocol.transport.server import Server, ServerConfig
 
 DEADLINE_S = 60.0
 LOG_BYTES_MAX = 64 << 20  # read before the end: an agent whose log nobody takes waits

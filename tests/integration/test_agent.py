@@ -12,14 +12,14 @@ import pytest
 
 from agent.containerizer import records
 from agent.paths import Paths
-from protocol.client import OperatorClient
 from protocol.credentials import Credentials
-from protocol.handshake import LinkIdentity
 from protocol.messages.agent import AgentUsage
 from protocol.messages.link import LinkRole
 from protocol.messages.operator import Failed, FileChunk, OperatorMessage, ReadFile
 from protocol.messages.values import TaskReason, TaskState, Uri
 from protocol.resources import parse_resources
+from protocol.security.handshake import LinkIdentity
+from protocol.transport.operator_client import OperatorClient
 from tests.containers import PYTHON
 from tests.integration.scripted_master import AgentProcess, ScriptedMaster, cluster, until
 

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from agent.config import load_config
-from protocol.settings import ConfigError
+from protocol.support.settings import ConfigError
 from tests.clusters import Cluster, running_cluster
 from tests.containers import needs_root
 from tests.faults.guests import agent_arguments, guest

@@ -8,7 +8,7 @@ import pytest
 from protocol.credentials import load_credentials
 from protocol.messages.framework import ClusterView, Offer, Placement, Transacted, Want
 from protocol.messages.values import TaskDescription, TaskState, TaskStatus
-from protocol.quantities import listed_quantities, parse_quantities
+from protocol.model.quantities import listed_quantities, parse_quantities
 from protocol.resources import parse_resources
 from schedulers import Driver, Framework, Scheduler, is_ended
 from tests.clusters import Cluster, running_cluster

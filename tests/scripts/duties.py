@@ -4,7 +4,7 @@ from master.core.agents.absence import LiftGuard
 from master.core.agents.duty import ActivateAgent, DeactivateAgent, DeclareGone, DrainAgent
 from master.core.agents.maintenance import EndWindow, ScheduleWindow
 from master.core.machine import Command
-from protocol.ids import AgentId
+from protocol.model.ids import AgentId
 from tests.scripts.words import Options, duration
 from tests.unit.master.leader import Leader
 

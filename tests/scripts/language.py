@@ -26,8 +26,6 @@ from master.core.shares.roles import ReviveOffers, SuppressOffers
 from master.core.tasks.resizes import ResizeTask
 from master.core.tasks.tasks import KillByOperator, KillTasks, ReconcileTasks
 from master.core.tasks.updates import AcknowledgeUpdates, UpdateStatuses
-from protocol.decision import Refused
-from protocol.ids import AgentId, FrameworkId, TaskId, task_key
 from protocol.messages.agent import RegisterAgent as Registration
 from protocol.messages.framework import (
     Accept,
@@ -45,7 +43,9 @@ from protocol.messages.framework import (
 )
 from protocol.messages.operator import Explain
 from protocol.messages.values import TaskState, TaskStatus, Verdict, Volume
-from protocol.states import TERMINAL
+from protocol.model.ids import AgentId, FrameworkId, TaskId, task_key
+from protocol.model.task import TERMINAL
+from protocol.support.decision import Refused
 from tests.scripts.duties import Duties
 from tests.scripts.names import Names, tell
 from tests.scripts.reserving import Reserving, mounts_of, reserving_part, static_of, stray_of

@@ -26,10 +26,10 @@ from master.core.effects import (
     TellHeld,
 )
 from protocol.checks import describe_checks
-from protocol.decision import Refused
 from protocol.messages.framework import Offer, Subscribed, Transacted
 from protocol.messages.values import TaskStatus
 from protocol.resources import Resources, format_resources
+from protocol.support.decision import Refused
 
 
 @dataclass

@@ -5,7 +5,6 @@ from master.core.holdings.operations import AcknowledgeOperations, ReconcileOper
 from master.core.holdings.reservations import ReserveByOperator, UnreserveByOperator
 from master.core.holdings.volumes import ChangeVolumeByOperator, ReportVolumes
 from master.core.machine import Command
-from protocol.ids import AgentId, FrameworkId
 from protocol.messages.agent import VolumeReport
 from protocol.messages.framework import (
     CreateVolume,
@@ -25,6 +24,7 @@ from protocol.messages.values import (
     Volume,
     VolumeState,
 )
+from protocol.model.ids import AgentId, FrameworkId
 from protocol.resources import parse_resources
 from tests.scripts.names import Names
 from tests.scripts.words import Options, duration, resources_of

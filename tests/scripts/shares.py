@@ -10,8 +10,8 @@ from master.core.settings import Settings
 from master.core.shares.quotas import SetQuota
 from master.core.shares.revocable import ReportSlack
 from master.core.shares.roles import SetWeight
-from protocol.ids import AgentId, FrameworkId
-from protocol.quantities import parse_quantities
+from protocol.model.ids import AgentId, FrameworkId
+from protocol.model.quantities import parse_quantities
 from tests.scripts.names import Names
 from tests.scripts.words import Options, parse_filter, resources_of
 from tests.unit.master.leader import Leader

@@ -13,7 +13,7 @@ from master.core.holdings.view import (
 from master.core.settings import Settings
 from master.core.state import State, free_of
 from master.core.totals import totals
-from protocol.quantities import amounts_of, format_quantities
+from protocol.model.quantities import amounts_of, format_quantities
 from protocol.resources import Resources
 from tests.scripts.names import Names, amounts
 

@@ -2,8 +2,8 @@
 
 from master.core.machine import Command
 from master.core.offers.transactions import ObserveCluster, TransactLaunches
-from protocol.ids import FrameworkId
 from protocol.messages.framework import Observe, Transact
+from protocol.model.ids import FrameworkId
 from tests.scripts.names import Names
 from tests.scripts.words import Options, parse_placements
 

@@ -7,7 +7,7 @@ from protocol.constraints import SIGN, parse_constraint
 from protocol.messages.agent import RegisterAgent
 from protocol.messages.framework import OfferFilter, Placement, Revocable, Want
 from protocol.messages.values import Attribute, Execution, Group, TaskDescription
-from protocol.quantities import listed_quantities, parse_quantities
+from protocol.model.quantities import listed_quantities, parse_quantities
 from protocol.resources import Resources, parse_resources
 from schedulers.run.checks import AS_AGENTS_DO, parse_checks
 

@@ -15,7 +15,7 @@ from master.core.holdings.operations import ENDED
 from master.core.snapshot import digest, dump
 from master.core.state import State
 from protocol.messages.values import OperationState, TaskState
-from protocol.states import is_ended
+from protocol.model.task import is_ended
 from tests.simulation.cluster import Cluster, Host
 from tests.simulation.machines import MARK
 

@@ -9,7 +9,7 @@ from dataclasses import replace
 
 from protocol.messages.framework import OfferFilter
 from protocol.messages.values import Constraint, TaskDescription, TaskStatus
-from protocol.quantities import listed_quantities
+from protocol.model.quantities import listed_quantities
 from protocol.resources import Resources
 from schedulers.driver import Driver
 from schedulers.groups import make_group

@@ -18,8 +18,8 @@ from master.core.records import Agent
 from master.core.shares import roles
 from master.core.state import State
 from master.core.tasks import updates
-from protocol.decision import Decision
 from protocol.resources import Resources
+from protocol.support.decision import Decision
 from rlog.client import keeper
 from rlog.outbox import Answer, Outbox
 from rlog.spaces import changes, journals

@@ -9,10 +9,8 @@ from dataclasses import dataclass, field
 
 from master.allocator.rations import Quota
 from master.core.state import State, weight_of
-from protocol.client import OperatorClient
 from protocol.credentials import Credentials
 from protocol.errors import Fault
-from protocol.handshake import LinkIdentity
 from protocol.messages.link import LinkRole
 from protocol.messages.operator import (
     Done,
@@ -25,6 +23,8 @@ from protocol.messages.operator import (
     Tasks,
 )
 from protocol.messages.values import Quantity
+from protocol.security.handshake import LinkIdentity
+from protocol.transport.operator_client import OperatorClient
 from tests.simulation.checkers import BrokenPromiseError
 from tests.simulation.client import ClientHost
 from tests.simulation.cluster import Cluster

@@ -7,9 +7,9 @@ from dataclasses import replace
 
 from master.core.offers.policies import NONE
 from master.core.state import State
-from protocol.client import OperatorClient
 from protocol.messages.operator import RemoveBooking, SetBooking, SetPolicy
 from protocol.messages.values import Attribute, Booking
+from protocol.transport.operator_client import OperatorClient
 from tests.simulation.checkers import BrokenPromiseError
 from tests.simulation.cluster import EPOCH_NS, Cluster
 from tests.simulation.operators import ROLES, OperatorHost, Setting

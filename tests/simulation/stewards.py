@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections import Counter
 
 from master.core.state import State
-from protocol.client import OperatorClient
 from protocol.messages.operator import (
     Agents,
     ChangeVolume,
@@ -24,6 +23,7 @@ from protocol.messages.operator import (
     VolumeView,
 )
 from protocol.resources import parse_resources
+from protocol.transport.operator_client import OperatorClient
 from tests.simulation.checkers import BrokenPromiseError
 from tests.simulation.cluster import Cluster
 from tests.simulation.operators import ROLES, OperatorHost

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections import Counter
 
 from master.core.state import State
-from protocol.client import OperatorClient
 from protocol.messages.operator import (
     ActivateAgent,
     Agents,
@@ -21,6 +20,7 @@ from protocol.messages.operator import (
     ScheduleWindow,
     Windows,
 )
+from protocol.transport.operator_client import OperatorClient
 from tests.simulation.checkers import BrokenPromiseError
 from tests.simulation.cluster import EPOCH_NS, Cluster, Host
 from tests.simulation.operators import OperatorHost

@@ -6,12 +6,12 @@ import random
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from protocol.ids import task_key
 from protocol.messages.framework import InverseOffer, Offer, Recall, Revocable, Want
 from protocol.messages.values import TaskDescription, TaskState, TaskStatus
-from protocol.quantities import listed_quantities
+from protocol.model.ids import task_key
+from protocol.model.quantities import listed_quantities
+from protocol.model.task import is_ended
 from protocol.resources import Resources, parse_resources
-from protocol.states import is_ended
 from schedulers.driver import Driver
 from schedulers.framework import Framework, Scheduler
 from tests.simulation.checkers import Checkers

@@ -12,7 +12,7 @@ from agent.containerizer.privileges import UNLIMITED, choose_capabilities
 from agent.containerizer.records import Order
 from agent.containerizer.root import GUARDED, HIDDEN_FILES, TERMINALS_MAX, find_hidden
 from agent.containerizer.users import IDS, find_first_id
-from protocol.capabilities import CAPABILITIES
+from protocol.model.capabilities import CAPABILITIES
 
 VERSION = "1.0.2"
 UMASK = 0o022

@@ -21,8 +21,8 @@ from master.core.settings import DAY_NS, Settings
 from master.core.soft import AgentHandled, AgentOverdue, AgentsHeld, RemovalsCounted, ZonesHeld
 from master.core.state import State
 from master.core.validity import check_duration, check_texts
-from protocol.ids import AgentId
 from protocol.messages.operator import GuardView, ZoneView
+from protocol.model.ids import AgentId
 
 LIFTED_MAX_NS = DAY_NS
 FRACTION_UNITS = 1000

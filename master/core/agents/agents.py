@@ -19,12 +19,12 @@ from master.core.state import State, charge, charge_role, credit, credit_role
 from master.core.tasks.orders import order_kill, order_launch, order_resize
 from master.core.tasks.telling import Telling
 from master.core.validity import check_count, check_registration
-from protocol.decision import Decision, Refused
-from protocol.ids import AgentId
 from protocol.messages.agent import AgentRegistered
 from protocol.messages.agent import RegisterAgent as Registration
 from protocol.messages.values import TaskReason, TaskState
-from protocol.states import TERMINAL
+from protocol.model.ids import AgentId
+from protocol.model.task import TERMINAL
+from protocol.support.decision import Decision, Refused
 
 GONE_MAX = 10_000  # ids that are remembered; part of what `apply` does, so no setting
 

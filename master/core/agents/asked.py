@@ -4,7 +4,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from typing import Any, TypeAlias
 
-from protocol.ids import AgentId, FrameworkId, OfferId, TaskId
+from protocol.model.ids import AgentId, FrameworkId, OfferId, TaskId
 
 
 @dataclass(frozen=True, slots=True)

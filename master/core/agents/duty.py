@@ -22,9 +22,9 @@ from master.core.soft import AgentDetached, AgentHandled
 from master.core.state import State
 from master.core.tasks.tasks import want_dead
 from master.core.validity import check_duration, check_texts
-from protocol.decision import Decision, Refused
-from protocol.ids import AgentId
 from protocol.messages.values import TaskReason
+from protocol.model.ids import AgentId
+from protocol.support.decision import Decision, Refused
 
 DEADLINE_MAX_NS = 30 * DAY_NS
 KILLS_MAX = 500  # ordered in one decision; an agent may have more tasks than an entry should hold

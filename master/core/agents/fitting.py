@@ -5,9 +5,9 @@ from master.core.holdings.holdings import settle
 from master.core.holdings.records import part_of
 from master.core.reasons import Reason
 from master.core.records import Agent, Task
-from protocol.decision import Refused
 from protocol.messages.agent import RegisterAgent as Registration
 from protocol.resources import Resources, format_resources, sum_resources
+from protocol.support.decision import Refused
 
 TASKS_NAMED_MAX = 5  # in a refusal, which is one line of a log
 

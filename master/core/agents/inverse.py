@@ -14,10 +14,10 @@ from master.core.records import Agent, Framework
 from master.core.settings import SECOND_NS, Settings
 from master.core.state import State, find_framework, unavailability_of
 from master.core.validity import OPERATIONS_MAX, check_count, check_duration
-from protocol.decision import Refused
-from protocol.ids import AgentId, FrameworkId, OfferId, TaskId, TaskKey, task_key
 from protocol.messages import framework as wire
 from protocol.messages.framework import AnswerInverse
+from protocol.model.ids import AgentId, FrameworkId, OfferId, TaskId, TaskKey, task_key
+from protocol.support.decision import Refused
 
 ASK_MIN_NS, ASK_MAX_NS = 10 * SECOND_NS, 600 * SECOND_NS  # between looks at who must be asked
 ASK_PARTS = 100  # of the time that is left

@@ -13,9 +13,9 @@ from master.core.records import Drain, Window
 from master.core.settings import DAY_NS, Settings
 from master.core.state import State
 from master.core.validity import check_count, check_duration, check_texts
-from protocol.decision import Decision, Refused
-from protocol.ids import AgentId, check_id
 from protocol.messages.operator import WindowView
+from protocol.model.ids import AgentId, check_id
+from protocol.support.decision import Decision, Refused
 
 AGENTS_MAX = 2000  # of one window, which is one entry of the log
 WINDOWS_MAX = 1000

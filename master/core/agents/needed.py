@@ -11,9 +11,9 @@ from master.core.reasons import Reason
 from master.core.records import Agent, Window
 from master.core.shares.promises import tell_broken
 from master.core.state import State, charge, charge_role
-from protocol.decision import Refused
-from protocol.ids import AgentId
-from protocol.wording import count_of
+from protocol.model.ids import AgentId
+from protocol.support.decision import Refused
+from protocol.support.text import count_of
 
 VOLUMES_NAMED_MAX = 10
 

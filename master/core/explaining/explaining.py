@@ -25,11 +25,11 @@ from master.core.shares.spare import takes_only_lent
 from master.core.state import State, charged_by_role, free_of
 from master.core.validity import format_duration
 from protocol.constraints import format_constraints
-from protocol.ids import FrameworkId, TaskId
 from protocol.messages.operator import Explain, Finding
-from protocol.quantities import format_quantities
+from protocol.model.ids import FrameworkId, TaskId
+from protocol.model.quantities import format_quantities
 from protocol.resources import sum_resources
-from protocol.wording import count_of
+from protocol.support.text import count_of
 
 EXAMPLES_MAX = 3
 NAMED_MAX = 5  # roles or frameworks that are named as served earlier

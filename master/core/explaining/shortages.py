@@ -8,8 +8,8 @@ from master.core.settings import Settings
 from master.core.state import State
 from protocol.constraints import format_constraints
 from protocol.messages.operator import Finding
-from protocol.quantities import format_quantities
-from protocol.wording import count_of
+from protocol.model.quantities import format_quantities
+from protocol.support.text import count_of
 
 WANTS_NAMED_MAX = 5
 

@@ -7,10 +7,10 @@ from master.core.settings import SECOND_NS
 from master.core.state import State
 from protocol.checks import HEALTH, READINESS, describe_check
 from protocol.groups import members_of
-from protocol.ids import FrameworkId, TaskId, task_key
 from protocol.messages.operator import Finding
 from protocol.messages.values import TaskReason, TaskState, TaskStatus
-from protocol.publishing import find_published, format_published
+from protocol.model.ids import FrameworkId, TaskId, task_key
+from protocol.model.port_mappings import find_published, format_published
 from protocol.resources import format_resources
 
 PORTS_TOLD_MAX = 5

@@ -52,11 +52,11 @@ from master.core.validity import (
     check_reservable,
     check_resources,
 )
-from protocol.decision import Refused
-from protocol.ids import check_id
 from protocol.messages.values import Booking, Reservation, TaskReason
+from protocol.model.ids import check_id
 from protocol.resources import EMPTY, Resources, format_resources, sum_resources
-from protocol.wording import count_of
+from protocol.support.decision import Refused
+from protocol.support.text import count_of
 
 MILLION = 1_000_000
 AGAIN_NS = 60 * SECOND_NS  # until what quotas held back is tried again on all agents

@@ -21,10 +21,10 @@ from master.core.records import Agent
 from master.core.settings import Settings
 from master.core.state import State
 from master.core.validity import check_count
-from protocol.decision import Refused
-from protocol.ids import AgentId, TaskKey, check_id
 from protocol.messages.values import Volume as WireVolume
+from protocol.model.ids import AgentId, TaskKey, check_id
 from protocol.resources import AMOUNT_MAX, DISKS, Resources, format_amount, is_whole
+from protocol.support.decision import Refused
 
 Volumes = Mapping[str, Volume]
 

@@ -9,7 +9,7 @@ from master.core.holdings.holdings import BOOKED
 from master.core.holdings.records import Reservation
 from master.core.records import Agent
 from master.core.state import State
-from protocol.ids import FrameworkId
+from protocol.model.ids import FrameworkId
 
 
 def is_over(state: State, agent: Agent, known: Reservation, now_ns: int) -> bool:

@@ -23,12 +23,12 @@ from master.core.validity import (
     check_reservable,
     check_resources,
 )
-from protocol.decision import Refused
-from protocol.ids import check_id
 from protocol.messages import values as wire
 from protocol.messages.framework import Reserve
 from protocol.messages.values import StaticReservation
+from protocol.model.ids import check_id
 from protocol.resources import Resources, sum_resources
+from protocol.support.decision import Refused
 
 STATIC = "static:"  # begins the names of reservations by configuration, and of no others
 ADOPTED = "adopted-"  # and of those of volumes that agents brought back

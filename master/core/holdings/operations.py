@@ -10,9 +10,9 @@ from master.core.records import Framework
 from master.core.settings import Settings
 from master.core.state import State, find_framework
 from master.core.validity import RECONCILED_MAX, check_count
-from protocol.decision import Decision, Refused
-from protocol.ids import FrameworkId, TaskKey, check_id, split_key, task_key
 from protocol.messages.values import OperationState, OperationStatus
+from protocol.model.ids import FrameworkId, TaskKey, check_id, split_key, task_key
+from protocol.support.decision import Decision, Refused
 
 ENDED = (OperationState.FINISHED, OperationState.FAILED)
 MESSAGE_CHARACTERS_MAX = 500

@@ -38,10 +38,10 @@ from master.core.state import (
     free_of,
     idle_of,
 )
-from protocol.decision import Refused
-from protocol.ids import AgentId, FrameworkId
 from protocol.messages.framework import Reserve
+from protocol.model.ids import AgentId, FrameworkId
 from protocol.resources import EMPTY, Resources, format_resources, sum_resources
+from protocol.support.decision import Refused
 
 USERS_NAMED_MAX = 5  # in a refusal, which is one line
 

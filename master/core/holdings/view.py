@@ -12,9 +12,9 @@ from master.core.holdings.records import Reservation, Volume
 from master.core.records import Agent
 from master.core.state import State
 from master.core.view import Page
-from protocol.ids import AgentId
 from protocol.messages.operator import BookingView, OperationView, ReservationView, VolumeView
 from protocol.messages.values import Booking, OperationStatus
+from protocol.model.ids import AgentId
 from protocol.resources import Resources, sum_resources
 
 

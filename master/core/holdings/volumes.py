@@ -28,14 +28,14 @@ from master.core.records import Agent
 from master.core.settings import Settings
 from master.core.state import State
 from master.core.validity import check_reservable
-from protocol.decision import Refused
-from protocol.ids import AgentId, check_id
 from protocol.messages.agent import VolumeReport
 from protocol.messages.operator import ChangeVolume
 from protocol.messages.values import Reservation as WireReservation
 from protocol.messages.values import Volume as WireVolume
 from protocol.messages.values import VolumeState
+from protocol.model.ids import AgentId, check_id
 from protocol.resources import Resources, format_amount
+from protocol.support.decision import Refused
 
 
 @dataclass(frozen=True, slots=True)

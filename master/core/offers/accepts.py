@@ -47,8 +47,6 @@ from master.core.tasks.groups import Roll
 from master.core.tasks.orders import await_kill, await_launch, order_of
 from master.core.tasks.tasks import check_kills, draft_kill, find_task
 from master.core.validity import check_count, check_description, weigh_description
-from protocol.decision import Refused
-from protocol.ids import task_key
 from protocol.messages.agent import Kill
 from protocol.messages.framework import (
     CreateVolume,
@@ -62,7 +60,9 @@ from protocol.messages.framework import (
 )
 from protocol.messages.values import OperationState, OperationStatus, TaskDescription, TaskReason
 from protocol.messages.values import Volume as WireVolume
+from protocol.model.ids import task_key
 from protocol.resources import Resources
+from protocol.support.decision import Refused
 
 WAITING = (VolumeCreated, VolumeResizing, VolumeDoomed)  # for the agent to confirm
 NamedOperation: TypeAlias = Reserve | Unreserve | CreateVolume | ResizeVolume | DestroyVolume

@@ -44,9 +44,9 @@ from master.core.state import (
     shared_capacity,
     unavailability_of,
 )
-from protocol.ids import AgentId, FrameworkId, OfferId
 from protocol.messages import framework as wire
 from protocol.messages.values import Draw
+from protocol.model.ids import AgentId, FrameworkId, OfferId
 from protocol.resources import EMPTY, Resources
 
 

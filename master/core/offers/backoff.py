@@ -9,7 +9,7 @@ from master.core.offers.touched import AllIdleTouched
 from master.core.records import BackOff, Offer
 from master.core.settings import SECOND_NS
 from master.core.state import State
-from protocol.ids import FrameworkId
+from protocol.model.ids import FrameworkId
 
 ROUNDS_FREE = 3  # wasted in a row before the first pause: looking around is no abuse
 PAUSE_NS_MAX = 32 * SECOND_NS

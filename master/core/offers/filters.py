@@ -6,12 +6,12 @@ from master.core.reasons import Reason
 from master.core.records import Agent
 from master.core.validity import check_count, check_texts
 from protocol.constraints import format_constraints, is_admitted, number_of
-from protocol.decision import Refused
 from protocol.messages.framework import OfferFilter
 from protocol.messages.values import Constraint
-from protocol.patterns import fault_of
-from protocol.quantities import amounts_of, check_quantities, format_quantities
+from protocol.model.patterns import fault_of
+from protocol.model.quantities import amounts_of, check_quantities, format_quantities
 from protocol.resources import Resources
+from protocol.support.decision import Refused
 
 FILTERS_MAX = 64
 CONSTRAINTS_MAX = 16

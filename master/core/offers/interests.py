@@ -12,9 +12,9 @@ from master.core.settings import Settings
 from master.core.soft import RefusalsCleared
 from master.core.state import State, find_framework
 from master.core.validity import check_roles
-from protocol.decision import Refused
-from protocol.ids import FrameworkId
 from protocol.messages.framework import OfferFilter
+from protocol.model.ids import FrameworkId
+from protocol.support.decision import Refused
 
 
 @dataclass(frozen=True, slots=True)

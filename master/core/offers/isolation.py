@@ -2,9 +2,9 @@
 
 from master.core.reasons import Reason
 from master.core.records import Agent
-from protocol.decision import Refused
 from protocol.messages.values import TaskDescription
-from protocol.permissions import fault_of_isolation, find_forbidden, permissions_of
+from protocol.model.task_permissions import fault_of_isolation, find_forbidden, permissions_of
+from protocol.support.decision import Refused
 
 
 def check_isolation(description: TaskDescription, agent: Agent, user: str) -> Refused | None:

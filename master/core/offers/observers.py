@@ -7,7 +7,7 @@ from typing import Any, TypeAlias
 from master.core.alarms import AlarmKind
 from master.core.records import Observer
 from master.core.state import Soft, State
-from protocol.ids import AgentId, FrameworkId
+from protocol.model.ids import AgentId, FrameworkId
 
 
 @dataclass(frozen=True, slots=True)

@@ -21,11 +21,11 @@ from master.core.soft import AgentRefused, OfferClosed
 from master.core.state import State, charge, find_framework, held_by_role
 from master.core.tasks.tasks import find_task
 from master.core.validity import OFFERS_MAX, OPERATIONS_MAX, check_count, check_duration
-from protocol.decision import Decision, Refused
-from protocol.ids import FrameworkId, OfferId
 from protocol.messages.framework import Accept, Decline, KillTask, LaunchTask
-from protocol.quantities import format_quantities
+from protocol.model.ids import FrameworkId, OfferId
+from protocol.model.quantities import format_quantities
 from protocol.resources import Resources
+from protocol.support.decision import Decision, Refused
 
 
 @dataclass(frozen=True, slots=True)

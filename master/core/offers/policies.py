@@ -13,8 +13,8 @@ from master.core.records import Policy
 from master.core.settings import Settings
 from master.core.state import State
 from master.core.validity import check_count, check_role
-from protocol.decision import Decision, Refused
-from protocol.quantities import amounts_of, check_quantities, listed_quantities
+from protocol.model.quantities import amounts_of, check_quantities, listed_quantities
+from protocol.support.decision import Decision, Refused
 
 SHARERS_MAX = 16  # each further one makes it likelier that all but one work in vain
 

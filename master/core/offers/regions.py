@@ -5,8 +5,8 @@ from collections.abc import Iterable
 from master.core.records import Agent
 from master.core.settings import Settings
 from master.core.state import State
-from protocol.ids import FrameworkId
 from protocol.messages.values import Constraint
+from protocol.model.ids import FrameworkId
 
 REGION = "region"  # the attribute of agents that names it
 

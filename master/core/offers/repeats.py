@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from master.core.state import State
-from protocol.ids import FrameworkId
+from protocol.model.ids import FrameworkId
 
 MADE_MAX = 100  # the newest calls of each framework; about 15 KB
 

@@ -14,10 +14,10 @@ from master.core.reasons import Reason
 from master.core.settings import Settings
 from master.core.state import State, find_framework
 from master.core.validity import check_count
-from protocol.decision import Decision, Refused
-from protocol.ids import FrameworkId
 from protocol.messages import framework as wire
-from protocol.quantities import amounts_of, check_quantities
+from protocol.model.ids import FrameworkId
+from protocol.model.quantities import amounts_of, check_quantities
+from protocol.support.decision import Decision, Refused
 
 WANTS_MAX = 64  # different sizes of tasks in one role; each is tried at every agent
 TASKS_MAX = 1_000_000  # of one size

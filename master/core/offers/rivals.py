@@ -12,7 +12,7 @@ from master.core.offers.policies import policy_of
 from master.core.offers.wishes import Wishes
 from master.core.records import Offer
 from master.core.state import State
-from protocol.ids import AgentId, FrameworkId, OfferId
+from protocol.model.ids import AgentId, FrameworkId, OfferId
 
 FRAMEWORKS_MAX = 100  # asked whether they want to share one offer, fairest first
 

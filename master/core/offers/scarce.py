@@ -4,7 +4,7 @@ from collections.abc import Iterable, Mapping
 
 from master.core.records import Agent
 from protocol.messages.framework import OfferFilter
-from protocol.quantities import amounts_of
+from protocol.model.quantities import amounts_of
 
 
 def scarce_of(agent: Agent, scarce: frozenset[str]) -> tuple[str, ...]:

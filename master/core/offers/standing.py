@@ -7,8 +7,8 @@ from typing import Any, TypeAlias
 from master.allocator.demand import Demand
 from master.core.records import Agent, BackOff, Offer, Reclaim
 from master.core.state import State, charge
-from protocol.ids import AgentId, FrameworkId, TaskKey
 from protocol.messages.framework import OfferFilter
+from protocol.model.ids import AgentId, FrameworkId, TaskKey
 from protocol.resources import Resources
 
 TASKS = ""  # no resource has this name

@@ -14,7 +14,7 @@ from master.core.records import Agent
 from master.core.settings import Settings
 from master.core.state import State
 from protocol.constraints import is_admitted
-from protocol.ids import AgentId, FrameworkId
+from protocol.model.ids import AgentId, FrameworkId
 from protocol.resources import Resources
 
 Taker = tuple[FrameworkId, str]  # and the role in which it takes

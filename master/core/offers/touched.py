@@ -7,7 +7,7 @@ from typing import Any, TypeAlias
 from master.core.alarms import AlarmKind
 from master.core.offers.observers import note_change
 from master.core.state import Soft, State
-from protocol.ids import AgentId
+from protocol.model.ids import AgentId
 from protocol.resources import Resources
 
 

@@ -25,8 +25,6 @@ from master.core.records import Agent, Framework, Offer
 from master.core.settings import Settings
 from master.core.state import State, charge, charged_by_role, find_framework, free_of
 from master.core.validity import OPERATIONS_MAX, check_count
-from protocol.decision import Decision, Refused
-from protocol.ids import AgentId, FrameworkId, OfferId, task_key
 from protocol.messages.framework import (
     AgentState,
     ClusterView,
@@ -37,7 +35,9 @@ from protocol.messages.framework import (
     Transact,
     Transacted,
 )
+from protocol.model.ids import AgentId, FrameworkId, OfferId, task_key
 from protocol.resources import EMPTY, Resources
+from protocol.support.decision import Decision, Refused
 
 VIEW_AGENTS_MAX = 500  # in one message
 VIEWS_AGENTS_MAX = 1000  # in one turn, of all observers together

@@ -15,7 +15,7 @@ from master.core.records import Offer
 from master.core.settings import Settings
 from master.core.shares.spare import takes_only_lent
 from master.core.state import State, charged_by_role
-from protocol.ids import FrameworkId
+from protocol.model.ids import FrameworkId
 
 OFFERS_MAX = 200  # looked at in one turn, oldest first
 CLAIMS_MAX = 16  # of those that wait: as some are served, others come

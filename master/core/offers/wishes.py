@@ -13,7 +13,7 @@ from master.core.offers.suitable import Obstacle, obstacle_of, refused_of
 from master.core.records import LENDING
 from master.core.settings import Settings
 from master.core.state import State
-from protocol.ids import AgentId, FrameworkId
+from protocol.model.ids import AgentId, FrameworkId
 from protocol.resources import Resources, is_whole
 
 

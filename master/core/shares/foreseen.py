@@ -7,7 +7,7 @@ from master.core.records import Reclaim, Task
 from master.core.settings import SECOND_NS, Settings
 from master.core.shares.preemption import find_next, waiting_in
 from master.core.state import State
-from protocol.wording import count_of
+from protocol.support.text import count_of
 
 LOOKS_MAX = 10  # that are foreseen, some 8 ms each where there are 5,000 agents
 NAMED_MAX = 10

@@ -26,9 +26,9 @@ from master.core.state import (
     shared_capacity,
 )
 from master.core.tasks.tasks import want_dead
-from protocol.ids import FrameworkId
 from protocol.messages.framework import Recall
 from protocol.messages.values import TaskReason
+from protocol.model.ids import FrameworkId
 
 AGENTS_MAX = 100  # looked at for one want, another part of them each time
 WANTS_MAX = 2  # tried in one turn, of those that have least of their part

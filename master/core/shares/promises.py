@@ -7,9 +7,9 @@ from master.allocator.rations import Quota, Rations, guaranteed
 from master.allocator.tree import lineage
 from master.core.reasons import Reason
 from master.core.state import State, charged_by_role
-from protocol.decision import Refused
-from protocol.quantities import format_quantities
+from protocol.model.quantities import format_quantities
 from protocol.resources import Resources
+from protocol.support.decision import Refused
 
 ROLES_NAMED_MAX = 3
 

@@ -17,13 +17,13 @@ from master.core.settings import Settings
 from master.core.shares.promises import grown
 from master.core.state import State, charged_by_role
 from master.core.validity import check_count, check_role
-from protocol.decision import Decision, Refused
-from protocol.quantities import (
+from protocol.model.quantities import (
     amounts_of,
     check_quantities,
     format_quantities,
     listed_quantities,
 )
+from protocol.support.decision import Decision, Refused
 
 
 @dataclass(frozen=True, slots=True)

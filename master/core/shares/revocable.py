@@ -28,12 +28,12 @@ from master.core.shares.spare import (
 )
 from master.core.soft import SlackKnown
 from master.core.state import State, charge, charge_role, shared_capacity
-from protocol.decision import Decision, Refused
-from protocol.ids import AgentId, FrameworkId
 from protocol.messages.framework import Recall
 from protocol.messages.operator import Finding
-from protocol.quantities import format_quantities
+from protocol.model.ids import AgentId, FrameworkId
+from protocol.model.quantities import format_quantities
 from protocol.resources import EMPTY, Resources, validate
+from protocol.support.decision import Decision, Refused
 
 LENDERS_NAMED_MAX = 3
 

@@ -13,9 +13,9 @@ from master.core.settings import Settings
 from master.core.soft import RefusalsCleared
 from master.core.state import State, find_framework, weight_of
 from master.core.validity import check_count, check_role
-from protocol.decision import Decision, Refused
-from protocol.ids import FrameworkId
 from protocol.messages.framework import Revive, Suppress
+from protocol.model.ids import FrameworkId
+from protocol.support.decision import Decision, Refused
 
 WEIGHT_MILLI_MAX = 1_000_000_000  # beyond a million to one nobody is fair to the others
 

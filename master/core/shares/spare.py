@@ -4,8 +4,8 @@ from collections.abc import Iterator
 
 from master.core.records import Agent, Offer, Task
 from master.core.state import State, offered_of
-from protocol.ids import AgentId, FrameworkId
 from protocol.messages.framework import Revocable
+from protocol.model.ids import AgentId, FrameworkId
 from protocol.resources import EMPTY, Resources
 
 LENT = ("cpus", "mem")  # what a machine can take from a running process at once

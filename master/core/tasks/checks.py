@@ -1,8 +1,8 @@
 """Checks of tasks: what a framework may have its tasks asked."""
 
 from master.core.reasons import Reason
-from protocol.decision import Refused
 from protocol.messages.values import Check, CheckKind, TaskDescription
+from protocol.support.decision import Refused
 
 CHECKS_MAX = 8  # of one task
 PATH_CHARACTERS_MAX = 1024

@@ -6,9 +6,9 @@ from master.core.events import TaskLaunched
 from master.core.reasons import Reason
 from master.core.records import Framework
 from master.core.state import State
-from protocol.decision import Refused
-from protocol.ids import AgentId, check_id, task_key
 from protocol.messages.values import CheckKind, Container, Group, TaskDescription
+from protocol.model.ids import AgentId, check_id, task_key
+from protocol.support.decision import Refused
 
 DATA_BYTES_MAX = 64 << 10
 

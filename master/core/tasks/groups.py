@@ -3,10 +3,10 @@
 from dataclasses import replace
 
 from master.core.reasons import Reason
-from protocol.decision import Refused
 from protocol.groups import GROUP_MAX
-from protocol.ids import check_id
 from protocol.messages.values import Group, TaskDescription
+from protocol.model.ids import check_id
+from protocol.support.decision import Refused
 
 
 class Roll:

@@ -8,10 +8,10 @@ from master.core.reasons import Reason
 from master.core.settings import Settings
 from master.core.state import State
 from master.core.validity import check_count
-from protocol.decision import Decision, Refused
-from protocol.ids import AgentId, FrameworkId, task_key
 from protocol.messages.agent import PassedNote
 from protocol.messages.framework import Note
+from protocol.model.ids import AgentId, FrameworkId, task_key
+from protocol.support.decision import Decision, Refused
 
 NOTE_BYTES_MAX = 256 << 10
 

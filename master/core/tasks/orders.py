@@ -6,9 +6,9 @@ from master.core.alarms import AlarmKind
 from master.core.draft import Draft, put
 from master.core.records import Framework, KillOrder, ResizeOrder, Task
 from master.core.state import State
-from protocol.ids import TaskKey
 from protocol.messages.agent import Kill, Launch, Resize, StatusAcknowledgement
 from protocol.messages.values import TaskDescription, TaskReason, TaskStatus
+from protocol.model.ids import TaskKey
 
 
 def launch_of(state: State, task: Task) -> Launch:

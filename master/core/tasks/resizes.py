@@ -28,12 +28,12 @@ from master.core.state import (
 )
 from master.core.tasks.orders import order_resize
 from master.core.tasks.tasks import find_task
-from protocol.decision import Decision, Refused
-from protocol.ids import FrameworkId, TaskId, task_key
 from protocol.messages.values import Draw, TaskState
-from protocol.quantities import format_quantities
+from protocol.model.ids import FrameworkId, TaskId, task_key
+from protocol.model.quantities import format_quantities
 from protocol.resources import Resources, format_amount, format_resources, validate
-from protocol.wording import count_of
+from protocol.support.decision import Decision, Refused
+from protocol.support.text import count_of
 
 RESIZABLE = ("cpus", "mem")
 

@@ -21,11 +21,11 @@ from master.core.validity import (
     check_duration,
     weigh_description,
 )
-from protocol.decision import Refused
-from protocol.ids import AgentId, FrameworkId, TaskId, task_key
 from protocol.messages.framework import KillTask
 from protocol.messages.values import TaskReason, TaskState, TaskStatus
-from protocol.states import TERMINAL
+from protocol.model.ids import AgentId, FrameworkId, TaskId, task_key
+from protocol.model.task import TERMINAL
+from protocol.support.decision import Refused
 
 # A framework may have more tasks than its link takes statuses at once, which is 16 MiB of them.
 PORTION_BYTES_MAX = 512 << 10

@@ -10,10 +10,10 @@ from master.core.records import Task
 from master.core.state import State
 from master.core.tasks.orders import acknowledgement_of, await_acknowledgement
 from master.core.validity import weigh_text
-from protocol.ids import AgentId, TaskKey, task_key
 from protocol.messages.agent import Kill
 from protocol.messages.values import TaskReason, TaskState, TaskStatus
-from protocol.states import TERMINAL
+from protocol.model.ids import AgentId, TaskKey, task_key
+from protocol.model.task import TERMINAL
 
 # An agent may report what is not below its last report; the other states are the master's to say.
 RANKS = {

@@ -12,11 +12,11 @@ from master.core.shares.accounts import give_back
 from master.core.state import State, credit
 from master.core.tasks.telling import Telling, number_status
 from master.core.validity import weigh_description
-from protocol.decision import Decision, Refused
-from protocol.ids import AgentId, FrameworkId, TaskKey, task_key
 from protocol.messages.framework import Acknowledgement
 from protocol.messages.values import TaskDescription, TaskStatus
+from protocol.model.ids import AgentId, FrameworkId, TaskKey, task_key
 from protocol.resources import Resources
+from protocol.support.decision import Decision, Refused
 
 # Part of what `apply` does, so these are the same on every master and never settings.
 PENDING_MAX = 16  # of one task; beyond it the newest but one gives way

@@ -6,8 +6,8 @@ from typing import Any
 
 import typer
 
-from protocol.client import OperatorClient
 from protocol.messages.operator import Done, OperatorMessage, ShowNeed
+from protocol.transport.operator_client import OperatorClient
 from quorate.cli.client import ask_over, run
 from quorate.cli.target import CommandError, RefusedError
 

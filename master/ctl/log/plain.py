@@ -6,8 +6,8 @@ from enum import Enum
 from typing import Any
 
 from protocol.messages.values import Image, Uri
+from protocol.model.uris import conceal_secrets
 from protocol.resources import Resources
-from protocol.uris import conceal_secrets
 from quorate.cli.output.json_views import plain_resources
 from rlog.spaces.messages import KeysStored, Packed
 from rlog.spaces.packed import unpack, unpack_names

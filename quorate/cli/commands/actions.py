@@ -3,8 +3,6 @@
 import sys
 from collections.abc import Sequence
 
-from protocol.client import OperatorClient
-from protocol.flags import confirm
 from protocol.messages.operator import (
     Done,
     FrameworkView,
@@ -18,9 +16,11 @@ from protocol.messages.operator import (
     SetWeight,
     TaskView,
 )
-from protocol.remarks import say
-from protocol.states import TERMINAL
-from protocol.wording import count_of
+from protocol.model.task import TERMINAL
+from protocol.support.flags import confirm
+from protocol.support.stdout import say
+from protocol.support.text import count_of
+from protocol.transport.operator_client import OperatorClient
 from quorate.cli.client import ask, ask_over, connect, list_all, run
 from quorate.cli.commands.agent.drain import print_some
 from quorate.cli.target import CommandError, Target

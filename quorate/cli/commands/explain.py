@@ -3,7 +3,6 @@
 import json
 import sys
 
-from protocol.client import OperatorClient
 from protocol.messages.operator import (
     Explain,
     Explanation,
@@ -13,6 +12,7 @@ from protocol.messages.operator import (
     ListRoles,
     ListTasks,
 )
+from protocol.transport.operator_client import OperatorClient
 from quorate.cli.client import ask_over, connect, list_all, run
 from quorate.cli.commands.actions import find_task
 from quorate.cli.target import CommandError, Target

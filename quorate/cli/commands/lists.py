@@ -33,7 +33,7 @@ from protocol.messages.operator import (
     VolumeView,
     WindowView,
 )
-from protocol.tables import open_console
+from protocol.support.tables import open_console
 from quorate.cli.client import (
     ask_every_master,
     ask_for_list,

@@ -9,7 +9,6 @@ from contextlib import contextmanager, suppress
 from rich.console import Console
 from rich.progress import BarColumn, Progress, TextColumn, TimeElapsedColumn
 
-from protocol.client import OperatorClient
 from protocol.errors import Unavailable
 from protocol.messages.operator import (
     AddMaster,
@@ -23,8 +22,9 @@ from protocol.messages.operator import (
     RemoveMaster,
     TransferLeadership,
 )
-from protocol.remarks import say
-from protocol.wording import count_of
+from protocol.support.stdout import say
+from protocol.support.text import count_of
+from protocol.transport.operator_client import OperatorClient
 from quorate.cli.client import ask_over, connect, run
 from quorate.cli.target import CommandError, Target
 

@@ -16,10 +16,10 @@ import uvloop
 from rich.console import Console
 from rich.markup import escape
 
-from protocol.client import OperatorClient
 from protocol.errors import Fault, Unavailable
 from protocol.messages.operator import ListTasks, MasterView, TaskView
-from protocol.wording import count_of
+from protocol.support.text import count_of
+from protocol.transport.operator_client import OperatorClient
 from quorate.cli.client import ask_every_master, identify, list_all, now_ns, quieten
 from quorate.cli.commands.lists import fetch
 from quorate.cli.commands.task.logs import read_log

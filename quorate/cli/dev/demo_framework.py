@@ -5,10 +5,10 @@ import random
 import secrets
 
 from protocol.codecs.framework import decode_framework_message, encode_framework_message
-from protocol.master_links import MasterLinks
 from protocol.messages.framework import CallDone, Offers, Subscribe, Teardown
 from protocol.messages.link import LinkRole
-from protocol.peer import Peer
+from protocol.transport.connection import Peer
+from protocol.transport.master_connections import MasterLinks
 from quorate.cli.client import identify
 from quorate.cli.target import Target
 

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import uvloop
 
-from protocol.remarks import say
-from protocol.wording import count_of
+from protocol.support.stdout import say
+from protocol.support.text import count_of
 from quorate.cli.client import quieten
 from quorate.cli.dev.cluster import EmbeddedCluster
 from quorate.cli.target import CommandError, read_dev_file, remove_dev_file, write_dev_file

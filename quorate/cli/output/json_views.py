@@ -20,7 +20,7 @@ from protocol.messages.operator import (
     WindowView,
 )
 from protocol.messages.values import Discovery, Quantity
-from protocol.publishing import find_published
+from protocol.model.port_mappings import find_published
 from protocol.resources import Resources
 from rlog.spaces.views import SpaceView
 

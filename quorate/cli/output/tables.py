@@ -23,9 +23,9 @@ from protocol.messages.operator import (
     WindowView,
 )
 from protocol.messages.values import Quantity, TaskReason, TaskState
+from protocol.model.task import TERMINAL
 from protocol.resources import Resources, format_amount, format_resources
-from protocol.states import TERMINAL
-from protocol.tables import Column, tabulate
+from protocol.support.tables import Column, tabulate
 from quorate.cli.output.json_views import BYTES, PLAIN, is_exited
 from rlog.spaces.views import SpaceView
 

@@ -4,7 +4,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any, TypeAlias
 
-from protocol.decision import Decision, Refused
+from protocol.support.decision import Decision, Refused
 from rlog.alone.core import versions
 from rlog.alone.core.events import LeadershipTaken, LogEvent, LogFounded, LogRestored
 from rlog.alone.core.state import AlarmKind, Soft, State, dump, load

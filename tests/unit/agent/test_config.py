@@ -14,7 +14,7 @@ from agent.config import (
 )
 from protocol.messages.values import Attribute
 from protocol.resources import parse_resources
-from protocol.settings import ConfigError
+from protocol.support.settings import ConfigError
 
 
 def test_flags_override_the_file_and_set_overrides_both(tmp_path: Path) -> None:

@@ -19,7 +19,7 @@ from agent.discovery import (
     new_agent_id,
     settle_disk,
 )
-from protocol.ids import check_id
+from protocol.model.ids import check_id
 
 GIB = 1024 * MIB
 

@@ -14,12 +14,12 @@ from agent.probes import SilentProbe
 from agent.session import Session, without_texts
 from protocol.codecs.agent import encode_agent_message
 from protocol.credentials import Credentials
-from protocol.decision import Decision
-from protocol.handshake import LinkIdentity
-from protocol.links import LinkPace
 from protocol.messages.agent import AgentRefused, LaunchTasks, RegisterAgent
 from protocol.messages.link import LinkRole
 from protocol.messages.values import TaskReason, TaskState, TaskStatus
+from protocol.security.handshake import LinkIdentity
+from protocol.support.decision import Decision
+from protocol.transport.reconnecting_client import LinkPace
 from rlog.loop import Loop
 from tests.unit.agent.core.lives import SECOND_NS, Life, launch_of
 from tests.unit.rlog.memory_log import MemoryLog

@@ -18,7 +18,7 @@ from agent.volumes import (
     wipe_volume,
 )
 from protocol.messages.values import Volume
-from protocol.settings import ConfigError
+from protocol.support.settings import ConfigError
 
 DATA = Volume("data", 3, size_bytes=1 << 20)
 

@@ -3,8 +3,8 @@
 from collections.abc import Iterator
 
 from master.core.events import FrameworkSubscribed, TaskLaunched, WindowScheduled
+from protocol.codegen.reflection import snake
 from protocol.messages.values import Container, Image, TaskDescription, Uri
-from protocol.reflection import snake
 from quorate.cli.commands.log.format import MOMENTS, Told, lines_of, tell
 from quorate.cli.commands.log.log_types import MASTERS
 from quorate.cli.output.durations import SECOND_NS

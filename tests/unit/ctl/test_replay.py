@@ -12,10 +12,10 @@ from master.core.offers.offers import AcceptOffers
 from master.core.offers.policies import SetPolicy
 from master.core.settings import DAY_NS, SECOND_NS
 from master.core.shares.quotas import SetQuota
-from protocol.ids import AgentId
 from protocol.messages.framework import Accept, CreateVolume, LaunchTask, Reserve
 from protocol.messages.operator import MasterView, OfferView
 from protocol.messages.values import Booking
+from protocol.model.ids import AgentId
 from protocol.resources import parse_resources
 from quorate.cli.commands.log.log_types import MASTERS
 from quorate.cli.commands.log.replay import LISTS, replay

@@ -29,7 +29,7 @@ from protocol.messages.values import (
     Verdict,
 )
 from protocol.resources import Resources
-from protocol.tables import Column, shorten, tabulate
+from protocol.support.tables import Column, shorten, tabulate
 from quorate.cli.output.tables import amount, exit_of, format_age, progress_of, share, show, weight
 
 SECOND_NS = 1_000_000_000

@@ -11,11 +11,11 @@ from master.core.machine import Command, Machine
 from master.core.settings import SECOND_NS, Settings
 from master.core.snapshot import digest
 from master.core.state import State
-from protocol.decision import Decision
 from protocol.messages.agent import RegisterAgent as Registration
 from protocol.messages.framework import Accept, LaunchTask, Subscribe
 from protocol.messages.values import TaskDescription, TaskState, TaskStatus
 from protocol.resources import parse_resources
+from protocol.support.decision import Decision
 
 START_NS = 1_000 * SECOND_NS
 TICKS_MAX = 1000

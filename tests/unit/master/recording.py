@@ -14,7 +14,7 @@ from master.core import versions
 from master.core.machine import Machine
 from master.core.snapshot import dump
 from master.core.state import State
-from protocol.reflection import Noun, reflect
+from protocol.codegen.reflection import Noun, reflect
 from tests.unit.master.test_machine import restored_leader
 
 RELEASED = 0  # the newest version that others may have in their logs

@@ -15,7 +15,6 @@ from master.probes import SilentMasterProbe
 from master.sessions import Sessions
 from protocol.codecs.agent import encode_agent_message
 from protocol.codecs.framework import encode_framework_message
-from protocol.ids import AgentId, FrameworkId
 from protocol.messages.agent import (
     AgentMessage,
 )
@@ -24,6 +23,7 @@ from protocol.messages.framework import (
     Subscribe,
     Subscribed,
 )
+from protocol.model.ids import AgentId, FrameworkId
 from rlog.commands import OWED
 from rlog.requests import SpaceReceiver
 from tests.unit.master.links import RecordedLink

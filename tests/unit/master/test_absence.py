@@ -13,13 +13,13 @@ from master.core.leadership import Tick
 from master.core.offers.offers import AcceptOffers
 from master.core.settings import SECOND_NS, Settings
 from master.core.tasks.updates import PENDING_MAX, AcknowledgeUpdates, UpdateStatuses
-from protocol.decision import Decision
-from protocol.ids import AgentId, FrameworkId, task_key
 from protocol.messages.agent import RegisterAgent as Registration
 from protocol.messages.framework import Acknowledgement
 from protocol.messages.operator import ZoneView
 from protocol.messages.values import Attribute, TaskReason, TaskState, TaskStatus
+from protocol.model.ids import AgentId, FrameworkId, task_key
 from protocol.resources import parse_resources
+from protocol.support.decision import Decision
 from tests.unit.master.leader import Leader, acceptance, description, status, subscription
 
 F1 = FrameworkId("fw-1")

@@ -14,9 +14,9 @@ from master.core.settings import SECOND_NS, Settings
 from master.core.shares.quotas import SetQuota
 from master.core.shares.roles import ReviveOffers, SetWeight
 from master.core.tasks.updates import AcknowledgeUpdates, UpdateStatuses
-from protocol.ids import AgentId, FrameworkId
 from protocol.messages.framework import Acknowledgement, Decline, Request, Revive, Want
 from protocol.messages.values import Quantity, TaskState
+from protocol.model.ids import AgentId, FrameworkId
 from tests.unit.master.leader import (
     Leader,
     acceptance,

@@ -4,7 +4,7 @@ from master.core.frameworks import SubscribeFramework
 from master.core.offers.standing import BackOffCleared, BackOffSet
 from master.core.records import BackOff
 from master.core.soft import FrameworkDetached
-from protocol.ids import FrameworkId
+from protocol.model.ids import FrameworkId
 from tests.unit.master.leader import Leader, subscription
 
 F1 = FrameworkId("fw-1")

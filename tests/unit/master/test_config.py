@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from master.config import MasterConfig, load_config
-from protocol.settings import ConfigError
+from protocol.support.settings import ConfigError
 
 SECURE = {"credentials": "/etc/quorate/credentials"}
 THREE = "a:7000,b:7000,c:7000"

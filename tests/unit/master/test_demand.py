@@ -16,12 +16,12 @@ from master.core.offers.offers import DeclineOffers
 from master.core.offers.requests import RequestResources
 from master.core.settings import SECOND_NS, Settings
 from protocol.constraints import is_admitted
-from protocol.decision import Decision
-from protocol.ids import FrameworkId
 from protocol.messages import framework as wire
 from protocol.messages.framework import Decline
 from protocol.messages.values import Attribute, Constraint, Quantity
+from protocol.model.ids import FrameworkId
 from protocol.resources import Resources
+from protocol.support.decision import Decision
 from tests.unit.master.leader import Leader, registration, subscription
 
 GIB = 1 << 30

@@ -11,8 +11,8 @@ from master.core.records import Declaration
 from master.core.settings import SECOND_NS
 from master.core.snapshot import digest, dump, load
 from master.core.view import view_agents, view_tasks
-from protocol.decision import Decision, Refused
-from protocol.ids import AgentId
+from protocol.model.ids import AgentId
+from protocol.support.decision import Decision, Refused
 from tests.unit.master.leader import Leader, registration
 from tests.unit.master.test_agents import A1, CROWD, crowded
 

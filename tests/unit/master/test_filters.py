@@ -6,10 +6,10 @@ from master.core.frameworks import SubscribeFramework
 from master.core.offers.filters import PATTERNS_MAX
 from master.core.offers.requests import RequestResources
 from master.core.reasons import Reason
-from protocol.decision import Refused
-from protocol.ids import FrameworkId
 from protocol.messages.framework import OfferFilter, Request, Want
 from protocol.messages.values import Constraint, Quantity
+from protocol.model.ids import FrameworkId
+from protocol.support.decision import Refused
 from tests.unit.master.leader import Leader, subscription
 
 

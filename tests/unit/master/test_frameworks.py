@@ -14,10 +14,10 @@ from master.core.reasons import Reason
 from master.core.settings import SECOND_NS, Settings
 from master.core.tasks import tasks
 from master.core.tasks.tasks import ReconcileTasks
-from protocol.decision import Decision, Refused
-from protocol.ids import FrameworkId
 from protocol.messages.framework import Subscribe, Subscribed
 from protocol.messages.values import Label
+from protocol.model.ids import FrameworkId
+from protocol.support.decision import Decision, Refused
 from tests.unit.master.leader import (
     Leader,
     acceptance,

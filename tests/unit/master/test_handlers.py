@@ -18,9 +18,7 @@ from master.core.frameworks import (
 from master.core.offers.offers import AcceptOffers
 from master.core.reasons import Reason
 from master.core.tasks.updates import AcknowledgeUpdates, UpdateStatuses
-from protocol.decision import Refused
 from protocol.errors import Malformed, NotLeader, Overloaded
-from protocol.ids import FrameworkId
 from protocol.messages.agent import (
     AgentRefused,
     AgentRegistered,
@@ -41,6 +39,8 @@ from protocol.messages.framework import (
 )
 from protocol.messages.link import Leader
 from protocol.messages.values import TaskStatus
+from protocol.model.ids import FrameworkId
+from protocol.support.decision import Refused
 from tests.unit.master.links import RecordedLink
 from tests.unit.master.shell import A1, F1, Shell, play
 

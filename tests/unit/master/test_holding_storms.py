@@ -20,7 +20,6 @@ from master.core.settings import SECOND_NS
 from master.core.shares.quotas import SetQuota
 from master.core.snapshot import digest, dump, load
 from master.core.tasks.updates import UpdateStatuses
-from protocol.ids import AgentId, FrameworkId
 from protocol.messages.agent import VolumeReport
 from protocol.messages.framework import (
     Accept,
@@ -42,6 +41,7 @@ from protocol.messages.values import (
     TaskState,
     VolumeState,
 )
+from protocol.model.ids import AgentId, FrameworkId
 from protocol.resources import Resources, parse_resources
 from tests.unit.master.leader import Leader, description, registration, status, subscription
 

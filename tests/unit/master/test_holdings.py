@@ -7,8 +7,8 @@ from hypothesis import strategies as st
 from master.core.events import ResourcesReserved, ResourcesUnreserved
 from master.core.holdings.holdings import Reservations, depth_first, reserve, settle, unreserve
 from master.core.records import Agent
-from protocol.ids import AgentId
 from protocol.messages.values import Reservation, StaticReservation
+from protocol.model.ids import AgentId
 from protocol.resources import Resources, parse_resources, sum_resources
 
 TOTAL = parse_resources("cpus:8;mem:8GiB;ports:[1-100];zones:{a,b}")

@@ -29,7 +29,6 @@ from protocol.codecs.framework import encode_framework_message
 from protocol.codecs.operator import encode_operator_message
 from protocol.credentials import Credentials
 from protocol.errors import Malformed
-from protocol.handshake import LinkIdentity
 from protocol.messages.agent import AgentMessage, RegisterAgent, StatusUpdates
 from protocol.messages.framework import (
     Accept,
@@ -44,6 +43,7 @@ from protocol.messages.framework import (
 from protocol.messages.link import LinkRole
 from protocol.messages.operator import OperatorMessage, RemoveFramework
 from protocol.resources import Resources, parse_resources
+from protocol.security.handshake import LinkIdentity
 from rlog.config import LogConfig
 from rlog.loop import Loop
 from rlog.operators.copying import LogCopier

@@ -7,7 +7,7 @@ import pytest
 
 from master.core import invariants
 from master.core.state import State
-from protocol.ids import AgentId, FrameworkId, task_key
+from protocol.model.ids import AgentId, FrameworkId, task_key
 from protocol.resources import EMPTY, parse_resources
 from tests.unit.master.leader import Leader
 from tests.unit.master.test_updates import leader as leader_with_task

@@ -5,9 +5,9 @@ import asyncio
 import pytest
 
 from master.core.settings import SECOND_NS
-from protocol.decision import Decision, Refused
 from protocol.errors import Malformed
 from protocol.messages.framework import Keep, Kept
+from protocol.support.decision import Decision, Refused
 from rlog.allowance import BURST_S, WAIT_S_MAX
 from rlog.spaces.commands import ChangeSpace
 from rlog.spaces.messages import (

@@ -11,9 +11,9 @@ from master.core.settings import SECOND_NS, Settings
 from master.core.shares.quotas import SetQuota
 from master.core.tasks.tasks import KillTasks
 from master.core.tasks.updates import UpdateStatuses
-from protocol.ids import AgentId, FrameworkId
 from protocol.messages.framework import KillTask
 from protocol.messages.values import Booking
+from protocol.model.ids import AgentId, FrameworkId
 from tests.unit.master.leader import (
     Leader,
     acceptance,

@@ -31,7 +31,6 @@ from master.core.shares.roles import ReviveOffers, SetWeight, SuppressOffers
 from master.core.tasks.resizes import ResizeTask
 from master.core.tasks.tasks import KillTasks
 from master.core.tasks.updates import AcknowledgeUpdates, UpdateStatuses
-from protocol.ids import AgentId, FrameworkId, TaskId
 from protocol.messages.agent import VolumeReport
 from protocol.messages.framework import (
     Accept,
@@ -44,6 +43,7 @@ from protocol.messages.framework import (
 )
 from protocol.messages.operator import ChangeVolume
 from protocol.messages.values import Booking, TaskState, Volume, VolumeState
+from protocol.model.ids import AgentId, FrameworkId, TaskId
 from protocol.resources import parse_resources
 from rlog.spaces import messages
 from rlog.spaces.commands import ChangeSpace

@@ -13,9 +13,9 @@ from master.core.reasons import Reason
 from master.core.records import Window
 from master.core.settings import SECOND_NS, Settings
 from master.core.snapshot import digest, dump, load
-from protocol.decision import Refused
-from protocol.ids import AgentId, FrameworkId
 from protocol.messages.framework import AnswerInverse
+from protocol.model.ids import AgentId, FrameworkId
+from protocol.support.decision import Refused
 from tests.unit.master.leader import (
     Leader,
     acceptance,

@@ -19,9 +19,7 @@ from master.core.tasks.tasks import KillByOperator
 from master.operator import Answers, AsOf, OperatorReceiver, page_of
 from master.probes import SilentMasterProbe
 from protocol.codecs.operator import decode_operator_message, encode_operator_message
-from protocol.decision import Refused
 from protocol.errors import Fault, Malformed, NotLeader, TimedOut
-from protocol.ids import AgentId, FrameworkId, TaskId
 from protocol.messages.framework import Reserve
 from protocol.messages.operator import ActivateAgent as ActivateCall
 from protocol.messages.operator import (
@@ -63,6 +61,8 @@ from protocol.messages.operator import SetPolicy as SetPolicyCall
 from protocol.messages.operator import SetQuota as SetQuotaCall
 from protocol.messages.operator import SetWeight as SetWeightCall
 from protocol.messages.values import Quantity
+from protocol.model.ids import AgentId, FrameworkId, TaskId
+from protocol.support.decision import Refused
 from rlog.following import Caller, Say
 from rlog.operators.clearing import Cleared
 from rlog.operators.operators import LogDesk

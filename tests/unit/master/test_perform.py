@@ -16,7 +16,6 @@ from master.core.effects import (
 from master.perform import ITEMS_MAX, Performer
 from master.probes import SilentMasterProbe
 from master.sessions import Sessions
-from protocol.ids import AgentId, FrameworkId
 from protocol.messages.agent import (
     AcknowledgeStatuses,
     AgentRefused,
@@ -29,6 +28,7 @@ from protocol.messages.agent import (
 )
 from protocol.messages.framework import FrameworkFailed, Offer, Offers, Subscribed, Updates
 from protocol.messages.values import TaskDescription, TaskStatus
+from protocol.model.ids import AgentId, FrameworkId
 from tests.unit.master.links import RecordedLink
 
 A1, F1 = AgentId("a1"), FrameworkId("fw-1")

@@ -13,9 +13,9 @@ from master.core.settings import SECOND_NS
 from master.core.shares.quotas import SetQuota
 from master.core.shares.roles import SetWeight
 from master.core.snapshot import digest
-from protocol.ids import FrameworkId
 from protocol.messages.framework import Request, Want
 from protocol.messages.values import Quantity
+from protocol.model.ids import FrameworkId
 from tests.unit.master.leader import (
     Leader,
     acceptance,

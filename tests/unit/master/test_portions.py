@@ -10,7 +10,7 @@ from master.core.tasks.tasks import ReconcileTasks
 from master.portions import Portions
 from master.sessions import Sessions
 from protocol.errors import NotLeader
-from protocol.ids import FrameworkId
+from protocol.model.ids import FrameworkId
 from tests.unit.master.links import RecordedLink
 
 F1 = FrameworkId("fw-1")

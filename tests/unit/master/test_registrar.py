@@ -8,8 +8,8 @@ from master.core.events import AgentUnreachable, Batch, WeightSet
 from master.core.reasons import Reason
 from master.core.shares.roles import SetWeight
 from master.registrar import Registrar
-from protocol.decision import Refused
 from protocol.errors import CorruptLog, NewerLog
+from protocol.support.decision import Refused
 from rlog.versions import Slowest, nobody
 
 WEIGHT = WeightSet("web", 500)

@@ -6,9 +6,9 @@ from master.core.offers.offers import DeclineOffers
 from master.core.offers.repeats import MADE_MAX, CallMade
 from master.core.reasons import Reason
 from master.core.settings import SECOND_NS
-from protocol.decision import Decision, Refused
-from protocol.ids import FrameworkId
 from protocol.messages.framework import Decline
+from protocol.model.ids import FrameworkId
+from protocol.support.decision import Decision, Refused
 from tests.unit.master.leader import Leader, offers_of, registration, subscription
 
 F1 = FrameworkId("fw-1")

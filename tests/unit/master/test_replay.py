@@ -28,7 +28,6 @@ from master.core.shares.roles import ReviveOffers, SetWeight, SuppressOffers
 from master.core.snapshot import digest, dump, load
 from master.core.tasks.tasks import KillByOperator, KillTasks, ReconcileTasks
 from master.core.tasks.updates import AcknowledgeUpdates, UpdateStatuses
-from protocol.ids import AgentId, FrameworkId, TaskId
 from protocol.messages.framework import (
     Accept,
     Acknowledgement,
@@ -46,7 +45,8 @@ from protocol.messages.framework import (
     Want,
 )
 from protocol.messages.values import Constraint, TaskState
-from protocol.quantities import listed_quantities
+from protocol.model.ids import AgentId, FrameworkId, TaskId
+from protocol.model.quantities import listed_quantities
 from protocol.resources import parse_resources
 from tests.unit.master.leader import Leader, description, registration, status, subscription
 

@@ -12,11 +12,11 @@ from master.core.reasons import Reason
 from master.core.settings import SECOND_NS, Settings
 from master.core.snapshot import dump, load
 from protocol.codecs.framework import encode_framework_message
-from protocol.decision import Refused
-from protocol.ids import FrameworkId
 from protocol.messages.framework import Accept, CreateVolume, Offers, Operation, Reserve
 from protocol.messages.values import Booking, Label
+from protocol.model.ids import FrameworkId
 from protocol.resources import Resources, parse_resources
+from protocol.support.decision import Refused
 from tests.unit.master.leader import Leader, offers_of, registration, subscription
 
 F1 = FrameworkId("fw-1")

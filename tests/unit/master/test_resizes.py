@@ -16,9 +16,9 @@ from master.core.snapshot import digest, dump, load
 from master.core.tasks.resizes import ResizeTask
 from master.core.tasks.updates import UpdateStatuses
 from master.core.view import view_tasks
-from protocol.decision import Refused
-from protocol.ids import AgentId, FrameworkId, TaskId, task_key
+from protocol.model.ids import AgentId, FrameworkId, TaskId, task_key
 from protocol.resources import parse_resources
+from protocol.support.decision import Refused
 from tests.unit.master.leader import (
     Leader,
     acceptance,

@@ -1,7 +1,7 @@
 """Sessions: numbers of links, and who speaks for whom."""
 
 from master.sessions import Seats, Sessions
-from protocol.ids import AgentId
+from protocol.model.ids import AgentId
 from tests.unit.master.links import RecordedLink
 
 A1, A2 = AgentId("a1"), AgentId("a2")

@@ -7,7 +7,7 @@ from master.core.agents.agents import RegisterAgent
 from master.core.frameworks import SubscribeFramework
 from master.core.settings import SECOND_NS
 from master.core.snapshot import digest, dump, load
-from protocol.ids import FrameworkId
+from protocol.model.ids import FrameworkId
 from rlog.spaces.commands import ChangeSpace
 from rlog.spaces.messages import AppendRecords, ClaimJournal
 from rlog.spaces.packed import pack

@@ -15,8 +15,6 @@ from master.core.tasks.tasks import KillTasks, ReconcileTasks
 from master.core.tasks.updates import AcknowledgeUpdates, UpdateStatuses
 from master.core.validity import weigh_description
 from master.core.view import view_tasks
-from protocol.decision import Decision, Refused
-from protocol.ids import AgentId, FrameworkId
 from protocol.messages.framework import Accept, Acknowledgement, Decline, KillTask, LaunchTask
 from protocol.messages.values import (
     Check,
@@ -29,7 +27,9 @@ from protocol.messages.values import (
     Uri,
     Variable,
 )
+from protocol.model.ids import AgentId, FrameworkId
 from protocol.resources import Resources
+from protocol.support.decision import Decision, Refused
 from quorate.cli.output.json_views import plain_task
 from tests.unit.master.leader import (
     Leader,

@@ -19,10 +19,10 @@ from master.core.tasks.updates import (
     UpdateStatuses,
 )
 from master.core.validity import weigh_description
-from protocol.decision import Decision
-from protocol.ids import AgentId, FrameworkId, TaskId, task_key
 from protocol.messages.framework import Acknowledgement
 from protocol.messages.values import TaskState, Variable
+from protocol.model.ids import AgentId, FrameworkId, TaskId, task_key
+from protocol.support.decision import Decision
 from tests.unit.master.leader import (
     Leader,
     acceptance,

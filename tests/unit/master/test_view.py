@@ -18,12 +18,12 @@ from master.core.shares.roles import SetWeight
 from master.core.tasks.tasks import KillTasks
 from master.core.tasks.updates import AcknowledgeUpdates, UpdateStatuses
 from master.core.totals import totals
-from protocol.decision import Refused
-from protocol.ids import AgentId, FrameworkId
 from protocol.messages.framework import Acknowledgement, KillTask, Reserve
 from protocol.messages.operator import ChangeVolume
 from protocol.messages.values import Booking, TaskState
+from protocol.model.ids import AgentId, FrameworkId
 from protocol.resources import parse_resources
+from protocol.support.decision import Refused
 from tests.unit.master.leader import (
     Leader,
     acceptance,

@@ -12,13 +12,13 @@ import pytest
 import uvloop
 
 from protocol.credentials import Credential, Credentials
-from protocol.frames import Body, Frame, decode_frame, encode_frame
-from protocol.framing import FRAME_BYTES_HARD_MAX, Splitter
-from protocol.handshake import ClientHandshake, LinkIdentity
-from protocol.links import Link, LinkPace
 from protocol.messages.link import Leader, LinkRole
-from protocol.peer import Peer, Receiver
-from protocol.server import Server, ServerConfig
+from protocol.security.handshake import ClientHandshake, LinkIdentity
+from protocol.transport.connection import Peer, Receiver
+from protocol.transport.frames import Body, Frame, decode_frame, encode_frame
+from protocol.transport.framing import FRAME_BYTES_HARD_MAX, Splitter
+from protocol.transport.reconnecting_client import Link, LinkPace
+from protocol.transport.server import Server, ServerConfig
 
 PATIENCE_S = 30.0  # only ever spent by a test that fails
 HOST = "127.0.0.1"

@@ -9,10 +9,10 @@ from typing import Any
 from hypothesis import HealthCheck, Phase, given, settings
 from hypothesis import strategies as st
 
-from protocol import schema
+from protocol.codecs import loader
+from protocol.codegen.reflection import snake
 from protocol.errors import Malformed
-from protocol.frames import decode_frame, encode_frame
-from protocol.reflection import snake
+from protocol.transport.frames import decode_frame, encode_frame
 from tests.unit.protocol.strategies import ROOTS, codec_of, messages
 from tests.unit.protocol.test_frames import FRAMES
 
@@ -104,7 +104,7 @@ def main() -> None:
         codec, name = codec_of(noun), snake(noun.name)
         encode, decode = (getattr(codec, f"{verb}_{name}") for verb in ("encode", "decode"))
         attack(noun.name, messages(noun), encode, decode)
-    attack("Frame", FRAMES, encode_frame, lambda c: decode_frame(schema.split_segments(c)))
+    attack("Frame", FRAMES, encode_frame, lambda c: decode_frame(loader.split_segments(c)))
     print("all roots stand")
 
 

@@ -6,10 +6,10 @@ from typing import Any
 
 from hypothesis import strategies as st
 
-from protocol import schema
-from protocol.generate import TARGETS
-from protocol.ranges import merge_ranges
-from protocol.reflection import Field, Noun, reflect
+from protocol.codecs import loader
+from protocol.codegen.generate import TARGETS
+from protocol.codegen.reflection import Field, Noun, reflect
+from protocol.model.ranges import merge_ranges
 from protocol.resources import AMOUNT_MAX, Resources
 
 NOUNS = reflect(tuple(target.schema for target in TARGETS))
@@ -46,7 +46,7 @@ def messages_of(noun: Noun) -> Any:
 
 def root_of(noun: Noun) -> Any:
     """Return the loaded struct of a noun."""
-    return getattr(schema.load(noun.schema), noun.name)
+    return getattr(loader.load(noun.schema), noun.name)
 
 
 @cache

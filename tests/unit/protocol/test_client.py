@@ -7,7 +7,6 @@ from typing import Any
 
 import pytest
 
-from protocol.client import OperatorClient
 from protocol.codecs.operator import decode_operator_message, encode_operator_message
 from protocol.errors import Denied, TimedOut, Unavailable
 from protocol.messages.link import Leader, LinkRole
@@ -19,7 +18,8 @@ from protocol.messages.operator import (
     OperatorMessage,
     SetWeight,
 )
-from protocol.peer import Peer
+from protocol.transport.connection import Peer
+from protocol.transport.operator_client import OperatorClient
 from tests.unit.protocol.loopback import (
     HOST,
     Listening,
@@ -105,8 +105,8 @@ def test_leader_elsewhere_is_found_though_a_removed_master_knows_nobody() -> Non
 
 
 def test_each_master_is_asked_in_turn_when_none_leads(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("protocol.client.LEADER_WAIT_S", 0.01)
-    monkeypatch.setattr("protocol.client.RETRY_S", 0.01)
+    monkeypatch.setattr("protocol.transport.operator_client.LEADER_WAIT_S", 0.01)
+    monkeypatch.setattr("protocol.transport.operator_client.RETRY_S", 0.01)
 
     async def main() -> None:
         removed = await master("m1", *["NOT_LEADER"] * 1000)
@@ -191,7 +191,7 @@ def test_request_over_a_link_that_breaks_is_asked_again() -> None:
 
 
 def test_any_master_is_asked_when_none_leads(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("protocol.client.LEADER_WAIT_S", 0.01)
+    monkeypatch.setattr("protocol.transport.operator_client.LEADER_WAIT_S", 0.01)
 
     async def main() -> None:
         only = await master("m1")
@@ -204,7 +204,7 @@ def test_any_master_is_asked_when_none_leads(monkeypatch: pytest.MonkeyPatch) ->
 
 
 def test_missing_leader_is_named_at_the_deadline(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("protocol.client.LEADER_WAIT_S", 0.01)
+    monkeypatch.setattr("protocol.transport.operator_client.LEADER_WAIT_S", 0.01)
 
     async def main() -> None:
         only = await master("m1", *["NOT_LEADER"] * 1000)

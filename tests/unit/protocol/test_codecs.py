@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from protocol import schema
+from protocol.codecs import loader
 from protocol.codecs.agent import decode_agent_message, encode_agent_message
 from protocol.codecs.framework import decode_framework_message
 from protocol.codecs.values import (
@@ -13,14 +13,14 @@ from protocol.codecs.values import (
     encode_task_description,
     encode_task_status,
 )
+from protocol.codegen.reflection import Noun, snake
 from protocol.errors import BadFrame, Malformed, UnknownMessage
 from protocol.messages.agent import StatusUpdates
 from protocol.messages.values import TaskDescription, TaskReason, TaskState, TaskStatus
-from protocol.reflection import Noun, snake
 from protocol.resources import Resources
 from tests.unit.protocol.strategies import ROOTS, STRUCTS, codec_of, messages, messages_of, root_of
 
-VALUES = schema.load("protocol/values.capnp")
+VALUES = loader.load("protocol/values.capnp")
 
 
 @pytest.mark.parametrize("noun", STRUCTS, ids=lambda noun: f"{noun.schema}:{noun.name}")
@@ -29,8 +29,8 @@ VALUES = schema.load("protocol/values.capnp")
 def test_struct_survives_its_codec(noun: Noun, data: st.DataObject) -> None:
     message, codec = data.draw(messages(noun)), codec_of(noun)
     write, read = (getattr(codec, f"{verb}_{snake(noun.name)}") for verb in ("write", "read"))
-    content = schema.encode_root(root_of(noun), write, message)
-    assert schema.decode_root(root_of(noun), read, content) == message
+    content = loader.encode_root(root_of(noun), write, message)
+    assert loader.decode_root(root_of(noun), read, content) == message
 
 
 @pytest.mark.parametrize("noun", ROOTS, ids=lambda noun: noun.name)
@@ -48,13 +48,13 @@ def test_root_survives_its_codec(noun: Noun, data: st.DataObject) -> None:
 def test_defaults_are_what_absent_fields_read_as(noun: Noun) -> None:
     read = getattr(codec_of(noun), f"read_{snake(noun.name)}")
     empty = root_of(noun).new_message().to_bytes()
-    assert schema.decode_root(root_of(noun), read, empty) == getattr(messages_of(noun), noun.name)()
+    assert loader.decode_root(root_of(noun), read, empty) == getattr(messages_of(noun), noun.name)()
 
 
 def test_message_of_several_segments_survives() -> None:
     updates = StatusUpdates(tuple(TaskStatus("f", f"t{n}", sequence=n) for n in range(500)))
     content = encode_agent_message(updates)
-    assert len(schema.split_segments(content)) > 1
+    assert len(loader.split_segments(content)) > 1
     assert decode_agent_message(content) == updates
 
 
@@ -92,7 +92,7 @@ def with_arm(number: int) -> bytes:
 
 
 def test_unknown_operation_in_an_accept_makes_the_message_unknown() -> None:
-    framework = schema.load("protocol/framework.capnp")
+    framework = loader.load("protocol/framework.capnp")
     builder = framework.FrameworkMessage.new_message()
     builder.init("accept").init("operations", 2)
     with pytest.raises(UnknownMessage):

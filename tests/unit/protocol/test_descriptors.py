@@ -2,7 +2,7 @@
 
 import resource
 
-from protocol.descriptors import NEEDED, bound_connections, raise_descriptor_limit
+from protocol.support.fd_limit import NEEDED, bound_connections, raise_descriptor_limit
 
 
 def test_descriptor_limit_is_raised_and_never_lowered() -> None:

@@ -2,11 +2,11 @@
 
 import pytest
 
-from protocol import schema
-from protocol.reflection import Noun
+from protocol.codecs import loader
+from protocol.codegen.reflection import Noun
 from tests.unit.protocol.strategies import ROOTS
 
-PAGE = (schema.ROOT / "docs" / "protocol.md").read_text()
+PAGE = (loader.ROOT / "docs" / "protocol.md").read_text()
 DOCUMENTED = {"AgentMessage", "FrameworkMessage", "OperatorMessage", "RaftMessage"}
 
 

@@ -2,8 +2,8 @@
 
 import pytest
 
+from protocol.codecs.fast_path import KEEP, KEPT
 from protocol.codecs.framework import decode_framework_message, encode_framework_message
-from protocol.envelopes import KEEP, KEPT
 from protocol.messages.framework import Keep, Kept, Subscribe
 
 

@@ -6,9 +6,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from protocol import frames, schema
+from protocol.codecs import loader
 from protocol.errors import BadFrame, Malformed, TooLarge, UnknownMessage
-from protocol.frames import (
+from protocol.transport import frames
+from protocol.transport.frames import (
     Body,
     Frame,
     Payload,
@@ -19,10 +20,10 @@ from protocol.frames import (
     encode_frame,
     encode_payload,
 )
-from protocol.framing import Segments
+from protocol.transport.framing import Segments
 from tests.unit.protocol.strategies import STRUCTS, messages
 
-LINK = schema.load("protocol/link.capnp")
+LINK = loader.load("protocol/link.capnp")
 NUMBERS = st.integers(0, 2**64 - 1)
 BODIES: st.SearchStrategy[Body] = st.one_of(
     st.builds(Ping, NUMBERS),
@@ -35,7 +36,7 @@ FRAMES = st.builds(Frame, NUMBERS, BODIES)
 
 @given(frame=FRAMES)
 def test_frame_survives_the_wire(frame: Frame) -> None:
-    assert decode_frame(schema.split_segments(encode_frame(frame))) == frame
+    assert decode_frame(loader.split_segments(encode_frame(frame))) == frame
 
 
 @given(epoch=NUMBERS, content=st.binary(max_size=100))
@@ -75,13 +76,13 @@ def test_one_payload_alone_is_read_at_a_glance(
         data[place % len(data)] ^= flip
     found = decode_payload(bytes(data))
     if found is not None:
-        whole = schema.split_segments(bytes(data))
+        whole = loader.split_segments(bytes(data))
         assert decode_slowly(whole) == Frame(found[0], Payload(found[1]))
 
 
 def decode_slowly(segments: Segments) -> Frame:
     """Read a frame by the library, whatever its kind."""
-    return schema.decode_segments(LINK.Frame, frames._read_frame, segments)
+    return loader.decode_segments(LINK.Frame, frames._read_frame, segments)
 
 
 def outcome(decode: Callable[[Segments], Frame], segments: Segments) -> object:
@@ -93,7 +94,7 @@ def outcome(decode: Callable[[Segments], Frame], segments: Segments) -> object:
 
 def test_large_payload_is_one_segment() -> None:
     content = encode_frame(Frame(1, Payload(bytes(1 << 20))))
-    assert len(schema.split_segments(content)) == 1
+    assert len(loader.split_segments(content)) == 1
 
 
 @pytest.mark.parametrize("segments", [[], [b""], [bytes(7)], [bytes(8)] * 2, [b"\xff" * 64]])
@@ -122,9 +123,9 @@ def test_frame_that_says_nothing_is_unknown() -> None:
 )
 def test_length_that_disagrees_with_the_header_is_refused(content: bytes) -> None:
     with pytest.raises(BadFrame):
-        schema.split_segments(content)
+        loader.split_segments(content)
 
 
 def test_too_many_segments_are_refused() -> None:
     with pytest.raises(TooLarge):
-        schema.split_segments((64).to_bytes(4, "little") + bytes(4 * 66))
+        loader.split_segments((64).to_bytes(4, "little") + bytes(4 * 66))

@@ -6,7 +6,13 @@ import struct
 import pytest
 
 from protocol.errors import TooLarge
-from protocol.framing import CHUNKS_MAX, GREETING_BYTES_MAX, SEGMENTS_MAX, Segments, Splitter
+from protocol.transport.framing import (
+    CHUNKS_MAX,
+    GREETING_BYTES_MAX,
+    SEGMENTS_MAX,
+    Segments,
+    Splitter,
+)
 
 FRAMES_MAX = 10_000  # ends a test whose splitter would give frames for ever
 

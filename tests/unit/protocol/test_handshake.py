@@ -9,11 +9,11 @@ from dataclasses import replace
 
 import pytest
 
-from protocol import scram
 from protocol.credentials import Credential, Credentials
 from protocol.errors import Denied, Malformed
-from protocol.handshake import ClientHandshake, LinkIdentity, ServerHandshake, ServerTerms
 from protocol.messages.link import Challenge, Hello, LinkRefused, LinkRole, Proof, Welcome
+from protocol.security import scram
+from protocol.security.handshake import ClientHandshake, LinkIdentity, ServerHandshake, ServerTerms
 from tests.unit.protocol.loopback import CREDENTIALS, credentials_of, make_identity
 
 TOKENS = random.Random(11).randbytes

@@ -12,11 +12,11 @@ from typing import Any
 import pytest
 from structlog.testing import capture_logs
 
-from protocol.frames import Frame, encode_frame
-from protocol.handshake import ClientHandshake
 from protocol.messages.link import LinkRole, Proof
-from protocol.peer import Peer, Receiver
-from protocol.server import Server, ServerConfig
+from protocol.security.handshake import ClientHandshake
+from protocol.transport.connection import Peer, Receiver
+from protocol.transport.frames import Frame, encode_frame
+from protocol.transport.server import Server, ServerConfig
 from tests.unit.protocol.loopback import (
     HOST,
     Changes,

@@ -2,7 +2,7 @@
 
 import pytest
 
-from protocol.ids import check_id, split_key, task_key
+from protocol.model.ids import check_id, split_key, task_key
 
 
 @pytest.mark.parametrize("text", ["a", "fw-1", "web.3:x_Y", "a" * 128, "...", "-"])

@@ -2,9 +2,9 @@
 
 from typing import cast
 
-from protocol.leadership import Leadership
 from protocol.messages.link import Leader
-from protocol.peer import Peer
+from protocol.transport.connection import Peer
+from protocol.transport.leader_tracker import Leadership
 
 M1, M2, M3 = (
     cast(Peer, "m1"),

@@ -10,10 +10,10 @@ import pytest
 from structlog.testing import capture_logs
 
 from protocol.credentials import Credentials
-from protocol.links import Link, LinkPace, parse_address
-from protocol.master_links import MasterLinks
 from protocol.messages.link import Leader
-from protocol.peer import Peer
+from protocol.transport.connection import Peer
+from protocol.transport.master_connections import MasterLinks
+from protocol.transport.reconnecting_client import Link, LinkPace, parse_address
 from tests.unit.protocol.loopback import (
     CREDENTIALS,
     HOST,

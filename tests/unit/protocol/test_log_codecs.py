@@ -7,12 +7,12 @@ import pytest
 
 import agent.codec
 import master.codec
-from protocol import schema
+from protocol.codecs import loader
 from protocol.errors import UnknownMessage
 
-VALUES = schema.load("protocol/values.capnp")
-EVENTS = schema.load("master/events.capnp")
-CHECKPOINT = schema.load("agent/checkpoint.capnp")
+VALUES = loader.load("protocol/values.capnp")
+EVENTS = loader.load("master/events.capnp")
+CHECKPOINT = loader.load("agent/checkpoint.capnp")
 
 Decode = Callable[[bytes], object]
 

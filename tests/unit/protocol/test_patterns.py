@@ -2,7 +2,7 @@
 
 import pytest
 
-from protocol.patterns import fault_of, matches
+from protocol.model.patterns import fault_of, matches
 
 
 def test_pattern_is_of_the_whole_text() -> None:

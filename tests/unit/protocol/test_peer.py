@@ -11,12 +11,12 @@ import pytest
 from structlog.testing import capture_logs
 
 from protocol.errors import UnknownMessage
-from protocol.frames import Payload, Ping, Pong
-from protocol.framing import FRAME_BYTES_MAX
-from protocol.handshake import LinkIdentity
 from protocol.messages.link import Hello, Leader, LinkRole
-from protocol.peer import ASKED_BYTES_MAX, FRAMES_PER_TURN_MAX, Peer
-from protocol.sender import QUEUED_BYTES_MAX
+from protocol.security.handshake import LinkIdentity
+from protocol.transport.connection import ASKED_BYTES_MAX, FRAMES_PER_TURN_MAX, Peer
+from protocol.transport.frames import Payload, Ping, Pong
+from protocol.transport.framing import FRAME_BYTES_MAX
+from protocol.transport.sender import QUEUED_BYTES_MAX
 from tests.unit.protocol.loopback import (
     RawLink,
     Recorder,

@@ -3,7 +3,7 @@
 import pytest
 
 from protocol.messages.values import Container, HostPath, Image, Isolation, ProcessLimit
-from protocol.permissions import fault_of_isolation, fault_of_permission, find_forbidden
+from protocol.model.task_permissions import fault_of_isolation, fault_of_permission, find_forbidden
 
 
 @pytest.mark.parametrize(

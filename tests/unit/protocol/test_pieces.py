@@ -3,7 +3,7 @@
 import pytest
 
 from protocol.messages.operator import FileChunk
-from protocol.pieces import Pieces
+from protocol.model.file_chunks import Pieces
 
 
 class Reader:

@@ -3,7 +3,7 @@
 import pytest
 
 from protocol.messages.values import Network, PublishedPort
-from protocol.publishing import (
+from protocol.model.port_mappings import (
     PUBLISHED_MAX,
     fault_of_network,
     find_published,

@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from protocol.quantities import (
+from protocol.model.quantities import (
     amounts_of,
     check_quantities,
     format_quantities,

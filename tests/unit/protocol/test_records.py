@@ -5,7 +5,7 @@ from dataclasses import field, replace
 import msgspec
 import pytest
 
-from protocol.records import record
+from protocol.support.records import record
 
 
 @record

@@ -10,12 +10,12 @@ import pytest
 from structlog.testing import capture_logs
 
 from protocol.credentials import Credentials
-from protocol.frames import Payload
-from protocol.handshake import LinkIdentity
 from protocol.messages.link import Leader, LinkRefused, LinkRole
-from protocol.peer import Peer
-from protocol.server import REFUSED_MAX, Server
-from protocol.turns import FRAME_BYTES_MIN, TURN_BYTES
+from protocol.security.handshake import LinkIdentity
+from protocol.transport.connection import Peer
+from protocol.transport.frames import Payload
+from protocol.transport.read_budget import FRAME_BYTES_MIN, TURN_BYTES
+from protocol.transport.server import REFUSED_MAX, Server
 from tests.unit.protocol.loopback import (
     HOST,
     Changes,
@@ -208,7 +208,7 @@ def test_a_crowd_of_agents_is_told_of_a_leader_after_others_and_bit_by_bit(
         told.append((peer.name, leader.epoch))
         changes.note()
 
-    monkeypatch.setattr("protocol.server.TOLD_AT_ONCE", 1)
+    monkeypatch.setattr("protocol.transport.server.TOLD_AT_ONCE", 1)
     monkeypatch.setattr(Peer, "tell_leader", tell)
 
     async def main() -> None:
@@ -257,7 +257,7 @@ def test_stop_ends_all_links_and_frees_the_port(run: Run) -> None:
 def test_stop_does_not_wait_for_who_does_not_read(
     run: Run, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("protocol.server.STOP_S", 0.05)
+    monkeypatch.setattr("protocol.transport.server.STOP_S", 0.05)
 
     async def main() -> None:
         listening = await listen()

@@ -6,7 +6,7 @@ from typing import Annotated
 import msgspec
 import pytest
 
-from protocol.settings import ConfigError, load_settings
+from protocol.support.settings import ConfigError, load_settings
 
 
 class Inner(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

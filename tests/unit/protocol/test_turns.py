@@ -1,6 +1,6 @@
 """What peers may have handled in one turn of the event loop, and who goes on first in the next."""
 
-from protocol.turns import FRAME_BYTES_MIN, Turns
+from protocol.transport.read_budget import FRAME_BYTES_MIN, Turns
 from tests.unit.rlog.virtual_loop import VirtualLoop
 
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from protocol.uris import conceal_secrets
+from protocol.model.uris import conceal_secrets
 
 
 @pytest.mark.parametrize(

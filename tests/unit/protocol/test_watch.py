@@ -6,8 +6,8 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import cast
 
-from protocol.peer import Peer
-from protocol.watch import CHECKED_AT_ONCE, Watch
+from protocol.transport.connection import Peer
+from protocol.transport.keepalive import CHECKED_AT_ONCE, Watch
 from tests.unit.rlog.virtual_loop import VirtualLoop
 
 

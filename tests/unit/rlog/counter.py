@@ -6,7 +6,7 @@ from enum import Enum
 
 import msgspec
 
-from protocol.decision import Decision, Refused
+from protocol.support.decision import Decision, Refused
 
 
 class Reason(Enum):

@@ -7,10 +7,10 @@ from pathlib import Path
 from typing import Any
 
 from protocol.credentials import Credentials
-from protocol.handshake import LinkIdentity
-from protocol.links import parse_address
 from protocol.messages.link import Leader, LinkRole
-from protocol.server import Server, ServerConfig
+from protocol.security.handshake import LinkIdentity
+from protocol.transport.reconnecting_client import parse_address
+from protocol.transport.server import Server, ServerConfig
 from rlog.config import LogConfig
 from rlog.log import Committed
 from rlog.replica import ReplicatedLog

@@ -1,7 +1,7 @@
 """The loop: what leaves when, and how much waits."""
 
-from protocol.decision import Refused
 from protocol.errors import NotLeader, Overloaded
+from protocol.support.decision import Refused
 from rlog.commands import OWED, LoopLimits
 from tests.unit.rlog.counter import (
     Add,

@@ -2,8 +2,8 @@
 
 import pytest
 
-from protocol.decision import Refused
 from protocol.errors import Broken, Diverged, Fault, NotLeader
+from protocol.support.decision import Refused
 from rlog.log import Committed
 from tests.unit.rlog.counter import (
     Add,

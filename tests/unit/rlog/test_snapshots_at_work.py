@@ -12,8 +12,8 @@ import pytest
 import uvloop
 
 from protocol.credentials import Credentials
-from protocol.handshake import LinkIdentity
 from protocol.messages.link import LinkRole
+from protocol.security.handshake import LinkIdentity
 from rlog.config import LogConfig
 from rlog.log import Capture, Committed
 from rlog.probes import SilentLogProbe

@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 import uvloop
 
-from protocol.decision import Refused
 from protocol.errors import NotLeader
+from protocol.support.decision import Refused
 from rlog import waiting
 from rlog.requests import SpaceReceiver
 from rlog.spaces import commands

@@ -7,7 +7,6 @@ from typing import Any, TypeVar
 
 from protocol.codecs.framework import decode_framework_message, encode_framework_message
 from protocol.credentials import Credentials
-from protocol.decision import Refused
 from protocol.messages.framework import (
     Accept,
     Acknowledge,
@@ -29,9 +28,10 @@ from protocol.messages.framework import (
 )
 from protocol.messages.link import Leader, LinkRole
 from protocol.messages.values import OperationState, OperationStatus, TaskState, TaskStatus
-from protocol.peer import Peer
 from protocol.resources import parse_resources
-from protocol.server import Server, ServerConfig
+from protocol.support.decision import Refused
+from protocol.transport.connection import Peer
+from protocol.transport.server import Server, ServerConfig
 from rlog.spaces.messages import SpaceRefused
 from rlog.spaces_codec import decode_space_request, encode_space_answer
 from tests.unit.rlog.client.leader import SpaceLeader

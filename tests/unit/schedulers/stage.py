@@ -8,9 +8,9 @@ from typing import Any
 
 from structlog.testing import capture_logs
 
-from protocol.links import LinkPace
 from protocol.messages.framework import ClusterView, InverseOffer, Offer, Recall, Transacted
 from protocol.messages.values import OperationStatus, TaskDescription, TaskState, TaskStatus
+from protocol.transport.reconnecting_client import LinkPace
 from schedulers import Driver, Framework, Scheduler
 from tests.unit.schedulers.fake_master import FakeMaster
 

@@ -16,7 +16,7 @@ from protocol.messages.executor import (
     SubscribeExecutor,
 )
 from protocol.messages.values import Execution, TaskDescription, TaskState
-from protocol.streams import read_content
+from protocol.transport.streams import read_content
 from schedulers.executor import SOCKET, Executor, Link
 
 S_MAX = 30.0

@@ -5,7 +5,7 @@ from typing import Annotated, Any
 import typer
 from typer.core import TyperGroup
 
-from protocol.flags import Yes
+from protocol.support.flags import Yes
 from quorate.cli.dispatch import become
 from quorate.cli.options import Force, Plan, on_cluster
 from quorate.cli.target import Target

@@ -6,8 +6,6 @@ from dataclasses import dataclass, replace
 from time import monotonic
 
 from master.ctl.agents.insisting import change, check_need, insist
-from protocol.client import OperatorClient
-from protocol.flags import confirm
 from protocol.messages.operator import (
     ActivateAgent,
     AgentView,
@@ -25,9 +23,11 @@ from protocol.messages.operator import (
     TaskView,
     VolumeView,
 )
-from protocol.quantities import format_quantities
+from protocol.model.quantities import format_quantities
 from protocol.resources import format_resources
-from protocol.wording import count_of
+from protocol.support.flags import confirm
+from protocol.support.text import count_of
+from protocol.transport.operator_client import OperatorClient
 from quorate.cli.client import ask, ask_for_list, ask_over, connect, list_all, now_ns, run
 from quorate.cli.output.tables import format_age
 from quorate.cli.target import CommandError, Target

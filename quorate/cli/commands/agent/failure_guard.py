@@ -11,7 +11,7 @@ from protocol.messages.operator import (
     ShowGuard,
     ZoneView,
 )
-from protocol.wording import count_of
+from protocol.support.text import count_of
 from quorate.cli.client import ask, ask_for_list, now_ns, run
 from quorate.cli.commands.agent.drain import print_some
 from quorate.cli.output.tables import format_age

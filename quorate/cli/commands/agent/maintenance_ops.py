@@ -4,9 +4,9 @@ import sys
 from dataclasses import dataclass, replace
 
 from master.ctl.agents.insisting import change, check_need, insist
-from protocol.client import OperatorClient
 from protocol.messages.operator import ListOffers, ListTasks, OfferView, ScheduleWindow
-from protocol.wording import count_of
+from protocol.support.text import count_of
+from protocol.transport.operator_client import OperatorClient
 from quorate.cli.client import connect, list_all, now_ns
 from quorate.cli.commands.agent.drain import find_agent, print_some
 from quorate.cli.output.durations import SECOND_NS, parse_duration, parse_start

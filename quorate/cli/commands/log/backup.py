@@ -5,10 +5,10 @@ import os
 import sys
 from collections.abc import AsyncIterator
 
-from protocol.client import OperatorClient
 from protocol.errors import Malformed
-from protocol.links import parse_address
 from protocol.messages.operator import MasterView, SnapshotPart
+from protocol.transport.operator_client import OperatorClient
+from protocol.transport.reconnecting_client import parse_address
 from quorate.cli.client import ask_every_master, identify, now_ns, run
 from quorate.cli.commands.log.remote_reader import Compacted, EntryReader
 from quorate.cli.commands.log.replay import open_masters_log

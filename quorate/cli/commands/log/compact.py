@@ -3,8 +3,8 @@
 import os
 import sys
 
-from protocol.client import OperatorClient
 from protocol.messages.operator import CompactLog, Failed, LogCompacted, MasterView
+from protocol.transport.operator_client import OperatorClient
 from quorate.cli.client import ask_every_master, identify, run
 from quorate.cli.commands.log.replay import Replay, open_masters_log
 from quorate.cli.output.progress import progress

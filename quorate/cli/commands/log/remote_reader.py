@@ -4,7 +4,6 @@ import asyncio
 from collections.abc import AsyncIterator
 from dataclasses import dataclass
 
-from protocol.client import OperatorClient
 from protocol.messages.operator import (
     EntriesPart,
     Failed,
@@ -12,7 +11,8 @@ from protocol.messages.operator import (
     ReadSnapshot,
     SnapshotPart,
 )
-from protocol.remarks import check_reader
+from protocol.support.stdout import check_reader
+from protocol.transport.operator_client import OperatorClient
 from quorate.cli.client import ANSWER_S_MAX, ask_over
 from quorate.cli.target import CommandError
 from rlog.messages import Entry

@@ -36,7 +36,7 @@ from protocol.messages.operator import (
     VolumeView,
     WindowView,
 )
-from protocol.tables import open_console
+from protocol.support.tables import open_console
 from quorate.cli.commands.log.log_types import AnyState, Kind, kind_of_archive
 from quorate.cli.commands.log.sources import Past
 from quorate.cli.output.durations import format_time, parse_time

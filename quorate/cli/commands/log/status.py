@@ -4,7 +4,7 @@ import json
 import sys
 
 from protocol.messages.operator import MasterView
-from protocol.tables import Column, open_console, tabulate
+from protocol.support.tables import Column, open_console, tabulate
 from quorate.cli.client import ask_every_master, is_aside, require_leader, run, tell_troubles
 from quorate.cli.output.json_views import plain_master
 from quorate.cli.output.tables import STYLES, role_of, size

@@ -50,7 +50,7 @@ def set_policy(
 
     What is not given stays as it was chosen before.
     """
-    from protocol.quantities import listed_quantities, parse_quantities
+    from protocol.model.quantities import listed_quantities, parse_quantities
     from quorate.cli.target import MisuseError
 
     changed: dict[str, Any] = {"sharers": sharers, "is_open": is_open, "reclaims": reclaims}
@@ -79,7 +79,7 @@ def remove_policy(
 
 def _change(target: Target, role: str, changed: dict[str, Any], *, is_plan: bool) -> None:
     from protocol.messages.operator import Done, ListPolicies, PolicyView, SetPolicy
-    from protocol.quantities import amounts_of, format_quantities
+    from protocol.model.quantities import amounts_of, format_quantities
     from quorate.cli.client import ask, ask_for_list, run
     from quorate.cli.commands.actions import describe_plan
 

@@ -119,7 +119,7 @@ def _set(target: Target, wanted: dict[str, Texts], *, is_forced: bool, is_plan: 
 
 
 def _parse(what: str, text: str) -> "tuple[Quantity, ...]":
-    from protocol.quantities import listed_quantities, parse_quantities
+    from protocol.model.quantities import listed_quantities, parse_quantities
 
     try:
         return listed_quantities(parse_quantities(text))

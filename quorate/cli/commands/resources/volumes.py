@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from protocol.flags import Yes, confirm
+from protocol.support.flags import Yes, confirm
 from quorate.cli.options import Plan, group_of, on_cluster
 from quorate.cli.target import Target
 

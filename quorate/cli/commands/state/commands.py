@@ -10,8 +10,8 @@ from typing import Annotated, Literal
 import typer
 
 from protocol.errors import Fault
-from protocol.flags import Yes, confirm
-from protocol.remarks import do_while_read
+from protocol.support.flags import Yes, confirm
+from protocol.support.stdout import do_while_read
 from quorate.cli.commands.state.connect import Reach, on_log, read_content, run_work
 from quorate.cli.commands.state.output import (
     LEASE_COLUMNS,

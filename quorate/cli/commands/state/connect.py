@@ -12,7 +12,7 @@ import typer
 import uvloop
 
 from protocol.errors import Fault
-from protocol.flags import gathered_by
+from protocol.support.flags import gathered_by
 from rlog.client import Keeper, connect
 from rlog.client.asking import Asking
 from schedulers.framework import DEFAULT_MASTERS, Framework, load_secrets

@@ -7,7 +7,7 @@ import sys
 from collections.abc import Sequence
 from typing import Any
 
-from protocol.tables import Column, open_console, tabulate
+from protocol.support.tables import Column, open_console, tabulate
 from rlog.client.journal import Record
 from rlog.spaces.messages import Item
 

@@ -3,8 +3,8 @@
 import os
 from collections.abc import Sequence
 
-from protocol.client import OperatorClient
 from protocol.messages.operator import AttachToTask, ExecInTask, TaskView
+from protocol.transport.operator_client import OperatorClient
 from quorate.cli.client import connect, identify, run
 from quorate.cli.commands.actions import find_contained
 from quorate.cli.commands.task.terminal import join

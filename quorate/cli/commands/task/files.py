@@ -9,11 +9,11 @@ from functools import partial
 from pathlib import Path
 
 from master.ctl.log.plain import plain
-from protocol.client import OperatorClient
 from protocol.messages.operator import FileChunk, FileList, FileView, ListFiles, ReadFile, TaskView
-from protocol.pieces import Pieces
-from protocol.tables import Column, open_console, tabulate
-from protocol.wording import escape
+from protocol.model.file_chunks import Pieces
+from protocol.support.tables import Column, open_console, tabulate
+from protocol.support.text import escape
+from protocol.transport.operator_client import OperatorClient
 from quorate.cli.client import ask_over, connect, identify, now_ns, run
 from quorate.cli.commands.actions import find_contained
 from quorate.cli.output.tables import format_age, size

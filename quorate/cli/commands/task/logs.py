@@ -5,13 +5,13 @@ import sys
 from collections.abc import Callable
 from dataclasses import replace
 
-from protocol.client import OperatorClient
 from protocol.errors import Unavailable
 from protocol.messages.operator import FileChunk, ReadFile, TaskView
 from protocol.messages.values import TaskReason, TaskState, TaskStatus
-from protocol.pieces import Pieces
-from protocol.remarks import check_reader
-from protocol.states import TERMINAL
+from protocol.model.file_chunks import Pieces
+from protocol.model.task import TERMINAL
+from protocol.support.stdout import check_reader
+from protocol.transport.operator_client import OperatorClient
 from quorate.cli.client import ask_over, connect, identify, run
 from quorate.cli.commands.actions import find_contained
 from quorate.cli.target import CommandError, Target

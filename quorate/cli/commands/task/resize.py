@@ -5,10 +5,10 @@ import sys
 from dataclasses import dataclass
 from time import monotonic
 
-from protocol.client import OperatorClient
 from protocol.messages.operator import Done, ResizeTaskByOperator
+from protocol.model.task import TERMINAL
 from protocol.resources import Resources, format_resources, parse_resources
-from protocol.states import TERMINAL
+from protocol.transport.operator_client import OperatorClient
 from quorate.cli.client import ask_over, connect, run
 from quorate.cli.commands.actions import describe_plan, find_task
 from quorate.cli.target import CommandError, MisuseError, Target

@@ -11,7 +11,6 @@ import threading
 import tty
 from collections.abc import Iterator
 
-from protocol.client import Conversation, OperatorClient
 from protocol.messages.operator import (
     Failed,
     OperatorMessage,
@@ -19,6 +18,7 @@ from protocol.messages.operator import (
     StreamInput,
     StreamOutput,
 )
+from protocol.transport.operator_client import Conversation, OperatorClient
 from quorate.cli.target import CommandError
 
 CREDIT_BYTES = 256 << 10  # of input that the agent has not passed on; protocol/operator.capnp

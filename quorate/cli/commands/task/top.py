@@ -7,11 +7,11 @@ from collections.abc import Callable, Sequence
 from dataclasses import asdict, dataclass, replace
 from typing import Any
 
-from protocol.client import OperatorClient
 from protocol.errors import Unavailable
 from protocol.messages.operator import ListTasks, ListUsage, TaskUsage, TaskView, Usages
 from protocol.messages.values import ContainerUsage
-from protocol.tables import Column, open_console, tabulate
+from protocol.support.tables import Column, open_console, tabulate
+from protocol.transport.operator_client import OperatorClient
 from quorate.cli.client import ask_for_list, ask_over, identify, now_ns, run
 from quorate.cli.commands.task.exec import connect_agent_of
 from quorate.cli.output.tables import amount, format_age, size

@@ -9,9 +9,9 @@ from agent.core.recovery import NameAgent, Recover
 from agent.core.state import State
 from agent.core.tasks import AcceptLaunch, ContainerStarted
 from agent.core.updates import AcknowledgeStatus
-from protocol.decision import Decision, Refused
 from protocol.messages.agent import Kill, Launch, StatusAcknowledgement
 from protocol.messages.values import TaskDescription, TaskReason, TaskStatus
+from protocol.support.decision import Decision, Refused
 
 SECOND_NS = 1_000_000_000
 GRACE_NS = 5 * SECOND_NS

@@ -11,8 +11,8 @@ from agent.core.effects import AskTask, KillContainer
 from agent.core.tallies import ANSWER_NS_MAX, INTERVAL_NS, TIMEOUT_NS
 from agent.core.tasks import AcceptLaunch, ContainerEnded, ContainerStarted
 from agent.core.updates import TakeOver, Tick
-from protocol.decision import Refused
 from protocol.messages.values import Check, CheckKind, TaskReason, TaskState, Verdict
+from protocol.support.decision import Refused
 from tests.unit.agent.core.lives import GRACE_NS, SECOND_NS, Life, launch_of
 
 HEALTH = Check(CheckKind.TCP, port=80)

@@ -7,8 +7,8 @@ from agent.core.effects import KillContainer
 from agent.core.recovery import Recover
 from agent.core.tasks import AcceptLaunch, ContainerEnded, ContainerStarted
 from agent.core.updates import Tick
-from protocol.decision import Refused
 from protocol.messages.values import TaskReason, TaskState
+from protocol.support.decision import Refused
 from tests.unit.agent.core.lives import GRACE_NS, SECOND_NS, Life, launch_of
 
 TIME_NS = 60 * SECOND_NS

@@ -15,7 +15,6 @@ from agent.core.kills import ShareFates
 from agent.core.recovery import Recover
 from agent.core.tasks import AcceptLaunch, ContainerEnded, ContainerStarted
 from agent.core.updates import TakeOver, Tick
-from protocol.decision import Refused
 from protocol.messages.agent import Launch
 from protocol.messages.executor import (
     ExecutorAcknowledge,
@@ -24,6 +23,7 @@ from protocol.messages.executor import (
     LaunchInExecutor,
 )
 from protocol.messages.values import Execution, TaskDescription, TaskReason, TaskState
+from protocol.support.decision import Refused
 from tests.unit.agent.core.lives import GRACE_NS, Life, launch_of
 
 

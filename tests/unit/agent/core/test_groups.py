@@ -8,9 +8,9 @@ from agent.core.effects import DestroyContainer, KillContainer, StartContainer
 from agent.core.kills import ShareFates
 from agent.core.recovery import Recover
 from agent.core.tasks import AcceptLaunch, ContainerEnded, ContainerStarted, LaunchFailed
-from protocol.decision import Refused
 from protocol.messages.agent import Launch
 from protocol.messages.values import Group, TaskReason, TaskState
+from protocol.support.decision import Refused
 from tests.unit.agent.core.lives import Life, launch_of
 
 EXPENDABLE = Group(is_expendable=True)

@@ -19,7 +19,6 @@ from agent.core.tasks import (
     LaunchFailed,
 )
 from agent.core.updates import AcknowledgeStatus, Tick
-from protocol.decision import Refused
 from protocol.messages.agent import Kill, Launch, Resize, StatusAcknowledgement
 from protocol.messages.executor import ExecutorStatus
 from protocol.messages.values import (
@@ -31,8 +30,9 @@ from protocol.messages.values import (
     TaskState,
     TaskStatus,
 )
+from protocol.model.task import is_ended
 from protocol.resources import parse_resources
-from protocol.states import is_ended
+from protocol.support.decision import Refused
 from tests.unit.agent.core.lives import SECOND_NS, Life, launch_of
 
 NUMBERS = st.integers(1, 5)

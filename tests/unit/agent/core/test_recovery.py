@@ -4,8 +4,8 @@ from agent.core.effects import DestroyContainer, KillContainer, StartContainer
 from agent.core.reasons import Reason
 from agent.core.recovery import NameAgent, Recover
 from agent.core.tasks import ContainerEnded, ContainerStarted
-from protocol.decision import Refused
 from protocol.messages.values import TaskReason, TaskState
+from protocol.support.decision import Refused
 from tests.unit.agent.core.lives import GRACE_NS, Life, launch_of
 
 

@@ -3,10 +3,10 @@
 from agent.core.effects import Effect, ResizeContainer, SendStatuses
 from agent.core.resizes import PENDING_MAX, AcceptResize, ContainerResized
 from agent.core.tasks import ContainerEnded
-from protocol.decision import Refused
 from protocol.messages.agent import Resize
 from protocol.messages.values import TaskReason, TaskState
 from protocol.resources import parse_resources
+from protocol.support.decision import Refused
 from tests.unit.agent.core.lives import Life
 
 LARGER = parse_resources("cpus:2;mem:1GiB")

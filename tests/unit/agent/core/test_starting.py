@@ -3,8 +3,8 @@
 from agent.core.reasons import Reason
 from agent.core.starting import Progressed
 from agent.core.tasks import ContainerStarted
-from protocol.decision import Refused
 from protocol.messages.values import TaskState
+from protocol.support.decision import Refused
 from tests.unit.agent.core.lives import Life
 
 

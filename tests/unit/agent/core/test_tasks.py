@@ -6,8 +6,8 @@ from agent.core.effects import DestroyContainer, KillContainer, SendStatuses, St
 from agent.core.kills import GRACE_NS_MAX, EndAll
 from agent.core.reasons import Reason
 from agent.core.tasks import AcceptLaunch, ContainerEnded, LaunchFailed
-from protocol.decision import Refused
 from protocol.messages.values import TaskReason, TaskState, TaskStatus
+from protocol.support.decision import Refused
 from tests.unit.agent.core.lives import GRACE_NS, SECOND_NS, Life, launch_of
 
 

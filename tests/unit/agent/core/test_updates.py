@@ -4,8 +4,8 @@ from agent.core.effects import KillContainer, SendStatuses
 from agent.core.reasons import Reason
 from agent.core.tasks import ContainerEnded, LaunchFailed
 from agent.core.updates import RETRY_NS, Tick, due
-from protocol.decision import Refused
 from protocol.messages.values import TaskReason, TaskState
+from protocol.support.decision import Refused
 from tests.unit.agent.core.lives import GRACE_NS, Life
 
 

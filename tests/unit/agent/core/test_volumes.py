@@ -18,9 +18,9 @@ from agent.core.volumes import (
     VolumeMade,
     VolumeNotMade,
 )
-from protocol.decision import Decision, Refused
 from protocol.messages.agent import VolumeReport
 from protocol.messages.values import Mount, TaskState, Volume, VolumeState
+from protocol.support.decision import Decision, Refused
 from tests.unit.agent.core.lives import Life, launch_of
 
 DATA = Volume("data", 1, "r1", "db", 1 << 30)

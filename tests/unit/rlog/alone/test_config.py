@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from protocol.settings import ConfigError
+from protocol.support.settings import ConfigError
 from rlog.alone.config import LoneConfig, load_config
 
 

@@ -11,8 +11,8 @@ from master.core.events import Batch
 from master.core.events import LeadershipTaken as MasterLed
 from master.core.state import State as MastersState
 from master.registrar import Registrar
-from protocol.decision import Refused
 from protocol.errors import CorruptLog
+from protocol.support.decision import Refused
 from rlog.alone.core import state as lone
 from rlog.alone.core.events import LogEvent
 from rlog.alone.core.machine import Command, TakeOver, Tick

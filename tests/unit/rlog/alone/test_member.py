@@ -12,11 +12,8 @@ import msgspec
 import pytest
 from structlog.testing import capture_logs
 
-from protocol.client import OperatorClient
 from protocol.credentials import Credentials, parse_credentials
 from protocol.errors import Denied, TimedOut
-from protocol.handshake import LinkIdentity
-from protocol.links import LinkPace
 from protocol.messages.link import LinkRole
 from protocol.messages.operator import (
     EntriesPart,
@@ -27,6 +24,9 @@ from protocol.messages.operator import (
     OperatorMessage,
     ReadEntries,
 )
+from protocol.security.handshake import LinkIdentity
+from protocol.transport.operator_client import OperatorClient
+from protocol.transport.reconnecting_client import LinkPace
 from quorate.cli.dev.processes import free_ports
 from rlog.alone.config import LoneConfig
 from rlog.alone.member import LoneMember

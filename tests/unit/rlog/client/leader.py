@@ -4,8 +4,8 @@ import asyncio
 from collections.abc import Callable
 from typing import Any
 
-from protocol.decision import Refused
 from protocol.errors import TimedOut
+from protocol.support.decision import Refused
 from rlog.client.asking import Refusal
 from rlog.spaces import commands
 from rlog.spaces.commands import ChangeSpace

@@ -8,7 +8,7 @@ from typing import Any, cast
 import pytest
 
 from protocol.errors import Disconnected, TimedOut
-from protocol.peer import Peer
+from protocol.transport.connection import Peer
 from rlog.client import Keeper, connect
 from rlog.client.asking import Asking, Door, Refusal
 from rlog.client.keeper import Held

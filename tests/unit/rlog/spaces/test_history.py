@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from protocol.decision import Refused
+from protocol.support.decision import Refused
 from rlog.spaces.commands import ChangeSpace, decide
 from rlog.spaces.history import HISTORY_WEIGHT_MAX, OWNER_WEIGHT_MAX
 from rlog.spaces.invariants import check

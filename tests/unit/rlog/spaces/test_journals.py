@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from protocol.decision import Refused
+from protocol.support.decision import Refused
 from rlog.spaces import journals
 from rlog.spaces.commands import apply
 from rlog.spaces.invariants import check

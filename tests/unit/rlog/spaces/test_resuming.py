@@ -1,6 +1,6 @@
 """Spaces of a log that lost its end: what is held of them no more, and what is not given again."""
 
-from protocol.decision import Refused
+from protocol.support.decision import Refused
 from rlog.spaces.commands import Change as ChangeCall
 from rlog.spaces.commands import ChangeSpace, decide
 from rlog.spaces.invariants import check

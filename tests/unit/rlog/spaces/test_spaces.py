@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from protocol.decision import Refused
+from protocol.support.decision import Refused
 from rlog.client.picture import items_of
 from rlog.spaces import changes, leases
 from rlog.spaces.commands import ChangeSpace

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from protocol.decision import Refused
+from protocol.support.decision import Refused
 from rlog.client.picture import changes_of, items_of
 from rlog.spaces import changes, leases, stores
 from rlog.spaces.commands import apply

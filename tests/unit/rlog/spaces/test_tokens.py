@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from protocol.decision import Refused
+from protocol.support.decision import Refused
 from rlog.spaces import changes
 from rlog.spaces.commands import ChangeSpace, decide
 from rlog.spaces.messages import (

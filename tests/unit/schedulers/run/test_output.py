@@ -11,11 +11,11 @@ from structlog.testing import capture_logs
 
 from protocol.codecs.operator import decode_operator_message, encode_operator_message
 from protocol.credentials import Credentials, load_credentials
-from protocol.handshake import LinkIdentity
 from protocol.messages.link import Leader, LinkRole
 from protocol.messages.operator import Failed, FileChunk, ReadFile
-from protocol.peer import Peer
-from protocol.server import Server, ServerConfig
+from protocol.security.handshake import LinkIdentity
+from protocol.transport.connection import Peer
+from protocol.transport.server import Server, ServerConfig
 from schedulers.run.output import AgentOutput, LineWriter, Source, follow
 
 

@@ -10,9 +10,9 @@ import pytest
 from structlog.testing import capture_logs
 
 from protocol.credentials import Credentials
-from protocol.handshake import LinkIdentity
 from protocol.messages.framework import Accept, KillTasksCall, Leave, Subscribe, Suppress, Teardown
 from protocol.messages.link import LinkRole
+from protocol.security.handshake import LinkIdentity
 from schedulers import Framework
 from schedulers.run.job import JobOptions, make_job
 from schedulers.run.runner import Runner, RunOptions

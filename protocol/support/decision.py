@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import Generic, TypeVar
 
-from protocol.records import record
+from protocol.support.records import record
 
 EventT_co = TypeVar("EventT_co", covariant=True)
 EffectT_co = TypeVar("EffectT_co", covariant=True)

@@ -1,7 +1,7 @@
 """Who leads, as told by several masters whose words arrive in any order."""
 
 from protocol.messages.link import Leader
-from protocol.peer import Peer
+from protocol.transport.connection import Peer
 
 
 class Leadership:

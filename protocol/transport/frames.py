@@ -4,7 +4,7 @@ import struct
 from collections.abc import Callable
 from typing import Any, TypeAlias
 
-from protocol import schema
+from protocol.codecs import loader
 from protocol.codecs.link import (
     read_challenge,
     read_hello,
@@ -19,9 +19,9 @@ from protocol.codecs.link import (
     write_proof,
     write_welcome,
 )
-from protocol.framing import Segments
 from protocol.messages.link import Challenge, Hello, Leader, LinkRefused, Proof, Welcome
-from protocol.records import record
+from protocol.support.records import record
+from protocol.transport.framing import Segments
 
 # A payload's frame as every library of Cap'n Proto lays it out: one segment, in which the pointer
 # to the root, then epoch, kind, number and the pointer to the content go before the content.
@@ -65,14 +65,14 @@ class Frame:
     body: Body
 
 
-_LINK = schema.load("protocol/link.capnp")
+_LINK = loader.load("protocol/link.capnp")
 _FRAME = _LINK.Frame.schema.fields
 _FRAME__EPOCH = _FRAME["epoch"]
 _FRAME__PING = _FRAME["ping"]
 _FRAME__PONG = _FRAME["pong"]
 _FRAME__PAYLOAD = _FRAME["payload"]
 
-_READERS: dict[str, schema.Arm[Body]] = {
+_READERS: dict[str, loader.Arm[Body]] = {
     "hello": (_FRAME["hello"], read_hello, 0),
     "challenge": (_FRAME["challenge"], read_challenge, 0),
     "proof": (_FRAME["proof"], read_proof, 0),
@@ -100,7 +100,7 @@ def encode_frame(frame: Frame) -> bytes:
     """
     if isinstance(frame.body, Payload):
         return b"".join(encode_payload(frame.epoch, frame.body.content))
-    return schema.encode_root(_LINK.Frame, _write_frame, frame)
+    return loader.encode_root(_LINK.Frame, _write_frame, frame)
 
 
 def encode_payload(epoch: int, content: bytes) -> tuple[bytes, ...]:
@@ -142,11 +142,11 @@ def decode_frame(segments: Segments) -> Frame:
         is_plain = root == _ROOT and kind == _KIND and end <= len(first)
         if is_plain and pointer & (1 << _CONTENT_BYTES) - 1 == _CONTENT:
             return Frame(epoch, Payload(bytes(first[_PAYLOAD.size : end])))
-    return schema.decode_segments(_LINK.Frame, _read_frame, segments)
+    return loader.decode_segments(_LINK.Frame, _read_frame, segments)
 
 
 def _read_frame(reader: Any) -> Frame:
-    return Frame(reader._get_by_field(_FRAME__EPOCH), schema.read_arm(reader, _READERS))
+    return Frame(reader._get_by_field(_FRAME__EPOCH), loader.read_arm(reader, _READERS))
 
 
 def _write_frame(frame: Frame, builder: Any) -> None:

@@ -9,7 +9,7 @@ from rich.console import Console
 from rich.table import Table
 from rich.text import Text
 
-from protocol.wording import escape
+from protocol.support.text import escape
 
 GAP = 2  # blank columns between two columns
 SHRUNK_MIN = 9  # a shrunk cell keeps enough to be recognised

@@ -5,11 +5,11 @@ import secrets
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 
-from protocol import scram
 from protocol.credentials import PRINCIPAL_CHARS_MAX, Credentials
 from protocol.errors import BadFrame, Denied, UnknownMessage
-from protocol.framing import FRAME_BYTES_HARD_MAX, FRAME_BYTES_MAX, GREETING_BYTES_MAX
 from protocol.messages.link import Challenge, Hello, LinkRefused, LinkRole, Proof, Welcome
+from protocol.security import scram
+from protocol.transport.framing import FRAME_BYTES_HARD_MAX, FRAME_BYTES_MAX, GREETING_BYTES_MAX
 
 PROTOCOL_MIN = 1
 PROTOCOL_MAX = 1

@@ -10,7 +10,7 @@ from typing import Any, TypeVar
 import capnp
 
 from protocol.errors import BadFrame, TooLarge, UnknownMessage
-from protocol.framing import SEGMENTS_MAX, Segments
+from protocol.transport.framing import SEGMENTS_MAX, Segments
 
 # The folder that holds the packages, a checkout or site-packages: `import "/protocol/values.capnp"`
 # works from both. Loading one file by two paths, or with another import list, aborts the process,

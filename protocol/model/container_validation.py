@@ -1,7 +1,7 @@
 """What a task may ask of the files around it; masters check it, and agents again."""
 
-from protocol.ids import check_id
 from protocol.messages.values import Container, TaskDescription
+from protocol.model.ids import check_id
 
 IMAGE_CHARACTERS_MAX = 4096
 PATH_CHARACTERS_MAX = 256

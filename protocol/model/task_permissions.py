@@ -16,8 +16,8 @@
 import posixpath
 from collections.abc import Collection, Iterable
 
-from protocol.capabilities import CAPABILITIES
 from protocol.messages.values import Container, Isolation
+from protocol.model.capabilities import CAPABILITIES
 
 PROCESS_LIMITS = (
     *("AS", "CORE", "CPU", "DATA", "FSIZE", "MEMLOCK", "MSGQUEUE", "NICE", "NOFILE", "NPROC"),

@@ -5,7 +5,7 @@ import re
 from dataclasses import dataclass
 from typing import Any
 
-from protocol import schema
+from protocol.codecs import loader as schema
 
 _NO_UNION = 65535  # discriminant of a field outside any union
 _WORDS = re.compile(r"(?<=[a-z0-9])(?=[A-Z])")

@@ -3,7 +3,7 @@
 import asyncio
 from itertools import islice
 
-from protocol.peer import Peer
+from protocol.transport.connection import Peer
 
 CHECKED_AT_ONCE = 256  # of more peers a part is checked at a time: all would be pinged at once
 PARTS_MAX = 16

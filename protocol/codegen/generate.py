@@ -1,6 +1,6 @@
 """The generator of messages and codecs: writes them, or checks that they match the schemas.
 
-Run as `python -m protocol.generate [--check]`.
+Run as `python -m protocol.codegen.generate [--check]`.
 """
 
 import argparse
@@ -9,7 +9,8 @@ import sys
 from dataclasses import dataclass
 from pathlib import Path
 
-from protocol import generated_code, reflection, schema
+from protocol.codecs import loader as schema
+from protocol.codegen import emitter, reflection
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,13 +64,11 @@ TARGETS = (
 
 def render_all() -> dict[Path, str]:
     """Return the text of every generated file by its path."""
-    places = {
-        target.schema: generated_code.Place(target.messages, target.codec) for target in TARGETS
-    }
+    places = {target.schema: emitter.Place(target.messages, target.codec) for target in TARGETS}
     nouns = reflection.reflect(tuple(places))
     files: dict[Path, str] = {}
     for target in TARGETS:
-        renderer = generated_code.Renderer(
+        renderer = emitter.Renderer(
             target.schema, nouns, places, frozenset(target.roots), target.is_log
         )
         files[_file_of(target.messages)] = renderer.messages()
@@ -79,14 +78,16 @@ def render_all() -> dict[Path, str]:
 
 def main() -> None:
     """Write the files; with --check only compare, and fail when one is stale."""
-    parser = argparse.ArgumentParser(prog="python -m protocol.generate", description=__doc__)
+    parser = argparse.ArgumentParser(
+        prog="python -m protocol.codegen.generate", description=__doc__
+    )
     parser.add_argument("--check", action="store_true", help="compare instead of writing")
     is_check = parser.parse_args().check
     texts = render_all()
     stale = [path for path, text in texts.items() if not path.is_file() or path.read_text() != text]
     if is_check and stale:
         names = ", ".join(str(path.relative_to(schema.ROOT)) for path in stale)
-        sys.exit(f"stale: {names}; run python -m protocol.generate")
+        sys.exit(f"stale: {names}; run python -m protocol.codegen.generate")
     for path in stale:
         path.write_text(texts[path])
 

@@ -2,7 +2,7 @@
 
 import resource
 
-from protocol.logs import log
+from protocol.support.library_logging import log
 
 NEEDED = 20_480  # for as many connections as a server takes, and all else
 FEW = 16_384  # with less, a large cluster is turned away

@@ -7,7 +7,10 @@ from typing import Protocol, cast
 
 from protocol.errors import Denied, Malformed, UnknownMessage
 from protocol.flushes import Flushes
-from protocol.frames import (
+from protocol.messages.link import Leader, LinkRefused, LinkRole
+from protocol.security.handshake import Agreement
+from protocol.support.library_logging import log
+from protocol.transport.frames import (
     Body,
     Frame,
     Payload,
@@ -17,13 +20,10 @@ from protocol.frames import (
     decode_payload,
     encode_frame,
 )
-from protocol.framing import Splitter
-from protocol.handshake import Agreement
-from protocol.logs import log
-from protocol.messages.link import Leader, LinkRefused, LinkRole
-from protocol.sender import FRAME_OVERHEAD_BYTES, Sender
-from protocol.sockets import name_remote, tune
-from protocol.turns import Turns
+from protocol.transport.framing import Splitter
+from protocol.transport.read_budget import Turns
+from protocol.transport.sender import FRAME_OVERHEAD_BYTES, Sender
+from protocol.transport.sockets import name_remote, tune
 
 ASKED_BYTES_MAX = 4 << 20  # the same of an operator, who need not ask for more than it reads
 WRITE_HIGH_BYTES = 256 << 10  # above this a peer is not writable; below, nothing waits for it

@@ -5,12 +5,12 @@ import random
 from functools import partial
 from typing import Protocol
 
-from protocol.handshake import LinkIdentity
-from protocol.leadership import Leadership
-from protocol.links import Link, LinkPace
-from protocol.logs import log
 from protocol.messages.link import Leader
-from protocol.peer import Peer
+from protocol.security.handshake import LinkIdentity
+from protocol.support.library_logging import log
+from protocol.transport.connection import Peer
+from protocol.transport.leader_tracker import Leadership
+from protocol.transport.reconnecting_client import Link, LinkPace
 
 LINKS_MAX = 32  # to masters, those given and those told of
 DOUBT_S = 3.0  # a leader that too few masters name is believed after so long

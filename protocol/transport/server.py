@@ -9,14 +9,14 @@ from dataclasses import dataclass, field
 
 from protocol.credentials import Credentials
 from protocol.flushes import Flushes
-from protocol.framing import FRAME_BYTES_HARD_MAX, FRAME_BYTES_MAX, GREETING_BYTES_MAX
-from protocol.handshake import Admit, ServerHandshake, ServerTerms, TokenBytes, admit_all
-from protocol.logs import log
 from protocol.messages.link import Leader, LinkRole
-from protocol.peer import Peer, Receiver
-from protocol.scram import ITERATIONS, Verifiers
-from protocol.turns import Turns
-from protocol.watch import Watch
+from protocol.security.handshake import Admit, ServerHandshake, ServerTerms, TokenBytes, admit_all
+from protocol.security.scram import ITERATIONS, Verifiers
+from protocol.support.library_logging import log
+from protocol.transport.connection import Peer, Receiver
+from protocol.transport.framing import FRAME_BYTES_HARD_MAX, FRAME_BYTES_MAX, GREETING_BYTES_MAX
+from protocol.transport.keepalive import Watch
+from protocol.transport.read_budget import Turns
 
 BACKLOG = 4096  # a whole cluster reconnects at once; the default of 100 costs it seconds
 REFUSED_MAX = 256  # connections over the caps that are still told so; more are just cut

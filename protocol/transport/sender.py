@@ -5,9 +5,9 @@ from abc import abstractmethod
 from collections.abc import Callable
 
 from protocol.flushes import Flushes
-from protocol.frames import encode_payload
-from protocol.framing import GREETING_BYTES_MAX
-from protocol.logs import log
+from protocol.support.library_logging import log
+from protocol.transport.frames import encode_payload
+from protocol.transport.framing import GREETING_BYTES_MAX
 
 QUEUED_BYTES_MAX = 16 << 20  # a peer that is this far behind is dropped: memory has an end
 FRAME_OVERHEAD_BYTES = 256  # what a frame adds around its payload, generously

@@ -4,7 +4,7 @@ import asyncio
 import struct
 
 from protocol.errors import TooLarge
-from protocol.framing import FRAME_BYTES_MAX, SEGMENTS_MAX
+from protocol.transport.framing import FRAME_BYTES_MAX, SEGMENTS_MAX
 
 _FIRST = struct.Struct("<II")  # segments - 1, words of the first segment
 

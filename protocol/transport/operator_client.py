@@ -5,15 +5,15 @@ import random
 from collections.abc import Callable
 from dataclasses import replace
 
-from protocol.changes import Change
 from protocol.codecs.operator import decode_operator_message, encode_operator_message
 from protocol.errors import Denied, Disconnected, Overloaded, TimedOut, Unavailable
-from protocol.handshake import LinkIdentity
-from protocol.leadership import Leadership
-from protocol.links import Link
 from protocol.messages.link import Leader
 from protocol.messages.operator import AskMember, ChangeOnce, Failed, OperatorMessage, ToldByMember
-from protocol.peer import Peer
+from protocol.model.operator_calls import Change
+from protocol.security.handshake import LinkIdentity
+from protocol.transport.connection import Peer
+from protocol.transport.leader_tracker import Leadership
+from protocol.transport.reconnecting_client import Link
 from protocol.views import Look
 
 DEADLINE_S = 10.0

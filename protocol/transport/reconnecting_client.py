@@ -5,10 +5,10 @@ import random
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from protocol.handshake import ClientHandshake, LinkIdentity
-from protocol.logs import log
-from protocol.peer import Peer, Receiver
-from protocol.watch import Watch
+from protocol.security.handshake import ClientHandshake, LinkIdentity
+from protocol.support.library_logging import log
+from protocol.transport.connection import Peer, Receiver
+from protocol.transport.keepalive import Watch
 
 STEADY_S = 1.0  # a link that lived this long starts its retries from the first delay again
 STOP_S = 1.0  # a stopped link waits this long for what is queued to leave
