@@ -52,8 +52,8 @@ from protocol.support.decision import Refused
 from protocol.support.fd_limit import bound_connections
 from protocol.transport.reconnecting_client import LinkPace
 from protocol.transport.server import Server, ServerConfig
+from rlog.apply.loop import Loop
 from rlog.log import Log
-from rlog.loop import Loop
 
 log = structlog.get_logger()
 

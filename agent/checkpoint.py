@@ -15,7 +15,7 @@ from agent.core.machine import Command
 from agent.core.state import GRACE_NS, State
 from agent.core.updates import Outcome, TakeOver, Tick, Told
 from protocol.errors import CorruptLog, Fault
-from rlog.loop import Loop
+from rlog.apply.loop import Loop
 
 DUMP_VERSION = 1
 

@@ -48,8 +48,8 @@ from protocol.resources import format_resources, parse_resources
 from protocol.support import flags
 from protocol.support.fd_limit import raise_descriptor_limit
 from protocol.support.settings import ConfigError
-from rlog.local import LocalLog, LocalLogConfig
-from rlog.store.pen import BRIEF_S, Pen
+from rlog.local_log import LocalLog, LocalLogConfig
+from rlog.storage.writer import BRIEF_S, Pen
 
 log = structlog.get_logger()
 

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from typing import Protocol
 
 from protocol.messages.agent import FrameworkUsage
-from rlog.probes import LoopProbe, SilentLoopProbe
+from rlog.metrics_hooks import LoopProbe, SilentLoopProbe
 
 
 class AgentProbe(LoopProbe, Protocol):

@@ -103,18 +103,7 @@ from protocol.messages.values import (
     Volume,
     VolumeState,
 )
-from rlog.spaces.messages import (
-    JournalClaimed,
-    JournalTruncated,
-    KeysStored,
-    LeaseAcquired,
-    LeaseEnded,
-    RecordsAppended,
-    SpaceChanged,
-    SpaceOpened,
-    SpaceRemoved,
-)
-from rlog.spaces_codec import (
+from rlog.kv.codec import (
     read_journal_claimed,
     read_journal_truncated,
     read_keys_stored,
@@ -133,6 +122,17 @@ from rlog.spaces_codec import (
     write_space_changed,
     write_space_opened,
     write_space_removed,
+)
+from rlog.kv.messages import (
+    JournalClaimed,
+    JournalTruncated,
+    KeysStored,
+    LeaseAcquired,
+    LeaseEnded,
+    RecordsAppended,
+    SpaceChanged,
+    SpaceOpened,
+    SpaceRemoved,
 )
 
 _VALUES = loader.load("protocol/values.capnp")

@@ -7,7 +7,7 @@ import msgspec
 
 from master.core import versions
 from protocol.support.settings import load_settings
-from rlog.member import Count, MemberConfig, Seconds
+from rlog.server.config import Count, MemberConfig, Seconds
 
 SECOND_NS = 1_000_000_000
 

@@ -7,8 +7,8 @@ import struct
 
 from master.codec import decode_batch, encode_batch
 from master.core.events import Batch
-from rlog.spaces.messages import KeysStored
-from rlog.storing import pack_stored, unpack_stored
+from rlog.kv.messages import KeysStored
+from rlog.server.kv_fast_codec import pack_stored, unpack_stored
 
 _EMPTY = encode_batch(Batch(0, (KeysStored(),)))[:-32]
 _ROOT, _EVENT = (

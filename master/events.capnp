@@ -50,7 +50,7 @@ struct WindowBegun { name @0 :Text; }                                    # its a
 struct WindowEnded { name @0 :Text; by @1 :Text; }                       # by: who ended it early; those that drain for it are active again
 struct ResizeOrdered { frameworkId @0 :Text; taskId @1 :Text; number @2 :UInt64; resources @3 :V.Resources; }   # all of the task's, as they shall be
 struct ResizeSettled { frameworkId @0 :Text; taskId @1 :Text; number @2 :UInt64; isDone @3 :Bool; }              # by its agent
-struct LogRestored { launchesSkipped @0 :UInt64; frameworksSkipped @1 :UInt64; logId @2 :Text; floor @3 :UInt64; }   # its end is lost: where numbers go on (rlog/spaces/resuming.py)
+struct LogRestored { launchesSkipped @0 :UInt64; frameworksSkipped @1 :UInt64; logId @2 :Text; floor @3 :UInt64; }   # its end is lost: where numbers go on (rlog/kv/restore_floor.py)
 struct ChangeAnswered { token @0 :Text; text @1 :Text; by @2 :Text; }   # whose change the one before it is, and what the operator was told
 struct ClusterFounded { origin @0 :Text; }     # what tells this cluster from others of its name, kept over recoveries
 

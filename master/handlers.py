@@ -67,9 +67,9 @@ from protocol.messages.framework import ResizeTask as ResizeCall
 from protocol.messages.link import Leader
 from protocol.model.ids import AgentId, FrameworkId, TaskId
 from protocol.support.decision import Refused
-from rlog.answers import Outcome, Submit, reason_of
-from rlog.commands import OWED
-from rlog.requests import SpaceReceiver
+from rlog.apply.command_queue import OWED
+from rlog.apply.replies import Outcome, Submit, reason_of
+from rlog.server.kv_handlers import SpaceReceiver
 
 log = structlog.get_logger()
 

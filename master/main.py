@@ -21,9 +21,9 @@ from protocol.support import flags
 from protocol.support.fd_limit import raise_descriptor_limit
 from protocol.support.settings import ConfigError
 from protocol.transport.reconnecting_client import parse_address
-from rlog.daemon import Exporter, flags_of, give_up, run_member, serve_until_stopped
+from rlog.server.daemon import Exporter, flags_of, give_up, run_member, serve_until_stopped
 from rlog.snapshots.fork import ForkingDumper
-from rlog.store.pen import BRIEF_S, Pen
+from rlog.storage.writer import BRIEF_S, Pen
 
 COMMAND = "quorate master"
 

@@ -22,15 +22,15 @@ from protocol.errors import Fault
 from protocol.messages.link import LinkRole
 from protocol.security.handshake import LinkIdentity
 from protocol.transport.server import Server
-from rlog.loop import Loop
-from rlog.operators.copying import LogCopier
-from rlog.operators.operators import LogDesk, list_members
-from rlog.replica import ReplicatedLog
-from rlog.requests import SpaceReceiver
-from rlog.roster import Roster
-from rlog.serving import ServedMember
+from rlog.admin.handlers import LogDesk, list_members
+from rlog.admin.log_stream import LogCopier
+from rlog.admin.membership import Roster
+from rlog.apply.loop import Loop
+from rlog.replicated_log import ReplicatedLog
+from rlog.server.kv_handlers import SpaceReceiver
+from rlog.server.serving import ServedMember
 from rlog.snapshots.dump import Dumper
-from rlog.store.pen import Pen
+from rlog.storage.writer import Pen
 
 VERSION = importlib.metadata.version("quorate")
 

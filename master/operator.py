@@ -64,8 +64,8 @@ from protocol.model.ids import AgentId
 from protocol.model.operator_calls import Change
 from protocol.support.decision import Refused
 from protocol.views import List, Look
-from rlog.answers import Outcome, Submit, reason_of
-from rlog.operators.operators import LogDesk, LogQuestion, failed
+from rlog.admin.handlers import LogDesk, LogQuestion, failed
+from rlog.apply.replies import Outcome, Submit, reason_of
 
 PAGE_ITEMS_MAX = 1000
 ENVELOPE_BYTES = 1024  # around an answer: a master's name and some numbers
@@ -95,7 +95,7 @@ class Asker(Protocol):
 
 
 class Query(Protocol):
-    """`rlog.loop.Loop.query`."""
+    """`rlog.apply.loop.Loop.query`."""
 
     def __call__(
         self, view: Callable[[State], Sequence[Any]], done: Callable[[Sequence[Any] | Fault], None]

@@ -57,7 +57,7 @@ from protocol.messages.framework import (
     Subscribed,
     Updates,
 )
-from rlog.spaces.commands import SpaceTouched
+from rlog.kv.commands import SpaceTouched
 
 log = structlog.get_logger()
 

@@ -9,8 +9,8 @@ from master.core.tasks.tasks import ReconcileTasks
 from master.sessions import Link, Sessions
 from protocol.errors import Fault
 from protocol.support.decision import Refused
-from rlog.answers import Outcome, Submit
-from rlog.commands import OWED
+from rlog.apply.command_queue import OWED
+from rlog.apply.replies import Outcome, Submit
 
 
 class Portions:

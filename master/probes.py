@@ -4,7 +4,7 @@ from typing import Protocol
 
 from protocol.messages.agent import FrameworkUsage
 from protocol.model.ids import AgentId
-from rlog.probes import LogProbe, LoopProbe, SilentLogProbe, SilentLoopProbe
+from rlog.metrics_hooks import LogProbe, LoopProbe, SilentLogProbe, SilentLoopProbe
 
 
 class MasterProbe(LoopProbe, LogProbe, Protocol):

@@ -16,12 +16,12 @@ from master.entries import decode_entry, encode_entry
 from protocol.errors import CorruptLog, Malformed
 from protocol.security.handshake import no_id
 from protocol.support.decision import Refused
-from rlog.versions import Slowest, mark, needed_by, nobody, object_to, unmark
+from rlog.core.versions import Slowest, mark, needed_by, nobody, object_to, unmark
 
 
 @dataclass(frozen=True, slots=True)
 class Registrar(Machine):
-    """The master's `rlog.machine.Machine`.
+    """The master's `rlog.core.state_machine.Machine`.
 
     `identify` tells the id of the log it is driven by, `slowest` which other master understands
     least of it.

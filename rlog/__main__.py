@@ -1,5 +1,5 @@
 """Starts a member of a log by itself as `python -m rlog`."""
 
-from rlog.alone.main import main
+from rlog.standalone.main import main
 
 main()

@@ -3,7 +3,7 @@
 import secrets
 from dataclasses import dataclass, field
 
-from rlog.versions import FIRST
+from rlog.core.versions import FIRST
 
 ELECTION_TIMEOUT_S = 0.5
 
@@ -27,7 +27,7 @@ class LogConfig:
     payload_bytes_max: int = 896 << 10  # with what surrounds it, one frame of at most 1 MiB
     batch_bytes: int = 256 << 10  # entries per message, beyond the first
     snapshot_entries: int = (
-        20_000  # from one to the next; more of a big state: rlog.snapshots.cadence
+        20_000  # from one to the next; more of a big state: rlog.snapshots.policy
     )
     snapshot_bytes: int = 64 << 20  # the same by size
     keep_entries: int = 5_000  # left in front of a snapshot, for followers a little behind

@@ -8,10 +8,10 @@ import structlog
 
 from protocol.errors import Fault
 from protocol.support.decision import Refused
-from rlog.commands import Queued
-from rlog.machine import C, E, F, Machine, R, S
-from rlog.outbox import Answer
-from rlog.probes import LoopProbe
+from rlog.apply.command_queue import Queued
+from rlog.apply.outbox import Answer
+from rlog.core.state_machine import C, E, F, Machine, R, S
+from rlog.metrics_hooks import LoopProbe
 
 TEXT_CHARS_MAX = 500  # of a command that failed, in the daemon's own log
 

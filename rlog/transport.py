@@ -14,12 +14,12 @@ from protocol.security.handshake import LinkIdentity
 from protocol.transport.connection import Peer
 from protocol.transport.reconnecting_client import Link, LinkPace
 from rlog.config import LogConfig
+from rlog.core.versions import FIRST, Slowest, nobody
+from rlog.fast_codec import decode_message, encode_message
 from rlog.messages import AppendEntries, InstallSnapshot, RaftMessage, RequestVote
-from rlog.quick_codec import decode_message, encode_message
-from rlog.raft.acquaintances import Acquaintances
-from rlog.raft.identity import is_other
+from rlog.raft.cluster_id import is_other
 from rlog.raft.membership import Configuration, is_known
-from rlog.versions import FIRST, Slowest, nobody
+from rlog.raft.peer_discovery import Acquaintances
 
 SILENCE_S = 10.0  # only ends links to machines that vanished; elections notice far earlier
 REFUSED_S = 2.0  # between tries of a member that wants us not

@@ -7,8 +7,8 @@ from protocol.codecs.framework import decode_framework_message
 from protocol.messages.framework import Kept
 from protocol.transport.reconnecting_client import LinkPace
 from rlog.client import keeper
-from rlog.client.asking import DEADLINE_S, Asking, Door, Refusal
 from rlog.client.keeper import Held
+from rlog.client.requests import DEADLINE_S, Asking, Door, Refusal
 from schedulers.framework import Framework
 
 __all__ = ["Held", "Keeper", "Refusal"]

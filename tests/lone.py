@@ -16,7 +16,7 @@ from quorate.cli.dev.processes import Child, free_ports, stop_all
 from quorate.cli.target import Target
 from rlog.client import Connection, Election, connect
 from rlog.client.keeper import Held
-from rlog.spaces.messages import Fetch, Fetched
+from rlog.kv.messages import Fetch, Fetched
 from tests.clusters import COMMAND_S_MAX, wait_for
 
 PATIENCE_S = 60.0  # only ever spent by a test that fails

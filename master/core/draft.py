@@ -37,7 +37,7 @@ from protocol.messages.framework import InverseOffer, Offer, Recall, Subscribed,
 from protocol.messages.values import OperationStatus, TaskStatus, Volume
 from protocol.model.ids import AgentId, FrameworkId, OfferId
 from protocol.support.decision import Decision, Refused
-from rlog.spaces.commands import SpaceReply, SpaceTouched
+from rlog.kv.commands import SpaceReply, SpaceTouched
 
 ITEMS_MAX = 500  # of one effect, so that its frame stays small
 BYTES_MAX = 256 << 10  # of launches in one effect; a frame takes 1 MiB

@@ -19,7 +19,7 @@ from protocol.messages.framework import ClusterView, InverseOffer, Note, Offer, 
 from protocol.messages.values import OperationStatus, TaskStatus, Volume
 from protocol.model.ids import AgentId, FrameworkId, OfferId
 from protocol.support.records import record
-from rlog.spaces.commands import SpaceTouched
+from rlog.kv.commands import SpaceTouched
 
 
 @record

@@ -25,7 +25,7 @@ from protocol.messages.values import (
 )
 from protocol.resources import EMPTY, Resources
 from protocol.support.records import record
-from rlog.spaces.messages import (
+from rlog.kv.messages import (
     JournalClaimed,
     JournalTruncated,
     KeysStored,

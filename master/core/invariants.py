@@ -15,7 +15,7 @@ from master.core.validity import weigh_description
 from protocol.model.ids import task_key
 from protocol.model.task import TERMINAL
 from protocol.resources import sum_resources
-from rlog.spaces import invariants as spaces
+from rlog.kv import invariants as spaces
 
 DEFAULTS = Settings()
 LENT_MIN = (("cpus", DEFAULTS.cpus_min), ("mem", DEFAULTS.memory_bytes_min))

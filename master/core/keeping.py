@@ -3,8 +3,8 @@
 from master.core.draft import Draft, Outcome
 from master.core.settings import Settings
 from master.core.state import State
-from rlog.spaces import commands
-from rlog.spaces.commands import ChangeSpace, SpaceEvent
+from rlog.kv import commands
+from rlog.kv.commands import ChangeSpace, SpaceEvent
 
 
 def decide_change(state: State, command: ChangeSpace, now_ns: int, settings: Settings) -> Outcome:

@@ -26,9 +26,9 @@ from master.core.tasks.tasks import draft_answers
 from master.core.validity import format_duration
 from protocol.messages.values import TaskState
 from protocol.model.ids import AgentId, FrameworkId, TaskKey
-from rlog.spaces.alarms import AlarmsTaken
-from rlog.spaces.commands import run_leases
-from rlog.spaces.resuming import floor_of, resume_at, resume_spaces
+from rlog.core.timers import AlarmsTaken
+from rlog.kv.commands import run_leases
+from rlog.kv.restore_floor import floor_of, resume_at, resume_spaces
 
 LAUNCHES_SKIPPED = 1_000_000_000  # more than there are between a copy of the log and its loss
 FRAMEWORKS_SKIPPED = 100_000

@@ -48,9 +48,9 @@ from master.core.tasks.resizes import ResizeTask
 from master.core.tasks.tasks import KillByOperator, KillTasks, ReconcileTasks
 from master.core.tasks.updates import AcknowledgeUpdates, UpdateStatuses
 from protocol.support.decision import Refused
-from rlog.spaces.commands import APPLY as SPACE_EVENTS
-from rlog.spaces.commands import ChangeSpace
-from rlog.versions import needed_by
+from rlog.core.versions import needed_by
+from rlog.kv.commands import APPLY as SPACE_EVENTS
+from rlog.kv.commands import ChangeSpace
 
 __all__ = ["Command", "Effect", "Event", "Machine", "Reply", "State"]
 
@@ -210,7 +210,7 @@ _APPLY: dict[type, Callable[[State, Any], None]] = {
 
 @dataclass(frozen=True, slots=True)
 class Machine:
-    """What `rlog.loop` drives, but for the encoding of events, which the shell adds."""
+    """What `rlog.apply.loop` drives, but for the encoding of events, which the shell adds."""
 
     settings: Settings = field(default_factory=Settings)
 

@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass, field
 
-from rlog.spaces.records import SpaceLimits
+from rlog.kv.records import SpaceLimits
 
 SECOND_NS = 1_000_000_000
 DAY_NS = 86_400 * SECOND_NS

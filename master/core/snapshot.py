@@ -7,8 +7,8 @@ import msgspec
 from master.core import versions
 from master.core.state import Soft, State
 from master.core.validity import weigh_description
-from rlog.spaces.digest import digest_of
-from rlog.versions import VERSION_MAX, check_version
+from rlog.core.digest import digest_of
+from rlog.core.versions import VERSION_MAX, check_version
 
 _decoder = msgspec.msgpack.Decoder(State)
 

@@ -16,8 +16,8 @@ from protocol.messages.framework import OfferFilter, Revocable
 from protocol.model.ids import AgentId, FrameworkId, OfferId
 from protocol.resources import EMPTY, Resources
 from protocol.support.records import record
-from rlog.spaces.alarms import AlarmsTaken
-from rlog.spaces.commands import LeaseRuns
+from rlog.core.timers import AlarmsTaken
+from rlog.kv.commands import LeaseRuns
 
 TAKEN_MAX = 10_000  # remembered, so that a late accept hears why it is refused
 

@@ -31,9 +31,9 @@ from protocol.messages.values import Booking
 from protocol.model.ids import AgentId, FrameworkId, OfferId, TaskKey
 from protocol.resources import Resources, sum_resources
 from protocol.support.decision import Refused
-from rlog.spaces.alarms import Alarms
-from rlog.spaces.records import Spaces
-from rlog.versions import FIRST
+from rlog.core.timers import Alarms
+from rlog.core.versions import FIRST
+from rlog.kv.records import Spaces
 
 
 @dataclass(slots=True)

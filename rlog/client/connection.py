@@ -7,8 +7,8 @@ from protocol.credentials import Credentials, load_credentials
 from protocol.messages.link import LinkRole
 from protocol.security.handshake import LinkIdentity
 from protocol.transport.reconnecting_client import LinkPace
-from rlog.client.asking import DEADLINE_S, Asking, Door
 from rlog.client.keeper import Keeper
+from rlog.client.requests import DEADLINE_S, Asking, Door
 
 
 class Connection(Asking):

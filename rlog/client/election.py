@@ -6,8 +6,8 @@ import secrets
 from collections.abc import AsyncIterator
 
 from protocol.errors import Fault, TimedOut
-from rlog.client.asking import Refusal
 from rlog.client.keeper import Held, Keeper
+from rlog.client.requests import Refusal
 
 TTL_S = 1.5  # how long a leader that vanished stands in the way
 RETRIES = 5  # within a lease's time, of those who wait and of the one who renews

@@ -4,10 +4,10 @@ import asyncio
 from collections.abc import AsyncIterator, Iterable, Sequence
 from dataclasses import dataclass
 
-from rlog.client.asking import Refusal
-from rlog.client.grouping import Grouping, in_task
+from rlog.client.batching import Grouping, in_task
 from rlog.client.keeper import GROUP_BYTES_MAX, WAIT_NS, Held, Keeper, Pace
-from rlog.spaces.messages import (
+from rlog.client.requests import Refusal
+from rlog.kv.messages import (
     Appended,
     AppendRecords,
     Claimed,
@@ -19,7 +19,7 @@ from rlog.spaces.messages import (
     Transacted,
     TruncateJournal,
 )
-from rlog.spaces.packed import count, join, pack, unpack
+from rlog.kv.packed import count, join, pack, unpack
 
 GROUP_MAX = 256  # appends in one request
 RECORD_BYTES_MIN = GROUP_BYTES_MAX // 1024  # counted of each: a request has that many at most

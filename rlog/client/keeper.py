@@ -7,10 +7,10 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequen
 from dataclasses import dataclass, replace
 
 from protocol.errors import Fault
-from rlog.client.asking import Asking, Refusal
-from rlog.client.grouping import Grouping, Told, in_task
-from rlog.client.picture import Picture, changes_of, fetch_parts, items_of, see
-from rlog.spaces.messages import (
+from rlog.client.batching import Grouping, Told, in_task
+from rlog.client.consistent_read import Picture, changes_of, fetch_parts, items_of, see
+from rlog.client.requests import Asking, Refusal
+from rlog.kv.messages import (
     AcquireLease,
     Change,
     Changes,
@@ -32,7 +32,7 @@ from rlog.spaces.messages import (
     Transact,
     Transacted,
 )
-from rlog.spaces.packed import pack, pack_names
+from rlog.kv.packed import pack, pack_names
 
 WAIT_NS = 5_000_000_000  # what a leader may keep us waiting for before it says "nothing new"
 POLL_S = 0.2  # between looks for news where the leader does not wait

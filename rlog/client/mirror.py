@@ -3,10 +3,10 @@
 import asyncio
 import contextlib
 
-from rlog.client.asking import Refusal
+from rlog.client.consistent_read import Picture
 from rlog.client.keeper import Keeper
-from rlog.client.picture import Picture
-from rlog.spaces.messages import Item
+from rlog.client.requests import Refusal
+from rlog.kv.messages import Item
 
 
 class _Question:

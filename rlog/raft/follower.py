@@ -3,11 +3,11 @@
 from dataclasses import replace
 
 from rlog.messages import Appended, AppendEntries, InstallSnapshot, SnapshotReceived
-from rlog.raft.elections import Elector
-from rlog.raft.identity import is_founded
-from rlog.raft.member import Role, configuration_of
-from rlog.snapshots.snapshot import SnapshotArriving
-from rlog.store.rows import Standing
+from rlog.raft.base import Role, configuration_of
+from rlog.raft.cluster_id import is_founded
+from rlog.raft.election import Elector
+from rlog.snapshots.transfer import SnapshotArriving
+from rlog.storage.rows import Standing
 
 
 class _SyncObj(Elector):

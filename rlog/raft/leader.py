@@ -13,17 +13,17 @@ from rlog.messages import (
     SnapshotReceived,
     TimeoutNow,
 )
-from rlog.raft.elections import MISSED_MAX
+from rlog.raft.base import Role
+from rlog.raft.cluster_id import is_founded
+from rlog.raft.election import MISSED_MAX
 from rlog.raft.follower import Follower
-from rlog.raft.identity import is_founded
-from rlog.raft.member import Role
+from rlog.raft.heartbeat_rounds import Rounds
 from rlog.raft.membership import configuration_command, founding_command, noop_command
 from rlog.raft.progress import Progress
-from rlog.raft.reads import Then
-from rlog.raft.rounds import Rounds
-from rlog.snapshots.snapshot import SnapshotSending
-from rlog.store.journal import size_of
-from rlog.store.rows import Standing
+from rlog.raft.read_index import Then
+from rlog.snapshots.transfer import SnapshotSending
+from rlog.storage.log_buffer import size_of
+from rlog.storage.rows import Standing
 
 
 class _SyncObj(Follower):

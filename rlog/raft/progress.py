@@ -3,7 +3,7 @@
 from collections import deque
 from dataclasses import dataclass
 
-from rlog.snapshots.snapshot import SnapshotSending
+from rlog.snapshots.transfer import SnapshotSending
 
 IN_FLIGHT_MAX = 256  # messages sent ahead of their answers: covers a round trip of full batches
 IN_FLIGHT_BYTES = 4 << 20  # the same for big entries; a link is dropped at four times that

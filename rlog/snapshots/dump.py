@@ -5,7 +5,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Protocol
 
-from rlog.store.rows import CHUNK_BYTES
+from rlog.storage.rows import CHUNK_BYTES
 
 
 @dataclass(frozen=True, slots=True)

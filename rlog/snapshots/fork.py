@@ -17,8 +17,8 @@ from collections.abc import Callable
 from typing import NoReturn
 
 from rlog.snapshots.dump import Dumping, Outline, WholeDump, outline_of
-from rlog.snapshots.garbage import Freezer
-from rlog.store.rows import CHUNK_BYTES
+from rlog.snapshots.gc_freeze import Freezer
+from rlog.storage.rows import CHUNK_BYTES
 
 INLINE_BYTES_MAX = 512 << 10  # dumped in less time than a fork takes
 AHEAD_CHUNKS = 4  # read from the child ahead of the disk

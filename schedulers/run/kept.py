@@ -12,9 +12,9 @@ from dataclasses import replace
 
 from protocol.errors import Denied, Fault, TimedOut
 from protocol.messages.values import TaskStatus
-from rlog.client.asking import Refusal
 from rlog.client.election import Election, Leadership
 from rlog.client.journal import Journal
+from rlog.client.requests import Refusal
 from schedulers.driver import Driver
 from schedulers.framework import Framework, Scheduler
 from schedulers.keeper import Keeper

@@ -16,9 +16,9 @@ import msgspec
 from protocol.errors import TimedOut
 from protocol.messages.framework import Revocable
 from protocol.messages.values import TaskStatus
-from rlog.client.asking import Refusal
 from rlog.client.journal import Journal, Writer
 from rlog.client.keeper import Keeper
+from rlog.client.requests import Refusal
 from schedulers.framework import Framework
 from schedulers.run.errors import NotKept, TakenOver
 from schedulers.run.job import Job, Member

@@ -13,9 +13,9 @@ import msgspec
 
 from protocol.errors import Broken
 from rlog.log import Capture, Committed
-from rlog.probes import SilentLogProbe
-from rlog.replica import ReplicatedLog
-from rlog.snapshots.garbage import uncollected
+from rlog.metrics_hooks import SilentLogProbe
+from rlog.replicated_log import ReplicatedLog
+from rlog.snapshots.gc_freeze import uncollected
 from tests.bench.measure import percentile
 
 LOOK_S = 0.01  # between looks how late the event loop is

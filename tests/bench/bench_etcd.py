@@ -13,7 +13,7 @@ import uvloop
 from quorate.cli.dev.cluster import EmbeddedCluster
 from rlog.client.journal import Journal
 from rlog.client.mirror import Mirror
-from rlog.spaces.messages import Change, Fetch, Fetched
+from rlog.kv.messages import Change, Fetch, Fetched
 from schedulers.keeper import Keeper
 from tests.bench.clientv3 import PROGRAM, ClientV3
 from tests.bench.duel import Contender, Shape, Verb, calls, describe, head, measure, run

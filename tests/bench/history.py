@@ -8,7 +8,7 @@ from protocol.messages.values import TaskState
 from protocol.support.decision import Decision
 from rlog.messages import Entry
 from rlog.raft.membership import founding_command, payload_command
-from rlog.store.store import Store
+from rlog.storage.lmdb_store import Store
 from tests.bench.bench_core import Bench, accept_all, acknowledge_all, decline_all, update_all
 
 AGENTS, FRAMEWORKS = 500, 5

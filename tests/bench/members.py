@@ -22,10 +22,10 @@ from protocol.transport.reconnecting_client import parse_address
 from protocol.transport.server import Server, ServerConfig
 from quorate.cli.dev.processes import end_with_parent, free_ports
 from rlog.config import LogConfig
-from rlog.replica import ReplicatedLog
+from rlog.replicated_log import ReplicatedLog
 from rlog.snapshots.fork import ForkingDumper
-from rlog.store.examine import examine
-from rlog.store.pen import BRIEF_S, Pen
+from rlog.storage.integrity.verify import examine
+from rlog.storage.writer import BRIEF_S, Pen
 from tests.bench.appending import Account, Appender, Load, Shape, Taken
 
 CREDENTIALS = Credentials.insecure()

@@ -14,7 +14,7 @@ from protocol.messages.values import TaskDescription, TaskState, TaskStatus
 from protocol.model.task import TERMINAL
 from protocol.resources import parse_resources
 from rlog.client.election import Election, Leadership
-from rlog.spaces.messages import Change, Condition
+from rlog.kv.messages import Change, Condition
 from schedulers import Driver, Framework, Scheduler
 from schedulers.keeper import Keeper, Refusal
 from tests.faults.crowd import note_run

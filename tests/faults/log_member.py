@@ -25,8 +25,8 @@ from protocol.transport.reconnecting_client import parse_address
 from protocol.transport.server import Server, ServerConfig
 from rlog.config import LogConfig
 from rlog.log import Capture, Committed
-from rlog.probes import SilentLogProbe
-from rlog.replica import ReplicatedLog
+from rlog.metrics_hooks import SilentLogProbe
+from rlog.replicated_log import ReplicatedLog
 
 CREDENTIALS = Credentials.insecure()
 CLUSTER = "numbers"

@@ -13,12 +13,13 @@ from pathlib import Path
 from typing import Any
 
 import rlog.store.store
+
 from protocol.errors import StorageLost
 from rlog.messages import Entry
 from rlog.snapshots.dump import WholeDump
-from rlog.store.journal import Job
-from rlog.store.rows import Snapshot
-from rlog.store.store import Store
+from rlog.storage.lmdb_store import Store
+from rlog.storage.log_buffer import Job
+from rlog.storage.rows import Snapshot
 
 CHUNK = bytes(range(256)) * 1024
 POINTS = (

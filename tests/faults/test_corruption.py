@@ -16,10 +16,10 @@ import pytest
 from protocol.errors import Broken, CorruptLog, DamagedLog
 from rlog.messages import Entry
 from rlog.snapshots.dump import WholeDump
-from rlog.store.examine import examine
-from rlog.store.repair import prepare
-from rlog.store.rows import Standing
-from rlog.store.store import Store
+from rlog.storage.integrity.quarantine import prepare
+from rlog.storage.integrity.verify import examine
+from rlog.storage.lmdb_store import Store
+from rlog.storage.rows import Standing
 from tests.faults.storing import finish, snapshot_of
 
 FLIPS = 1_000

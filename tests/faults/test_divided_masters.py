@@ -14,7 +14,7 @@ from quorate.cli.client import ask_every_master, identify
 from quorate.cli.dev.processes import Child, stop_all
 from quorate.cli.target import Target
 from rlog.raft.membership import CONFIGURATION, kind_of, members_of
-from rlog.store.archive import open_archive
+from rlog.storage.readonly import open_archive
 from tests.faults.networks import Net, network
 from tests.faults.stage import DEADLINE_S, IS_WHOLE, play, until, until_answered
 

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from quorate.cli.dev.cluster import EmbeddedCluster
-from rlog.spaces.messages import Change, Condition
+from rlog.kv.messages import Change, Condition
 from schedulers.keeper import Keeper, Refusal
 from tests.faults.crowd import find_runs, introduce
 from tests.faults.elected import AHEAD

@@ -21,7 +21,7 @@ from quorate.cli.client import ask, ask_for_list, quieten
 from quorate.cli.commands.log.compact import compact_masters
 from quorate.cli.dev.cluster import EmbeddedCluster
 from quorate.cli.dev.processes import Child, free_ports
-from rlog.store.repair import KEPT
+from rlog.storage.integrity.quarantine import KEPT
 from tests.faults.disks import fill, small_disk
 from tests.faults.stage import (
     IS_WHOLE,

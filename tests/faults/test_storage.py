@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from rlog.store.store import Store
+from rlog.storage.lmdb_store import Store
 from tests.faults.shim import failing_disk
 from tests.faults.storing import CHUNK, POINTS, Claims
 

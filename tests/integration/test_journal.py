@@ -9,7 +9,7 @@ import pytest
 
 from protocol.credentials import load_credentials
 from rlog.client.journal import Journal, Writer
-from rlog.spaces.messages import Item
+from rlog.kv.messages import Item
 from schedulers import Framework
 from schedulers.keeper import Keeper, Refusal
 from tests.clusters import Cluster, running_cluster

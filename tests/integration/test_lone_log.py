@@ -12,8 +12,8 @@ import pytest
 from quorate.cli.client import quieten
 from quorate.cli.dev.processes import free_ports
 from rlog.client import Journal, Keeper
-from rlog.client.asking import Refusal
-from rlog.spaces.messages import Change, Condition
+from rlog.client.requests import Refusal
+from rlog.kv.messages import Change, Condition
 from tests.clusters import wait_for
 from tests.lone import LoneLog, fail_over, running_log
 

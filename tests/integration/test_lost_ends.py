@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from quorate.cli.client import quieten
-from rlog.client.asking import Refusal
-from rlog.spaces.messages import Change
+from rlog.client.requests import Refusal
+from rlog.kv.messages import Change
 from tests.clusters import Cluster, running_cluster, wait_for
 from tests.lone import LoneLog, running_log
 

@@ -11,7 +11,7 @@ import pytest
 from mypy import api
 
 from quorate.cli.dev.processes import free_ports
-from rlog.spaces.history import HISTORY_MAX
+from rlog.kv.watch_history import HISTORY_MAX
 
 PAGE = Path(__file__).parents[2] / "docs" / "rlog.md"
 PORTS = ("7101", "7102", "7103")

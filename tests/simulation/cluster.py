@@ -19,8 +19,8 @@ from agent.config import AgentConfig
 from agent.probes import SilentProbe
 from master.config import MasterConfig
 from master.master import Master
-from rlog.local import LocalLog, LocalLogConfig
-from rlog.store.examine import examine
+from rlog.local_log import LocalLog, LocalLogConfig
+from rlog.storage.integrity.verify import examine
 from rlog.store.room import RoomWatch
 from tests.simulation.loop import Process, VirtualLoop
 from tests.simulation.machines import Machine, SimulatedContainerizer

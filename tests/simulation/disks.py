@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from unittest import mock
 
-from rlog.store import margins
+from rlog.storage import wal
 
 MEMORY = "/dev/shm" if os.path.isdir("/dev/shm") else tempfile.gettempdir()
 _shelves = [MEMORY]  # the last one is in use
@@ -24,7 +24,7 @@ def make_disks() -> Iterator[str]:
     prefix = f"quorate-simulation-{os.getpid()}-"
     directory = tempfile.mkdtemp(prefix=prefix, dir=_shelves[-1])
     try:
-        with mock.patch.object(margins, "ROOM_BYTES", margins.PAGE_BYTES):
+        with mock.patch.object(wal, "ROOM_BYTES", wal.PAGE_BYTES):
             yield directory
     finally:
         shutil.rmtree(directory, ignore_errors=True)

@@ -20,11 +20,11 @@ from master.core.state import State
 from master.core.tasks import updates
 from protocol.resources import Resources
 from protocol.support.decision import Decision
+from rlog.apply.outbox import Answer, Outbox
 from rlog.client import keeper
-from rlog.outbox import Answer, Outbox
-from rlog.spaces import changes, journals
-from rlog.spaces.commands import LeaseRuns
-from rlog.spaces.records import Spaces
+from rlog.kv import journals, transactions
+from rlog.kv.commands import LeaseRuns
+from rlog.kv.records import Spaces
 from tests.simulation.loop import PROCESS, Process, VirtualLoop
 
 Patch = Callable[[], AbstractContextManager[object]]
@@ -116,7 +116,7 @@ def keep_who_left() -> AbstractContextManager[object]:
 
 def obey_old_leases() -> AbstractContextManager[object]:
     """What is bound to a lease is done though the lease has ended."""
-    return mock.patch.object(changes, "check_fences", lambda space, fences: None)
+    return mock.patch.object(transactions, "check_fences", lambda space, fences: None)
 
 
 def append_under_old_epochs() -> AbstractContextManager[object]:
@@ -131,7 +131,7 @@ def append_under_old_epochs() -> AbstractContextManager[object]:
 def forget_requests() -> AbstractContextManager[object]:
     """A request that is repeated is done again."""
     with contextlib.ExitStack() as stack:
-        for module in (changes, journals):
+        for module in (transactions, journals):
             patch = mock.patch.object(module, "remember", lambda *known: None)
             stack.enter_context(patch)
         return stack.pop_all()

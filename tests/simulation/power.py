@@ -11,8 +11,8 @@ from pathlib import Path
 from typing import Any
 from unittest import mock
 
-from rlog.store.margins import BEGIN, PAGE_BYTES
-from rlog.store.store import Store
+from rlog.storage.lmdb_store import Store
+from rlog.storage.wal import BEGIN, PAGE_BYTES
 
 SECTOR_BYTES = 512  # what a disk writes whole or not at all; file systems write pages of several
 

@@ -9,8 +9,8 @@ from protocol.messages.values import Image, Uri
 from protocol.model.uris import conceal_secrets
 from protocol.resources import Resources
 from quorate.cli.output.json_views import plain_resources
-from rlog.spaces.messages import KeysStored, Packed
-from rlog.spaces.packed import unpack, unpack_names
+from rlog.kv.messages import KeysStored, Packed
+from rlog.kv.packed import unpack, unpack_names
 
 
 def plain(value: Any) -> Any:

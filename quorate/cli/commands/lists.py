@@ -44,7 +44,7 @@ from quorate.cli.client import (
 )
 from quorate.cli.output.tables import show
 from quorate.cli.target import Target
-from rlog.raft.identity import is_other
+from rlog.raft.cluster_id import is_other
 
 KEYS = ("offer_id", "framework_id", "agent_id", "role", "name")  # the first of these names it
 QUESTIONS: dict[str, tuple[type, Any]] = {

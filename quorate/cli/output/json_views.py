@@ -22,7 +22,7 @@ from protocol.messages.operator import (
 from protocol.messages.values import Discovery, Quantity
 from protocol.model.port_mappings import find_published
 from protocol.resources import Resources
-from rlog.spaces.views import SpaceView
+from rlog.kv.reads import SpaceView
 
 BYTES = ("mem", "disk")
 PORTS_MAX = 100  # shown of one task

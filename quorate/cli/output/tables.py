@@ -27,7 +27,7 @@ from protocol.model.task import TERMINAL
 from protocol.resources import Resources, format_amount, format_resources
 from protocol.support.tables import Column, tabulate
 from quorate.cli.output.json_views import BYTES, PLAIN, is_exited
-from rlog.spaces.views import SpaceView
+from rlog.kv.reads import SpaceView
 
 AMOUNT_CHARS_MAX = 7
 STYLES = {

@@ -12,7 +12,7 @@ from protocol.errors import Fault
 from rlog.client.election import Election, Leadership
 from rlog.client.journal import Journal, Writer
 from rlog.client.mirror import Mirror
-from rlog.spaces.messages import Change, Condition, Item
+from rlog.kv.messages import Change, Condition, Item
 from schedulers.framework import Framework
 from schedulers.keeper import Held, Keeper, Refusal
 from tests.simulation.checkers import BrokenPromiseError

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from itertools import pairwise
 from typing import Any
 
-from rlog.spaces.messages import Revision
+from rlog.kv.messages import Revision
 from tests.simulation.checkers import BrokenPromiseError
 from tests.simulation.linearity import Operation, is_linearizable
 

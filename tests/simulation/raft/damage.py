@@ -3,8 +3,8 @@
 import os
 import random
 
-from rlog.store.margins import NOTES
-from rlog.store.store import Store
+from rlog.storage.lmdb_store import Store
+from rlog.storage.wal import NOTES
 
 CHUNK = 4096  # of a file: a page of LMDB
 HEADERS = 2 * CHUNK

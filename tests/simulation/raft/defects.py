@@ -6,9 +6,9 @@ from typing import Any
 
 from rlog.messages import Entry, InstallSnapshot, Vote
 from rlog.raft.progress import Progress
-from rlog.store.journal import READ_BYTES, Job, Journal
-from rlog.store.rows import pack_written
-from rlog.store.store import Store
+from rlog.storage.lmdb_store import Store
+from rlog.storage.log_buffer import READ_BYTES, Job, Journal
+from rlog.storage.rows import pack_written
 
 
 def count_votes(self: Any, vote: Vote, voter: str) -> bool:

@@ -4,8 +4,8 @@ import random
 from collections.abc import Callable
 
 from rlog.messages import Appended, AppendEntries, RaftMessage, RequestVote, Vote
-from rlog.raft.member import Role
-from rlog.raft.raft import Raft
+from rlog.raft.base import Role
+from rlog.raft.node import Raft
 from tests.simulation.raft import partitions
 from tests.simulation.raft.agenda import Agenda
 from tests.simulation.raft.ledger import Ledger

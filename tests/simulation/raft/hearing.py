@@ -2,9 +2,9 @@
 
 from collections.abc import Callable
 
-from rlog.raft.elections import MISSED_MAX
-from rlog.raft.member import Role
-from rlog.raft.raft import Raft
+from rlog.raft.base import Role
+from rlog.raft.election import MISSED_MAX
+from rlog.raft.node import Raft
 from tests.simulation.raft.ledger import Violation
 
 

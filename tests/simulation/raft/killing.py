@@ -2,8 +2,8 @@
 
 from typing import Any
 
-from rlog.store.journal import Job
-from rlog.store.store import Store
+from rlog.storage.lmdb_store import Store
+from rlog.storage.log_buffer import Job
 
 
 class _Killed(BaseException):

@@ -5,9 +5,9 @@ from collections.abc import Sequence
 from itertools import pairwise
 
 from rlog.log import Committed
-from rlog.raft.identity import is_other
+from rlog.raft.cluster_id import is_other
 from rlog.raft.membership import CONFIGURATION, Configuration, kind_of
-from rlog.raft.raft import Raft
+from rlog.raft.node import Raft
 from tests.simulation.linearity import Operation, find_disorder, is_linearizable, step_queue
 
 Item = tuple[int, int]  # a client and its operation

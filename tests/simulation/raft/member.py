@@ -9,18 +9,18 @@ from pathlib import Path
 from structlog.testing import capture_logs
 
 from protocol.errors import CorruptLog
+from rlog.admin.restore import restore
 from rlog.config import LogConfig
-from rlog.operators.restore import restore
-from rlog.quick_codec import decode_message
-from rlog.raft.member import Network, Role
+from rlog.fast_codec import decode_message
+from rlog.raft.base import Network, Role
 from rlog.raft.membership import Configuration
-from rlog.raft.raft import Raft
-from rlog.snapshots.taking import SnapshotTaking
-from rlog.store.examine import examine
-from rlog.store.journal import Job
-from rlog.store.repair import prepare
+from rlog.raft.node import Raft
+from rlog.snapshots.snapshotter import SnapshotTaking
+from rlog.storage.integrity.quarantine import prepare
+from rlog.storage.integrity.verify import examine
+from rlog.storage.lmdb_store import Store
+from rlog.storage.log_buffer import Job
 from rlog.store.room import LOOK_S
-from rlog.store.store import Store
 from rlog.transport import check_message
 from tests.simulation.power import Disk
 from tests.simulation.raft.agenda import Agenda

@@ -5,7 +5,9 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from protocol.errors import NotLeader
-from rlog import quick_codec
+from rlog import fast_codec
+from rlog.admin import restore
+from rlog.admin.backup import Header
 from rlog.messages import (
     Appended,
     AppendEntries,
@@ -15,22 +17,20 @@ from rlog.messages import (
     SnapshotReceived,
     Vote,
 )
-from rlog.operators import restore
-from rlog.operators.backup import Header
-from rlog.raft.changes import Changer
-from rlog.raft.elections import Elector
+from rlog.raft.base import Member, Role, configuration_of
+from rlog.raft.conf_change import Changer
+from rlog.raft.election import Elector
 from rlog.raft.follower import Follower
-from rlog.raft.held import Held
 from rlog.raft.leader import Leader
-from rlog.raft.member import Member, Role, configuration_of
 from rlog.raft.membership import Configuration, Membership
+from rlog.raft.node import Raft
+from rlog.raft.pending_messages import Held
 from rlog.raft.progress import Progress
-from rlog.raft.raft import Raft
-from rlog.raft.reads import Reads
-from rlog.store import repair
-from rlog.store.journal import Journal
-from rlog.store.margins import Margins, Note
-from rlog.store.store import Store
+from rlog.raft.read_index import Reads
+from rlog.storage.integrity import quarantine
+from rlog.storage.lmdb_store import Store
+from rlog.storage.log_buffer import Journal
+from rlog.storage.wal import Margins, Note
 from tests.simulation.raft import defects
 from tests.simulation.raft.plan import Theme
 
@@ -289,7 +289,7 @@ def _mutants_of_memory() -> list[Mutant]:
         Mutant("acknowledgements without memory count", Progress, "matched", matched, theme, 2),
         Mutant(before, Follower, mistrust, trusting, theme, 29),
         Mutant(sure, Follower, "_received_of", _sure_of_chunks, theme, 2),
-        Mutant("who set its file aside counts at once", repair, "UNSEEN", 0, Theme.DAMAGE, 282),
+        Mutant("who set its file aside counts at once", quarantine, "UNSEEN", 0, Theme.DAMAGE, 282),
         Mutant("a restored log joins its origin", restore, "id_of", _name_no_cluster, theme, 17),
         Mutant("a part of a backup founds its cluster", Elector, "_is_won_with", part, theme, 5),
         Mutant("who is restored again counts at once", restore, "UNSEEN", 0, theme, 71, (untold,)),
@@ -329,7 +329,7 @@ def _mutants_of_the_log() -> list[Mutant]:
     stale, tail = _accept_stale(_original(Raft, received)), _commit_tail(on_append)
     at_once, old = property(_known_at_once), _install(on_snapshot)
     up_to_date, agreed = "_is_up_to_date", "agreed"
-    encode, short = "encode_message", _leave_out(quick_codec.encode_message)
+    encode, short = "encode_message", _leave_out(fast_codec.encode_message)
     return [
         Mutant("half of the voters elect", Configuration, "is_quorum", _no_majority, votes, 0),
         Mutant("less than a majority commits", Configuration, agreed, _agreed_too_early, votes, 4),
@@ -355,7 +355,7 @@ def _mutants_of_the_log() -> list[Mutant]:
             0,
         ),
         Mutant("answers of an old term count", Raft, received, stale, Theme.ANSWERS, 13),
-        Mutant("the codec leaves a field out", quick_codec, encode, short, Theme.PATIENCE, 2),
+        Mutant("the codec leaves a field out", fast_codec, encode, short, Theme.PATIENCE, 2),
     ]
 
 

@@ -6,14 +6,14 @@ import os
 from functools import partial
 from typing import TYPE_CHECKING
 
+from rlog.admin.backup import BackupWriter, Header
+from rlog.admin.restore import restore
 from rlog.log import Committed
 from rlog.messages import Entry
-from rlog.operators.backup import BackupWriter, Header
-from rlog.operators.restore import restore
 from rlog.raft.membership import noop_command, payload_command
-from rlog.raft.raft import Raft
+from rlog.raft.node import Raft
 from rlog.snapshots.dump import WholeDump
-from rlog.store.rows import Snapshot
+from rlog.storage.rows import Snapshot
 from tests.simulation.raft import partitions
 from tests.simulation.raft.ledger import is_taking
 from tests.simulation.raft.reader import OPERATION

@@ -3,9 +3,9 @@
 import random
 
 from protocol.errors import NotLeader, Overloaded
-from rlog.raft.changes import LAG_MAX, ChangeRefused
-from rlog.raft.identity import is_founded
-from rlog.raft.member import Role
+from rlog.raft.base import Role
+from rlog.raft.cluster_id import is_founded
+from rlog.raft.conf_change import LAG_MAX, ChangeRefused
 from rlog.raft.membership import Configuration
 from tests.simulation.raft.ledger import Ledger, Violation
 from tests.simulation.raft.member import Member

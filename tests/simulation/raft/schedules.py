@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from rlog.raft.member import Role
+from rlog.raft.base import Role
 from tests.simulation.raft import partitions
 from tests.simulation.raft.ledger import Violation
 from tests.simulation.raft.member import Member

@@ -4,7 +4,7 @@ import random
 from collections.abc import Callable, Iterable
 from dataclasses import replace
 
-from rlog import quick_codec
+from rlog import fast_codec
 from rlog.messages import InstallSnapshot, RaftMessage, Vote
 from tests.simulation.raft.agenda import Agenda
 from tests.simulation.raft.member import Member
@@ -65,7 +65,7 @@ class Wire:
 
     def _encode(self, message: RaftMessage) -> bytes:
         if self._encoded is None or self._encoded[0] is not message:
-            self._encoded = (message, quick_codec.encode_message(message))
+            self._encoded = (message, fast_codec.encode_message(message))
         return self._encoded[1]
 
     def _deliver(self, source: str, target: Member, content: bytes, made: int) -> None:

@@ -6,7 +6,7 @@ from contextlib import ExitStack
 
 from protocol.errors import Fault, NotLeader, Overloaded
 from rlog.config import LogConfig
-from rlog.raft.member import Role
+from rlog.raft.base import Role
 from tests.simulation.cluster import listen_to_logs
 from tests.simulation.disks import make_disks
 from tests.simulation.outcome import Outcome

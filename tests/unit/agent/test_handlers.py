@@ -20,7 +20,7 @@ from protocol.messages.values import TaskReason, TaskState, TaskStatus
 from protocol.security.handshake import LinkIdentity
 from protocol.support.decision import Decision
 from protocol.transport.reconnecting_client import LinkPace
-from rlog.loop import Loop
+from rlog.apply.loop import Loop
 from tests.unit.agent.core.lives import SECOND_NS, Life, launch_of
 from tests.unit.rlog.memory_log import MemoryLog
 from tests.unit.rlog.virtual_loop import VirtualLoop

@@ -10,7 +10,7 @@ from quorate.cli.commands.log.backup import back_up_directory, restore
 from quorate.cli.commands.log.sources import past_of_backup
 from rlog.messages import Entry
 from rlog.raft.membership import noop_command
-from rlog.store.store import Store
+from rlog.storage.lmdb_store import Store
 
 NAME, OTHERS = "r1:7100", ("r2:7100", "r3:7100")
 

@@ -11,13 +11,13 @@ from quorate.cli.commands.log.log_types import LONE, MASTERS, kind_of_archive
 from quorate.cli.commands.log.replay import open_masters_log, replay
 from quorate.cli.commands.log.sources import past_of_archive, past_of_backup
 from quorate.cli.commands.log.verify_export import verify
-from rlog.alone.core.state import digest, dump
 from rlog.messages import Entry
 from rlog.raft.membership import configuration_command, payload_command
 from rlog.snapshots.dump import WholeDump
-from rlog.store.archive import open_archive
-from rlog.store.rows import Snapshot
-from rlog.store.store import Store
+from rlog.standalone.core.state import digest, dump
+from rlog.storage.lmdb_store import Store
+from rlog.storage.readonly import open_archive
+from rlog.storage.rows import Snapshot
 from tests.unit.rlog.alone.test_machine import busy_leader
 
 NAME = "r1:7100"

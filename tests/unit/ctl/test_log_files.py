@@ -20,9 +20,9 @@ from quorate.cli.target import CommandError, MisuseError
 from rlog.messages import Entry
 from rlog.raft.membership import configuration_command, noop_command, payload_command
 from rlog.snapshots.dump import WholeDump
-from rlog.store.archive import open_archive
-from rlog.store.rows import Snapshot
-from rlog.store.store import Store
+from rlog.storage.lmdb_store import Store
+from rlog.storage.readonly import open_archive
+from rlog.storage.rows import Snapshot
 from tests.unit.master.leader import Leader
 from tests.unit.master.test_machine import busy_leader
 

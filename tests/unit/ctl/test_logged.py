@@ -8,6 +8,8 @@ from protocol.messages.values import Container, Image, TaskDescription, Uri
 from quorate.cli.commands.log.format import MOMENTS, Told, lines_of, tell
 from quorate.cli.commands.log.log_types import MASTERS
 from quorate.cli.output.durations import SECOND_NS
+from rlog.kv.messages import KeysStored, RecordsAppended
+from rlog.kv.packed import pack
 from rlog.messages import Entry
 from rlog.raft.membership import (
     configuration_command,
@@ -15,8 +17,6 @@ from rlog.raft.membership import (
     noop_command,
     payload_command,
 )
-from rlog.spaces.messages import KeysStored, RecordsAppended
-from rlog.spaces.packed import pack
 from tests.unit.master.recording import schema
 from tests.unit.master.test_machine import F1, busy_leader, restored_leader
 

@@ -10,8 +10,8 @@ from quorate.cli.commands.log.compact import compact_directory
 from quorate.cli.commands.log.verify_export import export, verify
 from rlog.messages import Entry
 from rlog.raft.membership import configuration_command, payload_command
-from rlog.store.archive import open_archive
-from rlog.store.store import Store
+from rlog.storage.lmdb_store import Store
+from rlog.storage.readonly import open_archive
 from tests.simulation.power import Disk
 from tests.unit.master.test_machine import busy_leader
 

@@ -6,7 +6,7 @@ import pytest
 
 from quorate.cli.commands.log.recover import recover_log
 from quorate.cli.target import MisuseError
-from rlog.operators.recovery import inspect
+from rlog.admin.recovery import inspect
 from tests.unit.ctl.test_log_files import write_log
 from tests.unit.master.test_machine import busy_leader
 

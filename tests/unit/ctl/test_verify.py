@@ -6,7 +6,7 @@ import pytest
 
 from quorate.cli.commands.log.verify_export import verify
 from quorate.cli.target import CommandError
-from rlog.store.store import Store
+from rlog.storage.lmdb_store import Store
 
 
 def test_verify_finds_a_header_that_leads_to_another_transaction(tmp_path: Path) -> None:

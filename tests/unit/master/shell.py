@@ -24,8 +24,8 @@ from protocol.messages.framework import (
     Subscribed,
 )
 from protocol.model.ids import AgentId, FrameworkId
-from rlog.commands import OWED
-from rlog.requests import SpaceReceiver
+from rlog.apply.command_queue import OWED
+from rlog.server.kv_handlers import SpaceReceiver
 from tests.unit.master.links import RecordedLink
 
 A1, F1 = AgentId("a1"), FrameworkId("fw-1")

@@ -6,7 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from master.core.alarms import AlarmKind
-from rlog.spaces.alarms import STALE_MAX, Alarms
+from rlog.core.timers import STALE_MAX, Alarms
 
 KIND = AlarmKind.OFFER_OLD
 

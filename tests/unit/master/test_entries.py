@@ -6,8 +6,8 @@ from master.codec import decode_batch, encode_batch
 from master.core.events import AgentUnreachable, Batch
 from master.entries import decode_entry, encode_entry
 from protocol.errors import Malformed
-from rlog.spaces.messages import KeysStored, SpaceOpened
-from rlog.spaces.packed import pack
+from rlog.kv.messages import KeysStored, SpaceOpened
+from rlog.kv.packed import pack
 
 STORED = KeysStored("s", "token", "a\nb", pack([b"value", b""]))
 

@@ -44,14 +44,14 @@ from protocol.messages.link import LinkRole
 from protocol.messages.operator import OperatorMessage, RemoveFramework
 from protocol.resources import Resources, parse_resources
 from protocol.security.handshake import LinkIdentity
+from rlog.admin.handlers import LogDesk
+from rlog.admin.log_stream import LogCopier
+from rlog.apply.loop import Loop
 from rlog.config import LogConfig
-from rlog.loop import Loop
-from rlog.operators.copying import LogCopier
-from rlog.operators.operators import LogDesk
-from rlog.replica import ReplicatedLog
-from rlog.requests import SpaceReceiver
-from rlog.spaces.messages import SpaceRequest
-from rlog.spaces_codec import encode_space_request
+from rlog.kv.codec import encode_space_request
+from rlog.kv.messages import SpaceRequest
+from rlog.replicated_log import ReplicatedLog
+from rlog.server.kv_handlers import SpaceReceiver
 from tests.unit.master.links import RecordedLink
 from tests.unit.rlog.memory_log import MemoryLog
 

@@ -8,9 +8,9 @@ from master.core.settings import SECOND_NS
 from protocol.errors import Malformed
 from protocol.messages.framework import Keep, Kept
 from protocol.support.decision import Decision, Refused
-from rlog.allowance import BURST_S, WAIT_S_MAX
-from rlog.spaces.commands import ChangeSpace
-from rlog.spaces.messages import (
+from rlog.kv.codec import decode_space_answer, encode_space_request
+from rlog.kv.commands import ChangeSpace
+from rlog.kv.messages import (
     AcquireLease,
     Change,
     Fetch,
@@ -24,8 +24,8 @@ from rlog.spaces.messages import (
     Transact,
     Transacted,
 )
-from rlog.spaces.records import SpaceReason
-from rlog.spaces_codec import decode_space_answer, encode_space_request
+from rlog.kv.records import SpaceReason
+from rlog.server.rate_limit import BURST_S, WAIT_S_MAX
 from tests.unit.master.leader import Leader
 from tests.unit.master.links import RecordedLink
 from tests.unit.master.shell import REQUESTS_PER_S, Shell, play

@@ -45,9 +45,9 @@ from protocol.messages.operator import ChangeVolume
 from protocol.messages.values import Booking, TaskState, Volume, VolumeState
 from protocol.model.ids import AgentId, FrameworkId, TaskId
 from protocol.resources import parse_resources
-from rlog.spaces import messages
-from rlog.spaces.commands import ChangeSpace
-from rlog.spaces.messages import (
+from rlog.kv import messages
+from rlog.kv.commands import ChangeSpace
+from rlog.kv.messages import (
     AcquireLease,
     AppendRecords,
     ClaimJournal,
@@ -56,7 +56,7 @@ from rlog.spaces.messages import (
     Transact,
     TruncateJournal,
 )
-from rlog.spaces.packed import pack
+from rlog.kv.packed import pack
 from tests.unit.master.leader import (
     Leader,
     acceptance,

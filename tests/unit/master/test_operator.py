@@ -63,10 +63,10 @@ from protocol.messages.operator import SetWeight as SetWeightCall
 from protocol.messages.values import Quantity
 from protocol.model.ids import AgentId, FrameworkId, TaskId
 from protocol.support.decision import Refused
-from rlog.following import Caller, Say
-from rlog.operators.clearing import Cleared
-from rlog.operators.operators import LogDesk
-from rlog.raft.changes import ChangeRefused
+from rlog.admin.compact_online import Cleared
+from rlog.admin.handlers import LogDesk
+from rlog.admin.log_tail import Caller, Say
+from rlog.raft.conf_change import ChangeRefused
 from tests.unit.master.links import RecordedLink
 
 MASTERS = (MasterView("m1:7000", "leader", is_reachable=True),)

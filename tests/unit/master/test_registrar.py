@@ -10,7 +10,7 @@ from master.core.shares.roles import SetWeight
 from master.registrar import Registrar
 from protocol.errors import CorruptLog, NewerLog
 from protocol.support.decision import Refused
-from rlog.versions import Slowest, nobody
+from rlog.core.versions import Slowest, nobody
 
 WEIGHT = WeightSet("web", 500)
 

@@ -8,9 +8,9 @@ from master.core.frameworks import SubscribeFramework
 from master.core.settings import SECOND_NS
 from master.core.snapshot import digest, dump, load
 from protocol.model.ids import FrameworkId
-from rlog.spaces.commands import ChangeSpace
-from rlog.spaces.messages import AppendRecords, ClaimJournal
-from rlog.spaces.packed import pack
+from rlog.kv.commands import ChangeSpace
+from rlog.kv.messages import AppendRecords, ClaimJournal
+from rlog.kv.packed import pack
 from tests.unit.master.leader import Leader, registration, subscription
 from tests.unit.master.test_machine import busy_leader
 from tests.unit.master.test_updates import leader as leader_with_task

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 from structlog.testing import capture_logs
 
-from rlog.store.store import Store
+from rlog.storage.lmdb_store import Store
 from tests.unit.rlog.house import House
 from tests.unit.rlog.sites import NAMES, Cluster
 from tests.unit.rlog.store_bench import open_store

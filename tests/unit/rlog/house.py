@@ -2,9 +2,9 @@
 
 from typing import Any
 
-from rlog.commands import LoopLimits
-from rlog.loop import Loop
-from rlog.probes import SilentLoopProbe
+from rlog.apply.command_queue import LoopLimits
+from rlog.apply.loop import Loop
+from rlog.metrics_hooks import SilentLoopProbe
 from tests.unit.rlog.counter import (
     Command,
     Count,

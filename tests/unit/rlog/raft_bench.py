@@ -8,17 +8,17 @@ from typing import Any
 
 from protocol.errors import Broken
 from rlog.config import LogConfig
+from rlog.fast_codec import decode_message, encode_message
 from rlog.log import Capture, Committed
 from rlog.messages import AppendEntries, Entry, RaftMessage
-from rlog.quick_codec import decode_message, encode_message
-from rlog.raft.member import Role
+from rlog.raft.base import Role
 from rlog.raft.membership import payload_command
-from rlog.raft.raft import Raft
+from rlog.raft.node import Raft
 from rlog.snapshots.dump import InlineDumper
-from rlog.snapshots.taking import SnapshotTaking
-from rlog.store.journal import Job
-from rlog.store.rows import Standing
-from rlog.store.store import Store
+from rlog.snapshots.snapshotter import SnapshotTaking
+from rlog.storage.lmdb_store import Store
+from rlog.storage.log_buffer import Job
+from rlog.storage.rows import Standing
 
 
 class RecordingReader:

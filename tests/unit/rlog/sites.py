@@ -11,11 +11,11 @@ from protocol.messages.link import Leader, LinkRole
 from protocol.security.handshake import LinkIdentity
 from protocol.transport.reconnecting_client import parse_address
 from protocol.transport.server import Server, ServerConfig
+from rlog.admin.membership import Roster
 from rlog.config import LogConfig
 from rlog.log import Committed
-from rlog.replica import ReplicatedLog
-from rlog.roster import Roster
-from rlog.store.pen import Pen
+from rlog.replicated_log import ReplicatedLog
+from rlog.storage.writer import Pen
 from tests.simulation.loop import Process, VirtualLoop
 from tests.unit.rlog.raft_bench import RecordingReader
 

@@ -5,9 +5,9 @@ from pathlib import Path
 
 from rlog.messages import Entry
 from rlog.snapshots.dump import Outline, WholeDump
-from rlog.store.journal import Job
-from rlog.store.rows import Snapshot
-from rlog.store.store import Store
+from rlog.storage.lmdb_store import Store
+from rlog.storage.log_buffer import Job
+from rlog.storage.rows import Snapshot
 
 
 def open_store(path: Path, **options: int) -> Store:

@@ -6,8 +6,8 @@ import pytest
 
 from rlog.messages import Entry
 from rlog.raft.membership import configuration_command, noop_command
-from rlog.store.archive import open_archive
-from rlog.store.store import Store
+from rlog.storage.lmdb_store import Store
+from rlog.storage.readonly import open_archive
 
 ONE, TWO = ("m1:7000",), ("m1:7000", "m2:7000")
 

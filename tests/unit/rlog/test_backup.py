@@ -8,19 +8,13 @@ from pathlib import Path
 import pytest
 
 from protocol.errors import Broken, Malformed
+from rlog.admin import backup
+from rlog.admin.backup import ENTRIES_BYTES_MIN, BackupWriter, Header, check_backup, read_backup
+from rlog.admin.recovery import inspect
+from rlog.admin.restore import restore
+from rlog.admin.restore_term import NS_PER_TERM
 from rlog.messages import Entry
-from rlog.operators import backup
-from rlog.operators.backup import (
-    ENTRIES_BYTES_MIN,
-    BackupWriter,
-    Header,
-    check_backup,
-    read_backup,
-)
-from rlog.operators.recovery import inspect
-from rlog.operators.restore import restore
-from rlog.operators.terms import NS_PER_TERM
-from rlog.raft.identity import is_founded, is_other
+from rlog.raft.cluster_id import is_founded, is_other
 from rlog.raft.membership import (
     NOOP,
     PAYLOAD,
@@ -31,8 +25,8 @@ from rlog.raft.membership import (
     payload_command,
 )
 from rlog.snapshots.dump import WholeDump
-from rlog.store.archive import open_archive
-from rlog.store.rows import CHUNK_BYTES, Snapshot
+from rlog.storage.readonly import open_archive
+from rlog.storage.rows import CHUNK_BYTES, Snapshot
 
 NOW_NS = 1_700_000_000 * 10**9
 CONTENT = random.Random(5).randbytes(CHUNK_BYTES + 99)

@@ -1,8 +1,8 @@
 """When snapshots are due: once a period on each member, never on two at once."""
 
 from rlog.config import LogConfig
-from rlog.snapshots.cadence import STRETCH_BYTES, STRETCH_MAX, is_due
-from rlog.store.rows import Snapshot
+from rlog.snapshots.policy import STRETCH_BYTES, STRETCH_MAX, is_due
+from rlog.storage.rows import Snapshot
 
 NAMES = ("a:1", "b:1", "c:1")
 

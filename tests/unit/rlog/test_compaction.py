@@ -7,14 +7,14 @@ from pathlib import Path
 import pytest
 
 from protocol.errors import Broken, Fault, Overloaded
+from rlog.admin.compact_offline import compact, rewrite
+from rlog.admin.compact_online import Cleared, Clearing
 from rlog.messages import Entry
-from rlog.operators.clearing import Cleared, Clearing
-from rlog.operators.compaction import compact, rewrite
 from rlog.raft.membership import configuration_command, payload_command
-from rlog.store.archive import Outline, open_archive
-from rlog.store.examine import examine
-from rlog.store.rows import Standing
-from rlog.store.store import Store
+from rlog.storage.integrity.verify import examine
+from rlog.storage.lmdb_store import Store
+from rlog.storage.readonly import Outline, open_archive
+from rlog.storage.rows import Standing
 from tests.unit.rlog.sites import NAMES, Cluster, Site, append
 
 STATE = bytes(range(256)) * 40

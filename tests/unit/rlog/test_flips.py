@@ -3,7 +3,7 @@
 import random
 import zlib
 
-from rlog.store.flips import is_one_bit
+from rlog.storage.integrity.bit_flip import is_one_bit
 
 
 def test_one_flipped_bit_is_told_from_the_rest_by_its_checksum() -> None:

@@ -8,10 +8,10 @@ import pytest
 
 from protocol.errors import CorruptLog
 from protocol.messages.operator import EntriesPart, Failed, OperatorMessage, ReadEntries
-from rlog import following
+from rlog.admin import log_tail
+from rlog.admin.log_stream import LogCopier
+from rlog.admin.replica_view import MemberView
 from rlog.messages import Entry
-from rlog.operators.copying import LogCopier
-from rlog.view import MemberView
 from tests.unit.rlog.virtual_loop import VirtualLoop
 
 LONG_NS = 5_000_000_000
@@ -141,7 +141,7 @@ def test_link_that_is_gone_waits_for_nothing(house: House) -> None:
 
 
 def test_readers_are_bounded(house: House, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(following, "WAITING_MAX", 2)
+    monkeypatch.setattr(log_tail, "WAITING_MAX", 2)
     for _ in range(3):
         house.ask(6, LONG_NS)
     assert reasons(house.said) == ["OVERLOADED"]

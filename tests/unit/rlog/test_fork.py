@@ -13,7 +13,7 @@ import uvloop
 
 from rlog.snapshots.dump import outline_of
 from rlog.snapshots.fork import AHEAD_CHUNKS, NICENESS, ForkedDump, ForkingDumper
-from rlog.store.rows import CHUNK_BYTES
+from rlog.storage.rows import CHUNK_BYTES
 
 BIG = bytes(range(251)) * 20_000  # 20 chunks, the last of them short
 

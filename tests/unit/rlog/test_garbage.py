@@ -6,8 +6,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from rlog.snapshots import garbage
-from rlog.snapshots.garbage import BIG_BYTES, THAWED_BYTES_MAX, Freezer, Looks, uncollected
+from rlog.snapshots import gc_freeze
+from rlog.snapshots.gc_freeze import BIG_BYTES, THAWED_BYTES_MAX, Freezer, Looks, uncollected
 
 
 class Ring:
@@ -64,7 +64,7 @@ def test_garbage_made_after_a_freeze_is_collected() -> None:
 
 
 def test_garbage_that_was_set_aside_is_collected_in_time(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(garbage, "THAW_EVERY", 3)
+    monkeypatch.setattr(gc_freeze, "THAW_EVERY", 3)
     freezer, made = Freezer(), Ring()
     freezer.freeze(0)
     ring = weakref.ref(made)
@@ -78,7 +78,7 @@ def test_garbage_that_was_set_aside_is_collected_in_time(monkeypatch: pytest.Mon
 
 
 def test_garbage_among_big_states_is_not_looked_for(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(garbage, "THAW_EVERY", 1)
+    monkeypatch.setattr(gc_freeze, "THAW_EVERY", 1)
     freezer, made = Freezer(), Ring()
     freezer.freeze(0)
     ring = weakref.ref(made)
@@ -91,10 +91,10 @@ def test_what_took_long_to_look_through_is_set_aside(monkeypatch: pytest.MonkeyP
     looks = Looks()
     gc.callbacks.append(looks)
     try:
-        monkeypatch.setattr(garbage, "LOOK_S_MAX", 60.0)
+        monkeypatch.setattr(gc_freeze, "LOOK_S_MAX", 60.0)
         gc.collect()
         assert gc.get_freeze_count() == 0
-        monkeypatch.setattr(garbage, "LOOK_S_MAX", 0.0)
+        monkeypatch.setattr(gc_freeze, "LOOK_S_MAX", 0.0)
         gc.collect(1)
         assert gc.get_freeze_count() == 0
         gc.collect()

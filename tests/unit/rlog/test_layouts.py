@@ -6,9 +6,9 @@ from typing import Any, get_args, get_origin, get_type_hints
 
 import pytest
 
+from rlog.fast_codec import decode_message, encode_message
 from rlog.messages import Entry, RaftMessage
-from rlog.quick_codec import decode_message, encode_message
-from rlog.store import rows
+from rlog.storage import rows
 
 LAYOUTS: dict[type, tuple[Callable[[Any], Any], Callable[[Any], Any]]] = {
     **dict.fromkeys(get_args(RaftMessage), (encode_message, decode_message)),

@@ -14,10 +14,10 @@ from hypothesis import strategies as st
 from structlog.testing import capture_logs
 
 from protocol.errors import Broken, NotLeader, Overloaded, StorageLost, TooLarge
-from rlog.local import LocalLog, LocalLogConfig
+from rlog.apply.loop import Loop
+from rlog.local_log import LocalLog, LocalLogConfig
 from rlog.log import Capture, Committed
-from rlog.loop import Loop
-from rlog.probes import SilentLogProbe
+from rlog.metrics_hooks import SilentLogProbe
 from tests.unit.rlog.counter import Add, Command, Count, Counter, Event
 
 

@@ -10,8 +10,8 @@ import lmdb
 import pytest
 
 from protocol.errors import Broken
-from rlog.store.store import Store
-from rlog.store.tables import READERS_MAX, READERS_OWN, Tables, look_into
+from rlog.storage.lmdb_store import Store
+from rlog.storage.tables import READERS_MAX, READERS_OWN, Tables, look_into
 from tests.unit.rlog.store_bench import fill, open_store, write
 
 LOOKS_S = 600.0

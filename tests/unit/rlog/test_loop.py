@@ -2,7 +2,7 @@
 
 from protocol.errors import NotLeader, Overloaded
 from protocol.support.decision import Refused
-from rlog.commands import OWED, LoopLimits
+from rlog.apply.command_queue import OWED, LoopLimits
 from tests.unit.rlog.counter import (
     Add,
     Count,

@@ -9,8 +9,8 @@ from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, 
 from structlog.testing import capture_logs
 
 from protocol.errors import Fault, NotLeader
-from rlog.commands import LoopLimits
-from rlog.loop import Loop
+from rlog.apply.command_queue import LoopLimits
+from rlog.apply.loop import Loop
 from tests.unit.rlog.counter import Add, Command, Count, Counter, Event, Fail, Lend
 from tests.unit.rlog.memory_log import MemoryLog
 from tests.unit.rlog.virtual_loop import VirtualLoop

@@ -13,11 +13,11 @@ import pytest
 
 from protocol.errors import DamagedLog
 from rlog.messages import Entry
-from rlog.store.archive import open_archive
-from rlog.store.examine import examine
-from rlog.store.margins import BEGIN, NOTE_BYTES_MAX, PAGE_BYTES, Margins, Note
-from rlog.store.rows import INDEX
-from rlog.store.store import Store
+from rlog.storage.integrity.verify import examine
+from rlog.storage.lmdb_store import Store
+from rlog.storage.readonly import open_archive
+from rlog.storage.rows import INDEX
+from rlog.storage.wal import BEGIN, NOTE_BYTES_MAX, PAGE_BYTES, Margins, Note
 from tests.simulation.power import SECTOR_BYTES, Disk
 from tests.unit.rlog.store_bench import fill, open_store, put, write
 

@@ -7,10 +7,10 @@ from typing import Any, cast
 
 from structlog.testing import capture_logs
 
+from rlog.admin.membership_log import LEFT_MIN, LEFT_S, Notices
 from rlog.config import LogConfig
-from rlog.operators.notices import LEFT_MIN, LEFT_S, Notices
 from rlog.raft.membership import Configuration
-from rlog.raft.raft import Raft
+from rlog.raft.node import Raft
 from tests.simulation.loop import VirtualLoop
 
 CONFIG = LogConfig("m1:7000", ("m1:7000",), "")

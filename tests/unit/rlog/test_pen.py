@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from protocol.errors import StorageLost
-from rlog.store.journal import Job
-from rlog.store.pen import BRIEF_BYTES, Pen, Scribe
-from rlog.store.store import Store
+from rlog.storage.lmdb_store import Store
+from rlog.storage.log_buffer import Job
+from rlog.storage.writer import BRIEF_BYTES, Pen, Scribe
 from tests.unit.rlog.store_bench import fill, open_store, put
 
 

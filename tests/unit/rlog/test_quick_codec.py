@@ -8,8 +8,8 @@ from hypothesis import strategies as st
 
 from protocol.errors import Malformed
 from rlog.codec import decode_raft_message, encode_raft_message
+from rlog.fast_codec import decode_message, encode_message
 from rlog.messages import Appended, AppendEntries, Entry, RaftMessage, SnapshotReceived, TimeoutNow
-from rlog.quick_codec import decode_message, encode_message
 
 MOST = 2**64 - 1
 

@@ -13,7 +13,7 @@ from rlog.messages import (
     RequestVote,
     Vote,
 )
-from rlog.raft.member import Role
+from rlog.raft.base import Role
 from tests.unit.rlog.raft_bench import BenchMember, RaftBench, append, entries
 
 
@@ -234,7 +234,7 @@ def test_isolated_leader_answers_no_read_and_stops_leading(bench: RaftBench) -> 
 
 
 def test_import_leaves_addresses_readable() -> None:
-    program = "import rlog.raft.raft, socket; print(socket.inet_ntop(socket.AF_INET, bytes(4)))"
+    program = "import rlog.raft.node, socket; print(socket.inet_ntop(socket.AF_INET, bytes(4)))"
     assert subprocess.check_output([sys.executable, "-c", program], text=True) == "0.0.0.0\n"
 
 

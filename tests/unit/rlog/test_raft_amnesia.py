@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from rlog.messages import Appended, AppendEntries, InstallSnapshot, RequestVote, Vote
-from rlog.raft.member import Role
-from rlog.store.rows import (
+from rlog.raft.base import Role
+from rlog.storage.rows import (
     Snapshot,
     Standing,
     pack_snapshot,

@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from rlog.messages import RequestVote, Vote
+from rlog.raft.base import Role
 from rlog.raft.departures import PATIENCE
-from rlog.raft.member import Role
 from tests.unit.rlog.raft_bench import BenchMember, RaftBench, beat
 
 

@@ -10,8 +10,8 @@ from rlog.messages import (
     TimeoutNow,
     Vote,
 )
-from rlog.raft.member import Role
-from rlog.raft.patience import CALM_S
+from rlog.raft.base import Role
+from rlog.raft.timeout_backoff import CALM_S
 from tests.unit.rlog.raft_bench import BenchMember, RaftBench, append, entries
 
 

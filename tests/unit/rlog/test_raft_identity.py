@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from rlog.messages import AppendEntries, Entry, InstallSnapshot, RequestVote
-from rlog.raft.identity import begin_id, is_founded, is_other
-from rlog.raft.member import Role
+from rlog.raft.base import Role
+from rlog.raft.cluster_id import begin_id, is_founded, is_other
 from rlog.raft.membership import founding_command
 from tests.unit.rlog.raft_bench import BenchMember, RaftBench, append, entries
 

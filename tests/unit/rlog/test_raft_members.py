@@ -7,8 +7,8 @@ import pytest
 
 from protocol.errors import NotLeader, Overloaded
 from rlog.messages import Appended, Entry, RequestVote, Vote
-from rlog.raft.changes import LAG_MAX, ChangeRefused
-from rlog.raft.member import Role
+from rlog.raft.base import Role
+from rlog.raft.conf_change import LAG_MAX, ChangeRefused
 from rlog.raft.membership import Configuration, Membership, configuration_command, noop_command
 from tests.unit.rlog.raft_bench import BenchMember, RaftBench, append, beat, entries
 

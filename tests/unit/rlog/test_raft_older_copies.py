@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from rlog.raft.member import Role
+from rlog.raft.base import Role
 from tests.unit.rlog.raft_bench import BenchMember, RaftBench, append, beat, entries
 
 

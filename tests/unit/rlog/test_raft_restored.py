@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from rlog.operators.recovery import inspect
-from rlog.operators.restore import restore
-from rlog.operators.terms import NS_PER_TERM
-from rlog.raft.member import Role
+from rlog.admin.recovery import inspect
+from rlog.admin.restore import restore
+from rlog.admin.restore_term import NS_PER_TERM
+from rlog.raft.base import Role
 from tests.simulation.raft.restoring import back_up
 from tests.unit.rlog.raft_bench import BenchMember, RaftBench, beat
 

@@ -11,11 +11,11 @@ import pytest
 from protocol.errors import CorruptLog
 from rlog.log import Capture
 from rlog.messages import InstallSnapshot, SnapshotReceived
-from rlog.raft import raft
-from rlog.raft.raft import HOLD_SNAPSHOTS
+from rlog.raft import node
+from rlog.raft.node import HOLD_SNAPSHOTS
 from rlog.snapshots.dump import WholeDump
-from rlog.snapshots.snapshot import AHEAD_BYTES, PATIENCE_MIN
-from rlog.store.rows import CHUNK_BYTES, chunk_key
+from rlog.snapshots.transfer import AHEAD_BYTES, PATIENCE_MIN
+from rlog.storage.rows import CHUNK_BYTES, chunk_key
 from tests.unit.rlog.raft_bench import BenchMember, RaftBench, append, entries
 
 
@@ -207,7 +207,7 @@ def test_restarted_member_gives_its_reader_what_is_committed_bit_by_bit(
     leader.work()
     leader.raft.append(b"")  # whose write says that the others are committed
     leader.work()
-    monkeypatch.setattr(raft, "APPLY_BYTES", 1000)
+    monkeypatch.setattr(node, "APPLY_BYTES", 1000)
     leader.crash()
     leader.raft.turn()
     assert (len(leader.reader.payloads), leader.raft.is_behind) == (5, True)

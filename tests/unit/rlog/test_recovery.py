@@ -6,12 +6,12 @@ from pathlib import Path
 import pytest
 
 from protocol.errors import Broken
+from rlog.admin.recovery import inspect, recover
+from rlog.admin.restore_term import NS_PER_TERM
 from rlog.config import LogConfig
-from rlog.operators.recovery import inspect, recover
-from rlog.operators.terms import NS_PER_TERM
-from rlog.raft.member import Role
+from rlog.raft.base import Role
 from rlog.raft.membership import Configuration
-from rlog.store.store import Store
+from rlog.storage.lmdb_store import Store
 from tests.unit.rlog.raft_bench import BenchMember, RaftBench
 
 NOW_NS = 1_700_000_000 * 10**9

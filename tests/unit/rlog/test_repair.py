@@ -8,13 +8,13 @@ from structlog.testing import capture_logs
 
 from protocol.errors import CorruptLog
 from rlog.messages import Entry, RequestVote, Vote
-from rlog.raft.member import Role
+from rlog.raft.base import Role
 from rlog.raft.membership import configuration_command, payload_command
-from rlog.store import repair
-from rlog.store.directory import LogDirectory
-from rlog.store.repair import KEPT, KEPT_MAX, prepare
-from rlog.store.rows import SCHEMA, UNSEEN, Standing
-from rlog.store.store import Store
+from rlog.storage.data_dir import LogDirectory
+from rlog.storage.integrity import quarantine
+from rlog.storage.integrity.quarantine import KEPT, KEPT_MAX, prepare
+from rlog.storage.lmdb_store import Store
+from rlog.storage.rows import SCHEMA, UNSEEN, Standing
 from tests.unit.rlog.raft_bench import BenchMember, RaftBench, beat
 
 TRIO = ("a", "b", "c")
@@ -181,7 +181,7 @@ def repaired(bench: RaftBench, name: str) -> BenchMember:
     """Let a member find its file damaged, and begin with another."""
     member = bench[name]
     member.store.close()
-    repair._set_aside(member.config.directory, repair.Proof(name, "", "bench", bench.names))
+    quarantine._set_aside(member.config.directory, quarantine.Proof(name, "", "bench", bench.names))
     member.sent.clear()
     member.open()
     return member

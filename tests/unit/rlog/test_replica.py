@@ -4,12 +4,12 @@ import pytest
 from structlog.testing import capture_logs
 
 from protocol.errors import Broken, DiskFull, Diverged, Malformed, NotLeader, StorageLost
+from rlog.admin.handlers import list_members
 from rlog.messages import AppendEntries, Entry, InstallSnapshot, RaftMessage
-from rlog.operators.operators import list_members
 from rlog.raft.membership import payload_command
-from rlog.store.archive import open_archive
-from rlog.store.journal import Job
-from rlog.store.store import Store
+from rlog.storage.lmdb_store import Store
+from rlog.storage.log_buffer import Job
+from rlog.storage.readonly import open_archive
 from rlog.transport import check_message
 from tests.unit.rlog.sites import NAMES, Cluster, append, read
 

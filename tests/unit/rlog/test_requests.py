@@ -7,9 +7,7 @@ from typing import Any
 import pytest
 from structlog.testing import capture_logs
 
-from rlog.allowance import BURST_S, OPERATION_BYTES, count_changed, count_read
-from rlog.requests import SpaceReceiver
-from rlog.spaces.messages import (
+from rlog.kv.messages import (
     AcquireLease,
     AppendRecords,
     Change,
@@ -25,9 +23,11 @@ from rlog.spaces.messages import (
     Transact,
     Transacted,
 )
-from rlog.spaces.packed import pack, pack_names
-from rlog.spaces.records import Space, Spaces, Stored
-from rlog.spaces.views import KEYS_LOOKED_THROUGH
+from rlog.kv.packed import pack, pack_names
+from rlog.kv.reads import KEYS_LOOKED_THROUGH
+from rlog.kv.records import Space, Spaces, Stored
+from rlog.server.kv_handlers import SpaceReceiver
+from rlog.server.rate_limit import BURST_S, OPERATION_BYTES, count_changed, count_read
 from tests.unit.rlog.test_waiting import Leader, Link
 from tests.unit.rlog.virtual_loop import VirtualLoop
 

@@ -10,9 +10,9 @@ import pytest
 from structlog.testing import capture_logs
 
 from protocol.errors import NotLeader, Unavailable
-from rlog.operators.notices import REMOVED
-from rlog.raft.changes import ChangeRefused
-from rlog.store.store import Store
+from rlog.admin.membership_log import REMOVED
+from rlog.raft.conf_change import ChangeRefused
+from rlog.storage.lmdb_store import Store
 from tests.unit.rlog.sites import NAMES, Cluster, Site, append
 
 

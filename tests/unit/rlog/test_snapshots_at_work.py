@@ -16,11 +16,11 @@ from protocol.messages.link import LinkRole
 from protocol.security.handshake import LinkIdentity
 from rlog.config import LogConfig
 from rlog.log import Capture, Committed
-from rlog.probes import SilentLogProbe
-from rlog.replica import ReplicatedLog
-from rlog.snapshots import taking
+from rlog.metrics_hooks import SilentLogProbe
+from rlog.replicated_log import ReplicatedLog
+from rlog.snapshots import snapshotter
 from rlog.snapshots.fork import ForkingDumper
-from rlog.store.store import Store
+from rlog.storage.lmdb_store import Store
 from tests.unit.rlog.raft_bench import RecordingReader
 
 NAME = "m1:7000"
@@ -111,7 +111,7 @@ def test_child_writes_the_state_down_while_the_member_goes_on(tmp_path: Path) ->
 def test_snapshot_whose_child_dies_is_tried_again(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(taking, "RETRY_S", 0.0)
+    monkeypatch.setattr(snapshotter, "RETRY_S", 0.0)
 
     async def act(log: ReplicatedLog, reader: Summing) -> None:
         reader.deaths_due = 2

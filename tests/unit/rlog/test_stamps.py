@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from rlog.stamps import StampClock
+from rlog.apply.clock import StampClock
 from tests.unit.rlog.virtual_loop import VirtualLoop
 
 HOUR_NS = 3_600_000_000_000

@@ -10,8 +10,8 @@ import pytest
 
 from protocol.errors import Broken, CorruptLog, StorageLost
 from rlog.messages import Entry
-from rlog.store import rows
-from rlog.store.store import Store
+from rlog.storage import rows
+from rlog.storage.lmdb_store import Store
 from tests.unit.rlog.store_bench import fill, install, open_store, put, reopen, write
 
 

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from protocol.errors import DiskFull, StorageLost
-from rlog.store.store import Store
-from rlog.store.tables import Tables
+from rlog.storage.lmdb_store import Store
+from rlog.storage.tables import Tables
 from tests.faults.disks import small_disk
 from tests.shell import NOBODY
 from tests.unit.rlog.store_bench import fill, open_store, put, write

@@ -3,8 +3,8 @@
 from pathlib import Path
 
 from rlog.snapshots.dump import WholeDump
-from rlog.store.chunks import CHUNKS_MAX, ChunkQueue
-from rlog.store.rows import CHUNK_BYTES, Snapshot
+from rlog.storage.rows import CHUNK_BYTES, Snapshot
+from rlog.storage.snapshot_chunks import CHUNKS_MAX, ChunkQueue
 from tests.unit.rlog.raft_bench import RaftBench
 
 PERIOD_BYTES = 2 << 20  # from one snapshot to the next, of a state that is not small

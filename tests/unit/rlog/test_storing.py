@@ -3,7 +3,8 @@
 import pytest
 
 from protocol.errors import Malformed
-from rlog.spaces.messages import (
+from rlog.kv.codec import decode_space_request, encode_space_answer, encode_space_request
+from rlog.kv.messages import (
     Appended,
     Fetch,
     Packed,
@@ -13,13 +14,8 @@ from rlog.spaces.messages import (
     Store,
     Transacted,
 )
-from rlog.spaces.packed import pack
-from rlog.spaces_codec import (
-    decode_space_request,
-    encode_space_answer,
-    encode_space_request,
-)
-from rlog.storing import decode_answer, decode_request, encode_answer, encode_request
+from rlog.kv.packed import pack
+from rlog.server.kv_fast_codec import decode_answer, decode_request, encode_answer, encode_request
 
 MOST = 2**64 - 1
 SMALL = Store(3, "s", "0123456789", "key\nkäy", pack([b"value", b""]))

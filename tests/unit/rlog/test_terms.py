@@ -1,6 +1,6 @@
 """Terms after a loss: above all that were reached since the copy was made."""
 
-from rlog.operators.terms import NS_PER_TERM, term_after
+from rlog.admin.restore_term import NS_PER_TERM, term_after
 
 NOW_NS = 1_700_000_000 * 10**9
 MINUTE_NS = 60 * 10**9

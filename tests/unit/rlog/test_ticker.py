@@ -4,9 +4,9 @@ import asyncio
 
 import uvloop
 
-from rlog.commands import LoopLimits
-from rlog.stamps import StampClock
-from rlog.ticker import Ticker
+from rlog.apply.clock import StampClock
+from rlog.apply.command_queue import LoopLimits
+from rlog.apply.ticker import Ticker
 
 
 def test_ticker_that_is_due_at_once_may_be_set_again_and_fires_once() -> None:

@@ -9,8 +9,8 @@ import pytest
 
 from rlog.log import Committed
 from rlog.messages import Appended, RaftMessage
-from rlog.proofs import READS_PER_TURN
-from rlog.turns import SPARE_S
+from rlog.read_callbacks import READS_PER_TURN
+from rlog.replica_step import SPARE_S
 from tests.unit.rlog.sites import NAMES, Cluster, append, read
 
 

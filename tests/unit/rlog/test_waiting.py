@@ -10,11 +10,10 @@ import uvloop
 
 from protocol.errors import NotLeader
 from protocol.support.decision import Refused
-from rlog import waiting
-from rlog.requests import SpaceReceiver
-from rlog.spaces import commands
-from rlog.spaces.commands import ChangeSpace
-from rlog.spaces.messages import (
+from rlog.kv import commands
+from rlog.kv.codec import decode_space_answer, encode_space_request
+from rlog.kv.commands import ChangeSpace
+from rlog.kv.messages import (
     AppendRecords,
     Change,
     Changes,
@@ -28,9 +27,10 @@ from rlog.spaces.messages import (
     SpaceRequest,
     Transact,
 )
-from rlog.spaces.packed import pack
-from rlog.spaces.records import SpaceLimits, Spaces
-from rlog.spaces_codec import decode_space_answer, encode_space_request
+from rlog.kv.packed import pack
+from rlog.kv.records import SpaceLimits, Spaces
+from rlog.server import watches
+from rlog.server.kv_handlers import SpaceReceiver
 
 LONG_NS = 10_000_000_000
 SHORT_NS = 1_000_000
@@ -207,7 +207,7 @@ def test_who_is_gone_is_told_nothing() -> None:
 
 
 def test_one_too_many_is_answered_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(waiting, "PRINCIPAL_WAITING_MAX", 2)
+    monkeypatch.setattr(watches, "PRINCIPAL_WAITING_MAX", 2)
 
     async def act(leader: Leader, link: Link) -> None:
         for number in (1, 2, 3):

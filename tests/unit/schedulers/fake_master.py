@@ -32,8 +32,8 @@ from protocol.resources import parse_resources
 from protocol.support.decision import Refused
 from protocol.transport.connection import Peer
 from protocol.transport.server import Server, ServerConfig
-from rlog.spaces.messages import SpaceRefused
-from rlog.spaces_codec import decode_space_request, encode_space_answer
+from rlog.kv.codec import decode_space_request, encode_space_answer
+from rlog.kv.messages import SpaceRefused
 from tests.unit.rlog.client.leader import SpaceLeader
 
 MessageT = TypeVar("MessageT")

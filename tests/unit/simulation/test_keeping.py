@@ -2,7 +2,7 @@
 
 import pytest
 
-from rlog.spaces.messages import Change, Revision
+from rlog.kv.messages import Change, Revision
 from tests.simulation.checkers import BrokenPromiseError
 from tests.simulation.keeping.ledger import Appended, Fenced, Found, Ledger, Transaction
 

@@ -15,10 +15,10 @@ from quorate.cli.commands.log.replay import open_masters_log
 from quorate.cli.output.durations import format_time
 from quorate.cli.output.progress import progress
 from quorate.cli.target import CommandError, MisuseError, Target
-from rlog.operators.backup import BackupWriter, Header, check_backup, read_backup
-from rlog.operators.restore import restore as restore_log
-from rlog.store.archive import Archive
-from rlog.store.rows import Snapshot
+from rlog.admin.backup import BackupWriter, Header, check_backup, read_backup
+from rlog.admin.restore import restore as restore_log
+from rlog.storage.readonly import Archive
+from rlog.storage.rows import Snapshot
 
 TRIES_MAX = 5  # a snapshot that is replaced while it is copied makes us begin again
 TRY_S = 1.0

@@ -10,8 +10,8 @@ from quorate.cli.commands.log.replay import Replay, open_masters_log
 from quorate.cli.output.progress import progress
 from quorate.cli.output.tables import size
 from quorate.cli.target import CommandError, Target
-from rlog.operators.compaction import compact, rewrite
-from rlog.store.directory import DATA, LogDirectory
+from rlog.admin.compact_offline import compact, rewrite
+from rlog.storage.data_dir import DATA, LogDirectory
 
 CONNECT_S_MAX = 10.0
 ANSWER_S_MAX = 610.0  # longer than a master waits for its own snapshot

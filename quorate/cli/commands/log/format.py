@@ -12,10 +12,10 @@ from master.ctl.log.plain import plain, shown
 from protocol.resources import Resources, format_resources
 from quorate.cli.commands.log.log_types import Kind
 from quorate.cli.output.durations import SECOND_NS, format_time
+from rlog.kv.messages import Packed
+from rlog.kv.packed import LINE, unpack, unpack_names
 from rlog.messages import Entry
 from rlog.raft.membership import CONFIGURATION, FOUNDING, NOOP, kind_of, members_of
-from rlog.spaces.messages import Packed
-from rlog.spaces.packed import LINE, unpack, unpack_names
 
 TEXT_CHARS_MAX = 120  # of one value in a line of words
 ITEMS_MAX = 3  # of one list in a line of words

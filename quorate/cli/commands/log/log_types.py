@@ -8,10 +8,10 @@ from master.core import invariants
 from master.core.snapshot import digest
 from master.core.state import State
 from master.registrar import Registrar
-from rlog.alone.core import state as lone
-from rlog.alone.registrar import LoneRegistrar
-from rlog.spaces import invariants as space_invariants
-from rlog.store.archive import Archive
+from rlog.kv import invariants as space_invariants
+from rlog.standalone.core import state as lone
+from rlog.standalone.state_machine import LoneRegistrar
+from rlog.storage.readonly import Archive
 
 AnyState: TypeAlias = State | lone.State
 
@@ -20,7 +20,7 @@ AnyState: TypeAlias = State | lone.State
 class Kind:
     """How a log of one kind is folded and proven."""
 
-    machine: Any  # its `rlog.machine.Machine`
+    machine: Any  # its `rlog.core.state_machine.Machine`
     check: Callable[[Any], None]  # asserts everything that must hold of a state
     digest: Callable[[Any], str]
     durable: Sequence[str]  # the fields of a state that snapshots hold

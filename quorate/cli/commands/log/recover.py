@@ -33,7 +33,7 @@ def recover_log(
     """
     from quorate.cli.client import now_ns
     from quorate.cli.target import MisuseError
-    from rlog.operators.recovery import Holding, inspect, recover
+    from rlog.admin.recovery import Holding, inspect, recover
 
     def show(held: Holding) -> None:
         known = held.configuration

@@ -44,9 +44,9 @@ from quorate.cli.output.json_views import PLAIN
 from quorate.cli.output.progress import Advance, progress
 from quorate.cli.output.tables import show
 from quorate.cli.target import CommandError, MisuseError
+from rlog.kv.reads import SpaceView, view_spaces
 from rlog.log import Committed
-from rlog.spaces.views import SpaceView, view_spaces
-from rlog.store.archive import Archive, open_archive
+from rlog.storage.readonly import Archive, open_archive
 
 List = tuple[type, Callable[[Any], Sequence[Any]]]  # what is in it, and how it is made of a state
 SPACES: Mapping[str, List] = {"spaces": (SpaceView, lambda state: view_spaces(state.spaces))}

@@ -10,11 +10,11 @@ from quorate.cli.commands.log.log_types import Kind, kind_of_archive, kind_of_co
 from quorate.cli.commands.log.remote_reader import Compacted, EntryReader
 from quorate.cli.output.progress import progress
 from quorate.cli.target import CommandError, Target
+from rlog.admin.backup import Header, check_backup, read_backup
 from rlog.log import Committed
 from rlog.messages import Entry
-from rlog.operators.backup import Header, check_backup, read_backup
 from rlog.raft.membership import PAYLOAD, kind_of
-from rlog.store.archive import Archive
+from rlog.storage.readonly import Archive
 
 TRIES_MAX = 5  # a snapshot that is replaced while it is read makes us begin again
 TRY_S = 1.0

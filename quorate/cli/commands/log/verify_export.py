@@ -13,10 +13,10 @@ from quorate.cli.commands.log.log_types import kind_of_archive
 from quorate.cli.commands.log.replay import Replay, open_masters_log
 from quorate.cli.output.progress import progress
 from quorate.cli.target import CommandError
-from rlog.store.archive import FINDINGS_MAX, Archive, Outline, open_archive
-from rlog.store.directory import DATA
-from rlog.store.headers import check_headers
-from rlog.store.tables import require_log
+from rlog.storage.data_dir import DATA
+from rlog.storage.integrity.lmdb_meta import check_headers
+from rlog.storage.readonly import FINDINGS_MAX, Archive, Outline, open_archive
+from rlog.storage.tables import require_log
 
 REMEDY = (
     "this copy must not serve: stop its master, move the directory away and start the master with "

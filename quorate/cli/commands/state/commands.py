@@ -23,7 +23,7 @@ from quorate.cli.commands.state.output import (
 from quorate.cli.commands.state.transaction_file import read_transaction
 from rlog.client import Keeper
 from rlog.client.keeper import Held
-from rlog.spaces.messages import Change
+from rlog.kv.messages import Change
 
 app = typer.Typer(
     help="Look at and change what is kept in the masters' log, or in a log by itself.",

@@ -14,7 +14,7 @@ import uvloop
 from protocol.errors import Fault
 from protocol.support.flags import gathered_by
 from rlog.client import Keeper, connect
-from rlog.client.asking import Asking
+from rlog.client.requests import Asking
 from schedulers.framework import DEFAULT_MASTERS, Framework, load_secrets
 from schedulers.keeper import door_of
 

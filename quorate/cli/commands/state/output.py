@@ -9,7 +9,7 @@ from typing import Any
 
 from protocol.support.tables import Column, open_console, tabulate
 from rlog.client.journal import Record
-from rlog.spaces.messages import Item
+from rlog.kv.messages import Item
 
 ITEM_COLUMNS = (
     Column("KEY", lambda item, _: item.key, shrinks=True),

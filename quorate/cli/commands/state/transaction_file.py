@@ -4,7 +4,7 @@ from typing import Annotated, BinaryIO
 
 import msgspec
 
-from rlog.spaces.messages import Change, Condition
+from rlog.kv.messages import Change, Condition
 
 BYTES_MAX = 4 << 20  # of all lines: as many as the largest transaction may need
 

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from protocol.support.settings import ConfigError
-from rlog.alone.config import LoneConfig, load_config
+from rlog.standalone.config import LoneConfig, load_config
 
 
 def test_config_takes_limits_from_a_file(tmp_path: Path) -> None:

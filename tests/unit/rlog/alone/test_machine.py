@@ -13,15 +13,10 @@ from master.core.state import State as MastersState
 from master.registrar import Registrar
 from protocol.errors import CorruptLog
 from protocol.support.decision import Refused
-from rlog.alone.core import state as lone
-from rlog.alone.core.events import LogEvent
-from rlog.alone.core.machine import Command, TakeOver, Tick
-from rlog.alone.core.state import State, digest, dump, is_ours, load
-from rlog.alone.registrar import LoneRegistrar
-from rlog.spaces import invariants
-from rlog.spaces.commands import Change as ChangeCall
-from rlog.spaces.commands import ChangeSpace, SpaceReply, SpaceTouched
-from rlog.spaces.messages import (
+from rlog.kv import invariants
+from rlog.kv.commands import Change as ChangeCall
+from rlog.kv.commands import ChangeSpace, SpaceReply, SpaceTouched
+from rlog.kv.messages import (
     AcquireLease,
     AppendRecords,
     Change,
@@ -34,8 +29,13 @@ from rlog.spaces.messages import (
     Transact,
     TruncateJournal,
 )
-from rlog.spaces.packed import pack
-from rlog.spaces.records import SpaceLimits
+from rlog.kv.packed import pack
+from rlog.kv.records import SpaceLimits
+from rlog.standalone.core import state as lone
+from rlog.standalone.core.events import LogEvent
+from rlog.standalone.core.machine import Command, TakeOver, Tick
+from rlog.standalone.core.state import State, digest, dump, is_ours, load
+from rlog.standalone.state_machine import LoneRegistrar
 
 SECOND_NS = 1_000_000_000
 

@@ -28,10 +28,10 @@ from protocol.security.handshake import LinkIdentity
 from protocol.transport.operator_client import OperatorClient
 from protocol.transport.reconnecting_client import LinkPace
 from quorate.cli.dev.processes import free_ports
-from rlog.alone.config import LoneConfig
-from rlog.alone.member import LoneMember
 from rlog.client import Connection, Election, Journal, connect
-from rlog.client.asking import Refusal
+from rlog.client.requests import Refusal
+from rlog.standalone.config import LoneConfig
+from rlog.standalone.server import LoneMember
 from schedulers import Framework
 from schedulers.keeper import Keeper as FrameworkKeeper
 

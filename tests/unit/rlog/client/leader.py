@@ -6,11 +6,11 @@ from typing import Any
 
 from protocol.errors import TimedOut
 from protocol.support.decision import Refused
-from rlog.client.asking import Refusal
-from rlog.spaces import commands
-from rlog.spaces.commands import ChangeSpace
-from rlog.spaces.records import SpaceLimits, Spaces
-from rlog.spaces.views import QUESTIONS, view
+from rlog.client.requests import Refusal
+from rlog.kv import commands
+from rlog.kv.commands import ChangeSpace
+from rlog.kv.reads import QUESTIONS, view
+from rlog.kv.records import SpaceLimits, Spaces
 
 
 class SpaceLeader:

@@ -10,11 +10,11 @@ import pytest
 from protocol.errors import Disconnected, TimedOut
 from protocol.transport.connection import Peer
 from rlog.client import Keeper, connect
-from rlog.client.asking import Asking, Door, Refusal
 from rlog.client.keeper import Held
-from rlog.spaces.messages import Change, Fetch, Fetched, SpaceAnswer, SpaceRefused
-from rlog.spaces.records import TOKEN_CHARS_MAX, Stored
-from rlog.spaces_codec import decode_space_request, encode_space_answer
+from rlog.client.requests import Asking, Door, Refusal
+from rlog.kv.codec import decode_space_request, encode_space_answer
+from rlog.kv.messages import Change, Fetch, Fetched, SpaceAnswer, SpaceRefused
+from rlog.kv.records import TOKEN_CHARS_MAX, Stored
 from tests.unit.rlog.client.leader import SpaceLeader
 from tests.unit.rlog.virtual_loop import VirtualLoop
 

@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from protocol.errors import Disconnected, Fault, Overloaded
-from rlog.client import grouping
-from rlog.client.grouping import UNDER_WAY_MAX, Grouping, in_task
+from rlog.client import batching as grouping
+from rlog.client.batching import UNDER_WAY_MAX, Grouping, in_task
 
 
 class No(Fault):

@@ -4,9 +4,9 @@ import asyncio
 from typing import cast
 
 from rlog.client import Keeper
-from rlog.client.asking import Asking
 from rlog.client.journal import Journal
-from rlog.spaces.messages import AppendRecords
+from rlog.client.requests import Asking
+from rlog.kv.messages import AppendRecords
 from tests.unit.rlog.client.leader import SpaceLeader
 
 

@@ -9,10 +9,10 @@ import pytest
 
 from protocol.errors import TimedOut
 from rlog.client import Keeper
-from rlog.client.asking import Asking
 from rlog.client.mirror import Mirror
-from rlog.spaces.history import HISTORY_MAX
-from rlog.spaces.messages import Change, ReadChanges
+from rlog.client.requests import Asking
+from rlog.kv.messages import Change, ReadChanges
+from rlog.kv.watch_history import HISTORY_MAX
 from tests.unit.rlog.client.leader import SpaceLeader
 
 

@@ -5,10 +5,10 @@ from collections.abc import AsyncIterator
 from typing import Any, cast
 
 from rlog.client import Journal, Keeper
-from rlog.client.asking import Asking
 from rlog.client.keeper import POLL_S, STREAM_S
-from rlog.spaces.messages import Change, Changes, ReadChanges, ReadRecords, Records, Revision
-from rlog.spaces.packed import pack
+from rlog.client.requests import Asking
+from rlog.kv.messages import Change, Changes, ReadChanges, ReadRecords, Records, Revision
+from rlog.kv.packed import pack
 from tests.unit.rlog.virtual_loop import VirtualLoop
 
 LOOKS = 5  # in vain, before there is something

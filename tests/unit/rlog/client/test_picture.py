@@ -8,11 +8,11 @@ from typing import Any, cast
 import pytest
 
 from rlog.client import Keeper, Refusal
-from rlog.client.asking import Asking
-from rlog.client.picture import TRIES
-from rlog.spaces import views
-from rlog.spaces.history import HISTORY_MAX
-from rlog.spaces.messages import Change, ListNames, Transact
+from rlog.client.consistent_read import TRIES
+from rlog.client.requests import Asking
+from rlog.kv import reads as views
+from rlog.kv.messages import Change, ListNames, Transact
+from rlog.kv.watch_history import HISTORY_MAX
 from tests.unit.rlog.client.leader import SpaceLeader
 from tests.unit.rlog.virtual_loop import VirtualLoop
 

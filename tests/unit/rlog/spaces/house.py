@@ -3,27 +3,15 @@
 from typing import Any
 
 from protocol.support.decision import Refused
-from rlog.client.picture import items_of
-from rlog.spaces import changes, leases
-from rlog.spaces.commands import ChangeSpace, apply, decide
-from rlog.spaces.invariants import check
-from rlog.spaces.messages import (
-    AcquireLease,
-    Change,
-    Changes,
-    Fetch,
-    Fetched,
-    ReadChanges,
-    Transact,
-)
-from rlog.spaces.packed import pack_names
-from rlog.spaces.records import (
-    SECOND_NS,
-    SpaceLimits,
-    SpaceReason,
-    Spaces,
-)
-from rlog.spaces.views import view
+from rlog.client.consistent_read import items_of
+from rlog.kv import leases
+from rlog.kv import transactions as changes
+from rlog.kv.commands import ChangeSpace, apply, decide
+from rlog.kv.invariants import check
+from rlog.kv.messages import AcquireLease, Change, Changes, Fetch, Fetched, ReadChanges, Transact
+from rlog.kv.packed import pack_names
+from rlog.kv.reads import view
+from rlog.kv.records import SECOND_NS, SpaceLimits, SpaceReason, Spaces
 
 
 class House:

@@ -3,11 +3,11 @@
 from dataclasses import replace
 
 from protocol.support.decision import Refused
-from rlog.spaces.commands import ChangeSpace, decide
-from rlog.spaces.history import HISTORY_WEIGHT_MAX, OWNER_WEIGHT_MAX
-from rlog.spaces.invariants import check
-from rlog.spaces.messages import AcquireLease, Change, Changes, ClaimJournal, Revision, Transact
-from rlog.spaces.records import CHANGE_BYTES, Space, SpaceLimits, SpaceReason, Spaces
+from rlog.kv.commands import ChangeSpace, decide
+from rlog.kv.invariants import check
+from rlog.kv.messages import AcquireLease, Change, Changes, ClaimJournal, Revision, Transact
+from rlog.kv.records import CHANGE_BYTES, Space, SpaceLimits, SpaceReason, Spaces
+from rlog.kv.watch_history import HISTORY_WEIGHT_MAX, OWNER_WEIGHT_MAX
 from tests.unit.rlog.spaces.house import House
 
 BIG = bytes(250_000)

@@ -9,11 +9,11 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from protocol.support.decision import Refused
-from rlog.spaces import journals
-from rlog.spaces.commands import apply
-from rlog.spaces.invariants import check
-from rlog.spaces.leases import decide_remove
-from rlog.spaces.messages import (
+from rlog.kv import journals
+from rlog.kv.commands import apply
+from rlog.kv.invariants import check
+from rlog.kv.leases import decide_remove
+from rlog.kv.messages import (
     AppendRecords,
     Claimed,
     ClaimJournal,
@@ -24,16 +24,10 @@ from rlog.spaces.messages import (
     RemoveSpace,
     TruncateJournal,
 )
-from rlog.spaces.packed import count, pack, unpack
-from rlog.spaces.records import (
-    RECORD_BYTES,
-    Journal,
-    SpaceLimits,
-    SpaceReason,
-    Spaces,
-)
-from rlog.spaces.resuming import resume_spaces
-from rlog.spaces.views import view
+from rlog.kv.packed import count, pack, unpack
+from rlog.kv.reads import view
+from rlog.kv.records import RECORD_BYTES, Journal, SpaceLimits, SpaceReason, Spaces
+from rlog.kv.restore_floor import resume_spaces
 from tests.unit.rlog.spaces.house import House, reason_of
 
 

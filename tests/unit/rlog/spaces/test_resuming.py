@@ -1,13 +1,13 @@
 """Spaces of a log that lost its end: what is held of them no more, and what is not given again."""
 
 from protocol.support.decision import Refused
-from rlog.spaces.commands import Change as ChangeCall
-from rlog.spaces.commands import ChangeSpace, decide
-from rlog.spaces.invariants import check
-from rlog.spaces.messages import AppendRecords, ClaimJournal, Fence, RenewLease
-from rlog.spaces.packed import pack
-from rlog.spaces.records import SpaceReason
-from rlog.spaces.resuming import floor_of, resume_at, resume_spaces
+from rlog.kv.commands import Change as ChangeCall
+from rlog.kv.commands import ChangeSpace, decide
+from rlog.kv.invariants import check
+from rlog.kv.messages import AppendRecords, ClaimJournal, Fence, RenewLease
+from rlog.kv.packed import pack
+from rlog.kv.records import SpaceReason
+from rlog.kv.restore_floor import floor_of, resume_at, resume_spaces
 from tests.unit.rlog.spaces.house import House, reason_of
 
 FLOOR = 1000

@@ -7,11 +7,10 @@ from typing import Any
 import pytest
 
 from protocol.support.decision import Refused
-from rlog.client.picture import items_of
-from rlog.spaces import changes, leases
-from rlog.spaces.commands import ChangeSpace
-from rlog.spaces.history import HISTORY_MAX
-from rlog.spaces.messages import (
+from rlog.client.consistent_read import items_of
+from rlog.kv import leases, transactions
+from rlog.kv.commands import ChangeSpace
+from rlog.kv.messages import (
     Change,
     Changes,
     Condition,
@@ -30,13 +29,10 @@ from rlog.spaces.messages import (
     SpaceRemoved,
     Transact,
 )
-from rlog.spaces.packed import pack_names
-from rlog.spaces.records import (
-    SECOND_NS,
-    SpaceLimits,
-    SpaceReason,
-)
-from rlog.spaces.views import BYTES_MAX, NAMES_MAX, view
+from rlog.kv.packed import pack_names
+from rlog.kv.reads import BYTES_MAX, NAMES_MAX, view
+from rlog.kv.records import SECOND_NS, SpaceLimits, SpaceReason
+from rlog.kv.watch_history import HISTORY_MAX
 from tests.unit.rlog.spaces.house import House
 
 
@@ -144,7 +140,7 @@ def test_quota_of_an_owner_is_named(house: House) -> None:
     house.store("a")
     limits = SpaceLimits(owner_bytes_max=3)
     call = Transact(1, "t", changes=(Change("b", b"v"),))
-    refused = changes.decide_transact(house.spaces, call, "p", limits)
+    refused = transactions.decide_transact(house.spaces, call, "p", limits)
     assert isinstance(refused, Refused)
     assert refused.text.startswith("p in all spaces would have 4 bytes, at most 3: ")
 

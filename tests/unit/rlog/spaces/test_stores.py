@@ -6,12 +6,12 @@ from typing import Any
 import pytest
 
 from protocol.support.decision import Refused
-from rlog.client.picture import changes_of, items_of
-from rlog.spaces import changes, leases, stores
-from rlog.spaces.commands import apply
-from rlog.spaces.digest import digest_of
-from rlog.spaces.invariants import check
-from rlog.spaces.messages import (
+from rlog.client.consistent_read import changes_of, items_of
+from rlog.core.digest import digest_of
+from rlog.kv import batch_put, leases, transactions
+from rlog.kv.commands import apply
+from rlog.kv.invariants import check
+from rlog.kv.messages import (
     AcquireLease,
     Change,
     Changes,
@@ -21,9 +21,9 @@ from rlog.spaces.messages import (
     Store,
     Transact,
 )
-from rlog.spaces.packed import pack, pack_names
-from rlog.spaces.records import SECOND_NS, SpaceLimits, SpaceReason, Spaces
-from rlog.spaces.views import view
+from rlog.kv.packed import pack, pack_names
+from rlog.kv.reads import view
+from rlog.kv.records import SECOND_NS, SpaceLimits, SpaceReason, Spaces
 
 LIMITS = SpaceLimits(
     keys_max=6,
@@ -47,12 +47,12 @@ def fold(spaces: Spaces, found: Any) -> Any:
 
 def store(spaces: Spaces, pairs: dict[str, bytes], token: str = "") -> Any:
     call = Store(1, "s", token, pack_names(pairs), pack(tuple(pairs.values())))
-    return fold(spaces, stores.decide_store(spaces, call, "p", LIMITS))
+    return fold(spaces, batch_put.decide_store(spaces, call, "p", LIMITS))
 
 
 def transact(spaces: Spaces, pairs: dict[str, bytes], token: str = "") -> Any:
     call = Transact(1, "s", token, changes=tuple(Change(*pair) for pair in pairs.items()))
-    return fold(spaces, changes.decide_transact(spaces, call, "p", LIMITS))
+    return fold(spaces, transactions.decide_transact(spaces, call, "p", LIMITS))
 
 
 def content(spaces: Spaces) -> tuple[list[Any], list[Any], int]:
@@ -77,7 +77,7 @@ def test_stores_do_what_changes_do(seed: int) -> None:
         call = AcquireLease(1, "s", "lead", "me", SECOND_NS)
         fold(spaces, leases.decide_acquire(spaces, call, "p", LIMITS))
         leased = Transact(1, "s", changes=(Change("a", b"v", lease="lead"),))
-        fold(spaces, changes.decide_transact(spaces, leased, "p", LIMITS))
+        fold(spaces, transactions.decide_transact(spaces, leased, "p", LIMITS))
     for number in range(60):
         usual = rng.sample(names[:7], rng.randint(1, 4))
         keys = usual if rng.random() < 0.9 else rng.sample(names, rng.randint(1, 6))
@@ -90,13 +90,13 @@ def test_stores_do_what_changes_do(seed: int) -> None:
 def test_keys_and_values_that_do_not_match_change_nothing() -> None:
     spaces = Spaces()
     call = Store(1, "s", "", "a\nb", pack([b"1"]))
-    found = stores.decide_store(spaces, call, "p", LIMITS)
+    found = batch_put.decide_store(spaces, call, "p", LIMITS)
     assert isinstance(found, Refused)
     assert (found.reason, found.text) == (SpaceReason.BAD_NAME, "2 keys cannot have 1 values")
 
 
 def test_a_key_stored_twice_at_once_is_refused() -> None:
-    found = stores.decide_store(
+    found = batch_put.decide_store(
         Spaces(), Store(1, "s", "", "a\na", pack([b"1", b"2"])), "p", LIMITS
     )
     assert isinstance(found, Refused)

@@ -5,9 +5,9 @@ from dataclasses import replace
 import pytest
 
 from protocol.support.decision import Refused
-from rlog.spaces import changes
-from rlog.spaces.commands import ChangeSpace, decide
-from rlog.spaces.messages import (
+from rlog.kv import transactions
+from rlog.kv.commands import ChangeSpace, decide
+from rlog.kv.messages import (
     Change,
     ClaimJournal,
     Condition,
@@ -17,8 +17,8 @@ from rlog.spaces.messages import (
     Transact,
     Transacted,
 )
-from rlog.spaces.packed import pack
-from rlog.spaces.records import (
+from rlog.kv.packed import pack
+from rlog.kv.records import (
     STRANGERS_MAX,
     TOKEN_CHARS_MAX,
     TOKENS_FORGOTTEN,
@@ -93,7 +93,7 @@ def test_tokens_of_all_spaces_are_forgotten_oldest_first(house: House) -> None:
     house.transact(Transact(1, "t", changes=(Change("a"),)))
     house.store("a")
     for number in range(TOKENS_MAX + 1):
-        changes.apply_changed(house.spaces, SpaceChanged("st"[number % 2], f"t{number}"))
+        transactions.apply_changed(house.spaces, SpaceChanged("st"[number % 2], f"t{number}"))
     house.fold()
     tokens = house.spaces.answered["p"]
     kept = TOKENS_MAX + 1 - TOKENS_FORGOTTEN

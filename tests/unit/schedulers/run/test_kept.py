@@ -20,7 +20,7 @@ from protocol.messages.framework import (
     Teardown,
 )
 from protocol.messages.values import TaskState
-from rlog.spaces.messages import RemoveSpace
+from rlog.kv.messages import RemoveSpace
 from schedulers import Framework
 from schedulers.run.errors import JobError
 from schedulers.run.job import Job, JobOptions, make_job, make_member

@@ -4,7 +4,7 @@ import pytest
 
 from quorate.cli.commands.state.output import BRIEF_CHARS_MAX, brief, print_items, print_records
 from rlog.client.journal import Record
-from rlog.spaces.messages import Item
+from rlog.kv.messages import Item
 
 
 @pytest.mark.parametrize(

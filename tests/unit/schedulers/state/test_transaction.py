@@ -6,7 +6,7 @@ import pytest
 
 from quorate.cli.commands.state.output import print_items
 from quorate.cli.commands.state.transaction_file import BYTES_MAX, read_transaction
-from rlog.spaces.messages import Change, Condition, Item
+from rlog.kv.messages import Change, Condition, Item
 
 
 def test_line_says_what_a_key_becomes_and_what_it_must_have_been() -> None:

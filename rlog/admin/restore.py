@@ -1,0 +1,117 @@
+"""A log brought back from a backup: a new directory of a member that then starts as usual."""
+
+import hashlib
+import os
+import shutil
+import zlib
+from collections.abc import Callable
+
+import msgspec
+
+from protocol.errors import Broken, Malformed
+from rlog.admin.backup import Header, check_backup, read_backup
+from rlog.admin.restore_term import term_after
+from rlog.messages import Entry
+from rlog.raft.cluster_id import begin_id
+from rlog.raft.membership import CONFIGURATION, FOUNDING, kind_of, noop_command
+from rlog.snapshots.dump import WholeDump
+from rlog.storage.lmdb_store import Store
+from rlog.storage.rows import UNSEEN, Snapshot, Standing
+from rlog.storage.snapshot_chunks import CHUNKS_MAX
+
+
+def restore(
+    path: str,
+    directory: str,
+    name: str,
+    voters: tuple[str, ...],
+    now_ns: int,
+    on_entry: Callable[[int], None] = lambda index: None,
+) -> Header:
+    """Make the directory of one member of a restored log; nothing is there before it is whole.
+
+    All voters must be restored from the same backup, since none of them knows anything else. They
+    are a cluster of their own, which neither joins the one that was copied nor hears it. Of their
+    clocks the one that is most ahead counts.
+    Raises: Malformed for a backup that cannot be used; Broken when the directory is in use.
+    """
+    with open(path, "rb") as file:
+        header = check_backup(read_backup(file))
+    if os.path.isdir(directory) and os.listdir(directory):
+        raise Broken(f"{directory} is not empty; move away what is in it")
+    unfinished = f"{os.path.abspath(directory)}.restoring"
+    shutil.rmtree(unfinished, ignore_errors=True)
+    store = Store(unfinished, name, header.cluster)
+    try:
+        # Nobody can tell whether this is done for the first time, so the member begins as one that
+        # may have promised something since.
+        store.set_standing(Standing(id_of(header, voters), amnesia_until=UNSEEN))
+        store.set_term(term_after(header.term, max(now_ns, header.stamp_ns)), "")
+        _fill(store, path, voters, on_entry)
+    except BaseException:
+        store.close()
+        shutil.rmtree(unfinished, ignore_errors=True)
+        raise
+    store.close()
+    os.makedirs(os.path.dirname(os.path.abspath(directory)), exist_ok=True)
+    os.rename(unfinished, directory)
+    handle = os.open(os.path.dirname(os.path.abspath(directory)), os.O_RDONLY)
+    try:
+        os.fsync(handle)
+    finally:
+        os.close(handle)
+    return header
+
+
+def id_of(header: Header, voters: tuple[str, ...]) -> str:
+    """Return the id of the cluster that these found with a backup, each of them for itself."""
+    content = msgspec.msgpack.encode((header, sorted(voters)))
+    return begin_id(hashlib.sha256(content).hexdigest()[:16])
+
+
+def _fill(
+    store: Store, path: str, voters: tuple[str, ...], on_entry: Callable[[int], None]
+) -> None:
+    voters = store.found(tuple(sorted(voters)))
+    content = bytearray()
+    header: Header | None = None
+    with open(path, "rb") as file:
+        for block in read_backup(file):
+            if isinstance(block, Header):
+                header = block
+            elif isinstance(block, bytes):
+                content += block
+            elif isinstance(block, list):
+                assert header is not None
+                _install(store, header.snapshot, content, voters)
+                _add(store, block)
+                on_entry(store.last)
+    assert header is not None
+    _install(store, header.snapshot, content, voters)
+
+
+def _install(store: Store, snapshot: Snapshot, content: bytearray, voters: tuple[str, ...]) -> None:
+    """Begin at the snapshot, once; the voters are those of the restored log."""
+    if not snapshot.index or store.snapshot.index:
+        return
+    if zlib.crc32(content) != snapshot.crc:
+        raise Malformed("the backup changed while it was read")
+    restored = Snapshot(snapshot.index, snapshot.term, 0, voters, snapshot.size, snapshot.crc)
+    whole, number = WholeDump(bytes(content)), 0
+    while chunks := whole.take(CHUNKS_MAX):
+        for chunk in chunks:
+            store.spool(snapshot.index, number, chunk)
+            number += 1
+        store.write_all()
+    store.install(restored, whole.outline.checksums)
+    store.write_all()
+
+
+def _add(store: Store, entries: list[Entry]) -> None:
+    for entry in entries:
+        # Who belonged to the cluster that was copied says nothing of this one.
+        is_of_old = kind_of(entry.command) in (CONFIGURATION, FOUNDING)
+        command = noop_command() if is_of_old else entry.command
+        store.add(Entry(entry.index, entry.term, command))
+    store.set_committed(store.last)
+    store.write_all()

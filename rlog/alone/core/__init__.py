@@ -1,1 +1,0 @@
-"""What such a log decides: pure functions of its state."""

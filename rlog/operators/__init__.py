@@ -1,1 +1,0 @@
-"""What operators do with a log: look, copy, restore, recover, make small."""
