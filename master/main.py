@@ -9,8 +9,8 @@ import typer
 from prometheus_client import CollectorRegistry
 
 from master.config import MasterConfig, load_config
-from master.core.totals import totals
-from master.core.view import view_frameworks
+from master.core.views.listings import view_frameworks
+from master.core.views.totals import totals
 from master.master import Master
 from observability.logs import configure
 from observability.master_metrics import MasterMetrics

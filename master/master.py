@@ -7,16 +7,16 @@ from functools import partial
 from typing import Any
 
 from master.config import MasterConfig
-from master.core.agents.absence import view_guard
-from master.core.explaining.explaining import explain
+from master.core.agents.failure_guard import view_guard
 from master.core.settings import SECOND_NS, Settings
 from master.core.state import State
-from master.handlers import AgentReceiver, FrameworkReceiver
-from master.operator import Answers, AsOf, OperatorReceiver
-from master.perform import Performer
-from master.probes import MasterProbe, SilentMasterProbe
-from master.registrar import Registrar
-from master.sessions import Sessions
+from master.core.views.explain_framework import explain
+from master.metrics_hooks import MasterProbe, SilentMasterProbe
+from master.rpc.effects import Performer
+from master.rpc.handlers import AgentReceiver, FrameworkReceiver
+from master.rpc.operator_handlers import Answers, AsOf, OperatorReceiver
+from master.rpc.sessions import Sessions
+from master.state_machine import Registrar
 from protocol.credentials import Credentials, load_credentials
 from protocol.errors import Fault
 from protocol.messages.link import LinkRole

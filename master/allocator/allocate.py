@@ -9,9 +9,9 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Protocol
 
-from master.allocator.rations import Quota, Rations
-from master.allocator.sorter import Sorter
-from master.allocator.tree import WEIGHT_MILLI, MakeOrder, Order, RoleTree, is_within
+from master.allocator.drf_sorter import Sorter
+from master.allocator.quota_tracker import Quota, Rations
+from master.allocator.role_tree import WEIGHT_MILLI, MakeOrder, Order, RoleTree, is_within
 from protocol.resources import EMPTY, Resources, sum_resources
 
 STEPS = 4  # in which an agent is divided among frameworks that each want as much as they can get

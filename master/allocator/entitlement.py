@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Mapping
 
-from master.allocator.tree import HERE, WEIGHT_MILLI, lineage
+from master.allocator.role_tree import HERE, WEIGHT_MILLI, lineage
 
 WHOLE = 10**12  # as `SHARE_UNITS` of the sorter
 

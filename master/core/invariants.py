@@ -1,17 +1,22 @@
 """What is true of every state: checked after each step of every test, sampled in production."""
 
-from master.allocator.tree import WEIGHT_MILLI
-from master.core.agents.agents import GONE_MAX
+from master.allocator.role_tree import WEIGHT_MILLI
 from master.core.agents.maintenance import WINDOWS_MAX, window_alarm
-from master.core.alarms import AlarmKind
-from master.core.holdings.invariants import check_operations, check_reservations, check_volumes
+from master.core.agents.registration import GONE_MAX
 from master.core.offers.invariants import check_ledger, check_offers, check_standing
 from master.core.records import LENDING, Agent, Framework, Task
+from master.core.reservations.invariants import check_operations, check_reservations, check_volumes
+from master.core.roles.revocable_pool import excess_of, lent_offers, spare_of
 from master.core.settings import Settings
-from master.core.shares.spare import excess_of, lent_offers, spare_of
 from master.core.state import State, charge, charge_role, charged_by_role, free_of, idle_of
-from master.core.tasks.updates import HISTORY_MAX, PENDING_MAX, REMOVED_HISTORY_MAX, REMOVED_MAX
-from master.core.validity import weigh_description
+from master.core.tasks.status_updates import (
+    HISTORY_MAX,
+    PENDING_MAX,
+    REMOVED_HISTORY_MAX,
+    REMOVED_MAX,
+)
+from master.core.timers import AlarmKind
+from master.core.validation import weigh_description
 from protocol.model.ids import task_key
 from protocol.model.task import TERMINAL
 from protocol.resources import sum_resources

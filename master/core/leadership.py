@@ -3,27 +3,28 @@
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from master.core import frameworks, keeping
-from master.core.agents import absence, duty, inverse, maintenance
-from master.core.alarms import AlarmKind
-from master.core.draft import Draft, Outcome, put
+from master.core import kv
+from master.core.agents import drain, failure_guard, inverse_offers, maintenance
+from master.core.allocation.backoff import ring_back_off_ends
+from master.core.allocation.cycle import draft_pass, offer_of
+from master.core.decision_builder import Draft, Outcome, put
 from master.core.effects import Effect
 from master.core.events import AgentRemoved, ClusterFounded, LeadershipTaken, LogRestored
-from master.core.holdings import bookings, operations, reservations, volumes
-from master.core.holdings.disks import order_volume
-from master.core.offers.allocation import draft_pass, offer_of
-from master.core.offers.backoff import ring_back_off_ends
+from master.core.frameworks import lifecycle
+from master.core.leader_state import LeadershipBegun, LedgerOpened, RefusalEnded
+from master.core.offers.early_rescind import ring_demand_waits
 from master.core.offers.offers import ring_offer_old
 from master.core.offers.transactions import ring_views_due
-from master.core.offers.waiting import ring_demand_waits
 from master.core.records import Task
+from master.core.reservations import bookings, operations, reserve, volumes
+from master.core.reservations.volume_events import order_volume
+from master.core.roles.preemption import ring_reclaim_due
 from master.core.settings import Settings
-from master.core.shares.preemption import ring_reclaim_due
-from master.core.soft import LeadershipBegun, LedgerOpened, RefusalEnded
 from master.core.state import State
-from master.core.tasks.orders import order_kill, order_launch, order_resize, order_updates
-from master.core.tasks.tasks import draft_answers
-from master.core.validity import format_duration
+from master.core.tasks.agent_commands import order_kill, order_launch, order_resize, order_updates
+from master.core.tasks.lifecycle import draft_answers
+from master.core.timers import AlarmKind
+from master.core.validation import format_duration
 from protocol.messages.values import TaskState
 from protocol.model.ids import AgentId, FrameworkId, TaskKey
 from rlog.core.timers import AlarmsTaken
@@ -62,7 +63,7 @@ def decide_take_over(state: State, command: TakeOver, now_ns: int, settings: Set
         if agent.drain:
             draft.alarm(AlarmKind.AGENT_DRAIN, (agent.id,), 0)
         if agent.drain or agent.id in state.window_of:
-            inverse.ask_soon(draft, agent.id)
+            inverse_offers.ask_soon(draft, agent.id)
         if agent.gone:
             draft.alarm(AlarmKind.AGENT_REMOVAL, (agent.id,), 0)
         elif agent.is_unreachable:
@@ -75,12 +76,12 @@ def decide_take_over(state: State, command: TakeOver, now_ns: int, settings: Set
         if (after_ns := maintenance.window_alarm(window, now_ns)) >= 0:
             draft.alarm(AlarmKind.WINDOW, (window.name,), after_ns)
     draft.soft.extend(run_leases(state.spaces, now_ns))
-    reservations.await_ends(draft, state)
+    reserve.await_ends(draft, state)
     bookings.await_bookings(draft, state)
     for framework in state.frameworks.values():
         if not framework.is_removed:
             away_ns = now_ns if framework.is_connected else framework.disconnected_ns
-            draft.soft.append(frameworks.absence_alarm(framework, away_ns, now_ns, settings))
+            draft.soft.append(lifecycle.absence_alarm(framework, away_ns, now_ns, settings))
             if framework.has_left and framework.live == 0:
                 draft.alarm(AlarmKind.FRAMEWORK_IDLE, (framework.id,), 0)
     return draft.decision()
@@ -127,7 +128,7 @@ def reconcile(state: State, settings: Settings) -> tuple[Effect, ...]:
                 order_volume(draft, agent_id, volume, role)
     for offer in state.soft.offers.values():
         put(draft.offers, offer.framework_id, offer_of(state, offer))
-    for framework_id, asked in inverse.open_inverse(state):
+    for framework_id, asked in inverse_offers.open_inverse(state):
         put(draft.inverse_offers, framework_id, asked)
     return tuple(draft.effects())
 
@@ -174,7 +175,7 @@ def _ring_framework_absent(draft: Draft, state: State, key: tuple[str, ...]) -> 
         assert not framework.is_connected
         timeout = format_duration(framework.failover_timeout_ns)
         text = f"absent for longer than its failover timeout of {timeout}"
-        frameworks.draft_removal(draft, state, framework, text)
+        lifecycle.draft_removal(draft, state, framework, text)
 
 
 def _ring_framework_idle(draft: Draft, state: State, key: tuple[str, ...]) -> None:
@@ -182,7 +183,7 @@ def _ring_framework_idle(draft: Draft, state: State, key: tuple[str, ...]) -> No
     is_known = framework is not None and not framework.is_removed
     if framework is not None and is_known and framework.has_left and framework.live == 0:
         text = "it had left, and its last task has ended"
-        frameworks.draft_removal(draft, state, framework, text)
+        lifecycle.draft_removal(draft, state, framework, text)
 
 
 def _ring_refusal_ends(draft: Draft, state: State, key: tuple[str, ...]) -> None:
@@ -228,15 +229,15 @@ def _is_within_reach(state: State, task: Task) -> bool:
 
 
 _RING: dict[AlarmKind, Callable[[Draft, State, tuple[str, ...]], None]] = {
-    AlarmKind.AGENT_SILENT: absence.ring_silent,
-    AlarmKind.AGENT_REMOVAL: absence.ring_removal,
-    AlarmKind.ABSENCE: absence.ring_absence,
-    AlarmKind.INVERSE: inverse.ring_inverse,
+    AlarmKind.AGENT_SILENT: failure_guard.ring_silent,
+    AlarmKind.AGENT_REMOVAL: failure_guard.ring_removal,
+    AlarmKind.ABSENCE: failure_guard.ring_absence,
+    AlarmKind.INVERSE: inverse_offers.ring_inverse,
     AlarmKind.WINDOW: maintenance.ring_window,
-    AlarmKind.AGENT_DRAIN: duty.ring_drain,
+    AlarmKind.AGENT_DRAIN: drain.ring_drain,
     AlarmKind.FRAMEWORK_ABSENT: _ring_framework_absent,
     AlarmKind.FRAMEWORK_IDLE: _ring_framework_idle,
-    AlarmKind.LEASE_ENDS: keeping.ring_lease_ends,
+    AlarmKind.LEASE_ENDS: kv.ring_lease_ends,
     AlarmKind.OFFER_OLD: ring_offer_old,
     AlarmKind.BACK_OFF_ENDS: ring_back_off_ends,
     AlarmKind.DEMAND_WAITS: ring_demand_waits,
@@ -248,8 +249,8 @@ _RING: dict[AlarmKind, Callable[[Draft, State, tuple[str, ...]], None]] = {
     AlarmKind.RESIZE_UNANSWERED: _ring_resize_unanswered,
     AlarmKind.UPDATE_UNANSWERED: _ring_update_unanswered,
     AlarmKind.ANSWER_UNFINISHED: _ring_answer_unfinished,
-    AlarmKind.TASKS_DOOMED: frameworks.ring_tasks_doomed,
-    AlarmKind.RESERVATION_ENDS: reservations.ring_reservation_ends,
+    AlarmKind.TASKS_DOOMED: lifecycle.ring_tasks_doomed,
+    AlarmKind.RESERVATION_ENDS: reserve.ring_reservation_ends,
     AlarmKind.BOOKING_TURNS: bookings.ring_booking_turns,
     AlarmKind.BOOKINGS_DUE: bookings.ring_bookings_due,
     AlarmKind.VOLUME_UNANSWERED: volumes.ring_volume_unanswered,

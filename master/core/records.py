@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass, field
 
-from master.core.holdings.records import Reservation, Volume, unreserved_of
+from master.core.reservations.records import Reservation, Volume, unreserved_of
 from protocol.messages.values import (
     Attribute,
     Draw,

@@ -6,7 +6,7 @@ import msgspec
 
 from master.core import versions
 from master.core.state import Soft, State
-from master.core.validity import weigh_description
+from master.core.validation import weigh_description
 from rlog.core.digest import digest_of
 from rlog.core.versions import VERSION_MAX, check_version
 

@@ -5,10 +5,9 @@ from dataclasses import dataclass, field
 
 from master.allocator.allocate import Ledger
 from master.allocator.demand import Demand
-from master.allocator.rations import Quota
-from master.allocator.tree import WEIGHT_MILLI
-from master.core.agents.asked import Asked
-from master.core.alarms import AlarmKind
+from master.allocator.quota_tracker import Quota
+from master.allocator.role_tree import WEIGHT_MILLI
+from master.core.agents.inverse_offer_state import Asked
 from master.core.answers import Answer
 from master.core.reasons import Reason
 from master.core.records import (
@@ -26,6 +25,7 @@ from master.core.records import (
     Window,
     Zone,
 )
+from master.core.timers import AlarmKind
 from protocol.messages.framework import OfferFilter, Revocable
 from protocol.messages.values import Booking
 from protocol.model.ids import AgentId, FrameworkId, OfferId, TaskKey

@@ -3,12 +3,12 @@
 import argparse
 import itertools
 
-from master.core.frameworks import SubscribeFramework
+from master.core.allocation.demand import RequestResources
+from master.core.frameworks.lifecycle import SubscribeFramework
 from master.core.offers.offers import DeclineOffers
-from master.core.offers.requests import RequestResources
+from master.core.roles.quotas import SetQuota
+from master.core.roles.weights import SuppressOffers
 from master.core.settings import Settings
-from master.core.shares.quotas import SetQuota
-from master.core.shares.roles import SuppressOffers
 from protocol.messages.framework import Decline, Request, Subscribe, Suppress, Want
 from protocol.messages.values import Quantity
 from protocol.model.ids import FrameworkId

@@ -3,14 +3,14 @@
 import time
 from collections.abc import Callable
 
-from master.core.agents.agents import RegisterAgent
-from master.core.frameworks import SubscribeFramework
+from master.core.agents.registration import RegisterAgent
+from master.core.frameworks.lifecycle import SubscribeFramework
 from master.core.leadership import Tick
 from master.core.machine import Command, Machine
 from master.core.offers.offers import AcceptOffers, DeclineOffers
 from master.core.settings import SECOND_NS, Settings
 from master.core.snapshot import digest, dump, load
-from master.core.tasks.updates import AcknowledgeUpdates, UpdateStatuses
+from master.core.tasks.status_updates import AcknowledgeUpdates, UpdateStatuses
 from protocol.messages.agent import RegisterAgent as Registration
 from protocol.messages.framework import (
     Accept,

@@ -4,7 +4,7 @@ import argparse
 import random
 from dataclasses import dataclass, replace
 
-from master.core.offers.policies import SetPolicy
+from master.core.allocation.policies import SetPolicy
 from protocol.resources import parse_resources
 from tests.bench.bench_core import seconds
 from tests.bench.cell import Cell

@@ -4,15 +4,15 @@ import heapq
 from collections.abc import Callable
 from itertools import count
 
-from master.core.agents.agents import RegisterAgent
-from master.core.draft import Outcome
+from master.core.agents.registration import RegisterAgent
+from master.core.allocation.policies import SetPolicy
+from master.core.decision_builder import Outcome
 from master.core.effects import Effect, SendLaunch, SendOffers, SendRescinded, SendView
-from master.core.frameworks import SubscribeFramework
+from master.core.frameworks.lifecycle import SubscribeFramework
 from master.core.leadership import Tick
 from master.core.machine import Command, Machine
-from master.core.offers.policies import SetPolicy
 from master.core.settings import SECOND_NS, Settings
-from master.core.tasks.updates import AcknowledgeUpdates, UpdateStatuses
+from master.core.tasks.status_updates import AcknowledgeUpdates, UpdateStatuses
 from protocol.messages.agent import RegisterAgent as Registration
 from protocol.messages.framework import (
     Acknowledgement,

@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 
 from master.core.machine import Command
-from master.registrar import Registrar
+from master.state_machine import Registrar
 from protocol.messages.values import TaskState
 from protocol.support.decision import Decision
 from rlog.messages import Entry

@@ -6,10 +6,10 @@ import random
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
+from master.core.allocation.demand import RequestResources
 from master.core.offers.offers import AcceptOffers, DeclineOffers
-from master.core.offers.requests import RequestResources
 from master.core.offers.transactions import ObserveCluster, TransactLaunches
-from master.core.shares.roles import ReviveOffers, SuppressOffers
+from master.core.roles.weights import ReviveOffers, SuppressOffers
 from protocol.messages.framework import (
     Accept,
     ClusterView,

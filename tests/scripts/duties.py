@@ -1,7 +1,7 @@
 """Verbs of the scripts' language about agents that are to be empty, or given up."""
 
-from master.core.agents.absence import LiftGuard
-from master.core.agents.duty import ActivateAgent, DeactivateAgent, DeclareGone, DrainAgent
+from master.core.agents.drain import ActivateAgent, DeactivateAgent, DeclareGone, DrainAgent
+from master.core.agents.failure_guard import LiftGuard
 from master.core.agents.maintenance import EndWindow, ScheduleWindow
 from master.core.machine import Command
 from protocol.model.ids import AgentId

@@ -7,25 +7,25 @@ Agents remember what they are told to launch, as real ones do, until `forget`.
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 
-from master.core.agents.agents import AgentUnlinked, RegisterAgent
-from master.core.agents.inverse import AnswerInverseOffers
-from master.core.draft import Outcome
+from master.core.agents.inverse_offers import AnswerInverseOffers
+from master.core.agents.registration import AgentUnlinked, RegisterAgent
+from master.core.allocation.demand import RequestResources
+from master.core.decision_builder import Outcome
 from master.core.effects import Effect, SendAcknowledge, SendLaunch
-from master.core.explaining.explaining import explain
-from master.core.frameworks import (
+from master.core.frameworks.lifecycle import (
     FrameworkUnlinked,
     LeaveFramework,
     SubscribeFramework,
     TeardownFramework,
 )
+from master.core.idempotency import ChangeOnce
 from master.core.machine import Command
 from master.core.offers.offers import AcceptOffers, DeclineOffers
-from master.core.offers.requests import RequestResources
-from master.core.once import ChangeOnce
-from master.core.shares.roles import ReviveOffers, SuppressOffers
+from master.core.roles.weights import ReviveOffers, SuppressOffers
+from master.core.tasks.lifecycle import KillByOperator, KillTasks, ReconcileTasks
 from master.core.tasks.resizes import ResizeTask
-from master.core.tasks.tasks import KillByOperator, KillTasks, ReconcileTasks
-from master.core.tasks.updates import AcknowledgeUpdates, UpdateStatuses
+from master.core.tasks.status_updates import AcknowledgeUpdates, UpdateStatuses
+from master.core.views.explain_framework import explain
 from protocol.messages.agent import RegisterAgent as Registration
 from protocol.messages.framework import (
     Accept,

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
-from master.core.draft import Outcome, Said
+from master.core.decision_builder import Outcome, Said
 from master.core.effects import (
     AnswerAgent,
     Effect,

@@ -1,10 +1,10 @@
 """Verbs of the scripts' language about reservations, and the parts of an accept about them."""
 
-from master.core.holdings.bookings import RemoveBooking, SetBooking
-from master.core.holdings.operations import AcknowledgeOperations, ReconcileOperations
-from master.core.holdings.reservations import ReserveByOperator, UnreserveByOperator
-from master.core.holdings.volumes import ChangeVolumeByOperator, ReportVolumes
 from master.core.machine import Command
+from master.core.reservations.bookings import RemoveBooking, SetBooking
+from master.core.reservations.operations import AcknowledgeOperations, ReconcileOperations
+from master.core.reservations.reserve import ReserveByOperator, UnreserveByOperator
+from master.core.reservations.volumes import ChangeVolumeByOperator, ReportVolumes
 from protocol.messages.agent import VolumeReport
 from protocol.messages.framework import (
     CreateVolume,

@@ -2,14 +2,14 @@
 
 from itertools import zip_longest
 
-from master.allocator.rations import Quota
+from master.allocator.quota_tracker import Quota
+from master.core.allocation.policies import SetPolicy
+from master.core.frameworks.update_roles import SetRoles
 from master.core.machine import Command
-from master.core.offers.interests import SetRoles
-from master.core.offers.policies import SetPolicy
+from master.core.roles.quotas import SetQuota
+from master.core.roles.revocable import ReportSlack
+from master.core.roles.weights import SetWeight
 from master.core.settings import Settings
-from master.core.shares.quotas import SetQuota
-from master.core.shares.revocable import ReportSlack
-from master.core.shares.roles import SetWeight
 from protocol.model.ids import AgentId, FrameworkId
 from protocol.model.quantities import parse_quantities
 from tests.scripts.names import Names

@@ -3,8 +3,7 @@
 from collections.abc import Callable, Iterator
 from functools import partial
 
-from master.core import view
-from master.core.holdings.view import (
+from master.core.reservations.view import (
     view_bookings,
     view_operations,
     view_reservations,
@@ -12,7 +11,8 @@ from master.core.holdings.view import (
 )
 from master.core.settings import Settings
 from master.core.state import State, free_of
-from master.core.totals import totals
+from master.core.views import listings
+from master.core.views.totals import totals
 from protocol.model.quantities import amounts_of, format_quantities
 from protocol.resources import Resources
 from tests.scripts.names import Names, amounts
@@ -42,7 +42,7 @@ def show(state: State, names: Names, what: str, settings: Settings) -> Iterator[
 
 
 def _agents(state: State, names: Names) -> Iterator[str]:
-    for each in view.view_agents(state):
+    for each in listings.view_agents(state):
         free = amounts(free_of(state, state.agents[each.agent_id]))  # type: ignore[index]
         duty = "" if each.duty == "active" else f" {each.duty}"
         lent = f", lent {amounts(each.borrowed)}" if each.borrowed else ""
@@ -50,14 +50,14 @@ def _agents(state: State, names: Names) -> Iterator[str]:
 
 
 def _frameworks(state: State, names: Names) -> Iterator[str]:
-    for each in view.view_frameworks(state, is_all=True):
+    for each in listings.view_frameworks(state, is_all=True):
         name = names.framework(each.framework_id)
         roles = ",".join(each.roles)
         yield f"{name} {each.state} roles={roles} tasks={each.tasks} has {amounts(each.allocated)}"
 
 
 def _tasks(state: State, names: Names) -> Iterator[str]:
-    for each in view.view_tasks(state, is_all=False):
+    for each in listings.view_tasks(state, is_all=False):
         status = each.status
         name = f"{names.framework(status.framework_id)}/{status.task_id}"
         held = amounts(each.description.resources)
@@ -72,13 +72,13 @@ def _history(state: State, names: Names) -> Iterator[str]:
 
 
 def _roles(state: State, names: Names, excludes: frozenset[str]) -> Iterator[str]:
-    for each in view.view_roles(state, excludes=excludes):
+    for each in listings.view_roles(state, excludes=excludes):
         share = f"{each.dominant_share_millionths / 10_000:.1f}% of {each.dominant_resource or '-'}"
         yield f"{each.role} weight {each.weight_milli / 1000:g} share {share}"
 
 
 def _quotas(state: State, names: Names) -> Iterator[str]:
-    for each in view.view_quotas(state):
+    for each in listings.view_quotas(state):
         promised, most, used = (
             format_quantities(amounts_of(parts)) or "nothing"
             for parts in (each.guarantee, each.limit, each.used)
@@ -87,7 +87,7 @@ def _quotas(state: State, names: Names) -> Iterator[str]:
 
 
 def _offers(state: State, names: Names) -> Iterator[str]:
-    for each in view.view_offers(state):
+    for each in listings.view_offers(state):
         name = names.offer(each.offer_id)
         to = names.framework(each.framework_id)
         rival = f" rival of {names.offer(each.rival_of)}" if each.rival_of else ""
@@ -141,7 +141,7 @@ def _pending(state: State, names: Names) -> Iterator[str]:
 
 
 def _windows(state: State, names: Names) -> Iterator[str]:
-    for each in view.view_windows(state):
+    for each in listings.view_windows(state):
         begun = "begun" if each.is_begun else "scheduled"
         said = f"asked {each.asked} accepted {each.accepted} declined {each.declined}"
         yield f"{each.name} {begun} drained {each.drained}/{each.agents} tasks {each.tasks} {said}"
@@ -169,7 +169,7 @@ def _demands(state: State, names: Names) -> Iterator[str]:
 
 
 def _policies(state: State, names: Names) -> Iterator[str]:
-    for each in view.view_policies(state):
+    for each in listings.view_policies(state):
         least = format_quantities(amounts_of(each.least)) or "nothing"
         shared = f" sharers {each.sharers}" if each.sharers > 1 else ""
         shared += " open" if each.is_open else ""

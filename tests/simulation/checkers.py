@@ -11,7 +11,7 @@ import msgspec
 
 from agent.core import invariants as agent_invariants
 from master.core import invariants as master_invariants
-from master.core.holdings.operations import ENDED
+from master.core.reservations.operations import ENDED
 from master.core.snapshot import digest, dump
 from master.core.state import State
 from protocol.messages.values import OperationState, TaskState

@@ -12,12 +12,12 @@ from typing import Any
 from unittest import mock
 
 from master.core import leadership, machine
+from master.core.allocation import cycle
 from master.core.events import FrameworkLeft, TaskUpdated
-from master.core.offers import allocation
 from master.core.records import Agent
-from master.core.shares import roles
+from master.core.roles import weights
 from master.core.state import State
-from master.core.tasks import updates
+from master.core.tasks import status_updates
 from protocol.resources import Resources
 from protocol.support.decision import Decision
 from rlog.apply.outbox import Answer, Outbox
@@ -68,13 +68,13 @@ def answer_unproven() -> AbstractContextManager[object]:
 
 def acknowledge_unlogged() -> AbstractContextManager[object]:
     """A master acknowledges agents' statuses without logging them."""
-    honest = updates.decide_update
+    honest = status_updates.decide_update
 
     def decide(*arguments: Any) -> Any:
         decided = honest(*arguments)
         return Decision(effects=decided.effects) if isinstance(decided, Decision) else decided
 
-    return mock.patch.dict(machine._DECIDE, {updates.UpdateStatuses: decide})
+    return mock.patch.dict(machine._DECIDE, {status_updates.UpdateStatuses: decide})
 
 
 def fold_by_soft_state() -> AbstractContextManager[object]:
@@ -95,18 +95,18 @@ def lend_twice() -> AbstractContextManager[object]:
     def free_of(state: State, agent: Agent) -> Resources:
         return agent.total - agent.allocated
 
-    return mock.patch.object(allocation, "free_of", free_of)
+    return mock.patch.object(cycle, "free_of", free_of)
 
 
 def answer_unlogged() -> AbstractContextManager[object]:
     """An operator is told that a weight is set, and it is not."""
-    honest = roles.decide_weight
+    honest = weights.decide_weight
 
     def decide(*arguments: Any) -> Any:
         decided = honest(*arguments)
         return Decision() if isinstance(decided, Decision) else decided
 
-    return mock.patch.dict(machine._DECIDE, {roles.SetWeight: decide})
+    return mock.patch.dict(machine._DECIDE, {weights.SetWeight: decide})
 
 
 def keep_who_left() -> AbstractContextManager[object]:

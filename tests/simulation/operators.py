@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Hashable
 from dataclasses import dataclass, field
 
-from master.allocator.rations import Quota
+from master.allocator.quota_tracker import Quota
 from master.core.state import State, weight_of
 from protocol.credentials import Credentials
 from protocol.errors import Fault

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from dataclasses import replace
 
-from master.core.offers.policies import NONE
+from master.core.allocation.policies import NONE
 from master.core.state import State
 from protocol.messages.operator import RemoveBooking, SetBooking, SetPolicy
 from protocol.messages.values import Attribute, Booking

@@ -2,17 +2,17 @@
 
 from dataclasses import dataclass
 
-from master.core.agents.inverse import answers_of, ask_soon
-from master.core.agents.needed import check_needed
-from master.core.alarms import AlarmKind
-from master.core.draft import Draft, Outcome
+from master.core.agents.drain_safety import check_needed
+from master.core.agents.inverse_offers import answers_of, ask_soon
+from master.core.decision_builder import Draft, Outcome
 from master.core.events import WindowBegun, WindowEnded, WindowScheduled
 from master.core.offers.offers import close_offers
 from master.core.reasons import Reason
 from master.core.records import Drain, Window
 from master.core.settings import DAY_NS, Settings
 from master.core.state import State
-from master.core.validity import check_count, check_duration, check_texts
+from master.core.timers import AlarmKind
+from master.core.validation import check_count, check_duration, check_texts
 from protocol.messages.operator import WindowView
 from protocol.model.ids import AgentId, check_id
 from protocol.support.decision import Decision, Refused

@@ -3,11 +3,11 @@
 from copy import deepcopy
 
 from master.allocator.allocate import Ledger
-from master.allocator.tree import is_within
-from master.core.alarms import AlarmKind
-from master.core.offers.allocation import open_ledger, supply_of
+from master.allocator.role_tree import is_within
+from master.core.allocation.cycle import open_ledger, supply_of
 from master.core.settings import Settings
 from master.core.state import State, charge, charge_role
+from master.core.timers import AlarmKind
 
 
 def check_offers(state: State) -> None:

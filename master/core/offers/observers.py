@@ -4,9 +4,9 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any, TypeAlias
 
-from master.core.alarms import AlarmKind
 from master.core.records import Observer
 from master.core.state import Soft, State
+from master.core.timers import AlarmKind
 from protocol.model.ids import AgentId, FrameworkId
 
 

@@ -3,24 +3,24 @@
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
-from master.allocator.rations import Rations
-from master.allocator.tree import lineage
-from master.core.draft import Draft, Outcome, put
-from master.core.holdings.disks import disk
-from master.core.offers.accepts import Acceptance
-from master.core.offers.backoff import draft_used, draft_wasted
-from master.core.offers.repeats import CallMade, is_repeated
-from master.core.offers.rivals import group_of
-from master.core.offers.standing import DemandServed, demand_of
-from master.core.offers.touched import AllIdleTouched
+from master.allocator.quota_tracker import Rations
+from master.allocator.role_tree import lineage
+from master.core.allocation.backoff import draft_used, draft_wasted
+from master.core.allocation.demand_state import DemandServed, demand_of
+from master.core.allocation.dirty_agents import AllIdleTouched
+from master.core.decision_builder import Draft, Outcome, put
+from master.core.frameworks.call_dedup import CallMade, is_repeated
+from master.core.leader_state import AgentRefused, OfferClosed
+from master.core.offers.accept import Acceptance
+from master.core.offers.shared_offers import group_of
 from master.core.reasons import Reason
 from master.core.records import LENDING, Framework, Offer, Refusal
+from master.core.reservations.volume_events import disk
+from master.core.roles.revocable_pool import excess_of
 from master.core.settings import Settings
-from master.core.shares.spare import excess_of
-from master.core.soft import AgentRefused, OfferClosed
 from master.core.state import State, charge, find_framework, held_by_role
-from master.core.tasks.tasks import find_task
-from master.core.validity import OFFERS_MAX, OPERATIONS_MAX, check_count, check_duration
+from master.core.tasks.lifecycle import find_task
+from master.core.validation import OFFERS_MAX, OPERATIONS_MAX, check_count, check_duration
 from protocol.messages.framework import Accept, Decline, KillTask, LaunchTask
 from protocol.model.ids import FrameworkId, OfferId
 from protocol.model.quantities import format_quantities

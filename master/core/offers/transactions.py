@@ -8,23 +8,23 @@ from dataclasses import dataclass, field
 from itertools import islice
 
 from master.allocator.demand import Want
-from master.allocator.rations import Rations
-from master.core.alarms import AlarmKind
-from master.core.draft import Draft, Outcome
+from master.allocator.quota_tracker import Rations
+from master.core.allocation.eligibility import Obstacle, obstacle_of
+from master.core.allocation.policies import policy_of
+from master.core.allocation.regions import is_far
+from master.core.allocation.scarce import scarce_of
+from master.core.decision_builder import Draft, Outcome
 from master.core.effects import SendView
 from master.core.events import TaskLaunched
-from master.core.offers.accepts import Acceptance
+from master.core.frameworks.call_dedup import CallMade, is_repeated
+from master.core.offers.accept import Acceptance
 from master.core.offers.observers import ObserverSet, PlacementsCounted, ViewSent
-from master.core.offers.policies import policy_of
-from master.core.offers.regions import is_far
-from master.core.offers.repeats import CallMade, is_repeated
-from master.core.offers.scarce import scarce_of
-from master.core.offers.suitable import Obstacle, obstacle_of
 from master.core.reasons import Reason
 from master.core.records import Agent, Framework, Offer
 from master.core.settings import Settings
 from master.core.state import State, charge, charged_by_role, find_framework, free_of
-from master.core.validity import OPERATIONS_MAX, check_count
+from master.core.timers import AlarmKind
+from master.core.validation import OPERATIONS_MAX, check_count
 from protocol.messages.framework import (
     AgentState,
     ClusterView,

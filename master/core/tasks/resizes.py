@@ -6,15 +6,15 @@ While one is under way the task is on all accounts with the larger of both amoun
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 
-from master.allocator.rations import Rations
-from master.allocator.tree import lineage
-from master.core.draft import Draft, Outcome, Said
+from master.allocator.quota_tracker import Rations
+from master.allocator.role_tree import lineage
+from master.core.decision_builder import Draft, Outcome, Said
 from master.core.events import ResizeOrdered, ResizeSettled
-from master.core.holdings.records import unreserved_of
 from master.core.offers.offers import close_offers
-from master.core.offers.rivals import group_of
+from master.core.offers.shared_offers import group_of
 from master.core.reasons import Reason
 from master.core.records import Agent, ResizeOrder, Task
+from master.core.reservations.records import unreserved_of
 from master.core.settings import Settings
 from master.core.state import (
     State,
@@ -26,8 +26,8 @@ from master.core.state import (
     find_framework,
     free_of,
 )
-from master.core.tasks.orders import order_resize
-from master.core.tasks.tasks import find_task
+from master.core.tasks.agent_commands import order_resize
+from master.core.tasks.lifecycle import find_task
 from protocol.messages.values import Draw, TaskState
 from protocol.model.ids import FrameworkId, TaskId, task_key
 from protocol.model.quantities import format_quantities

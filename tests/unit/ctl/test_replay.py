@@ -4,14 +4,14 @@ import json
 
 import pytest
 
-from master.core.agents.agents import RegisterAgent
 from master.core.agents.maintenance import ScheduleWindow
-from master.core.frameworks import SubscribeFramework
-from master.core.holdings.bookings import SetBooking
+from master.core.agents.registration import RegisterAgent
+from master.core.allocation.policies import SetPolicy
+from master.core.frameworks.lifecycle import SubscribeFramework
 from master.core.offers.offers import AcceptOffers
-from master.core.offers.policies import SetPolicy
+from master.core.reservations.bookings import SetBooking
+from master.core.roles.quotas import SetQuota
 from master.core.settings import DAY_NS, SECOND_NS
-from master.core.shares.quotas import SetQuota
 from protocol.messages.framework import Accept, CreateVolume, LaunchTask, Reserve
 from protocol.messages.operator import MasterView, OfferView
 from protocol.messages.values import Booking

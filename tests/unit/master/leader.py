@@ -4,7 +4,7 @@ from dataclasses import dataclass, field
 
 from master.codec import decode_batch, encode_batch
 from master.core import invariants
-from master.core.draft import Outcome
+from master.core.decision_builder import Outcome
 from master.core.events import Batch, Event
 from master.core.leadership import Tick
 from master.core.machine import Command, Machine

@@ -5,14 +5,12 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
 
-from master.core.frameworks import (
-    SubscribeFramework,
-)
+from master.core.frameworks.lifecycle import SubscribeFramework
 from master.core.state import State
-from master.handlers import AgentReceiver, FrameworkReceiver
-from master.perform import Performer
-from master.probes import SilentMasterProbe
-from master.sessions import Sessions
+from master.metrics_hooks import SilentMasterProbe
+from master.rpc.effects import Performer
+from master.rpc.handlers import AgentReceiver, FrameworkReceiver
+from master.rpc.sessions import Sessions
 from protocol.codecs.agent import encode_agent_message
 from protocol.codecs.framework import encode_framework_message
 from protocol.messages.agent import (

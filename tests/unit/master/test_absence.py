@@ -4,15 +4,15 @@ from collections.abc import Iterator
 
 import pytest
 
-from master.core.agents.absence import LiftGuard, survey, view_guard
-from master.core.agents.agents import AgentUnlinked, RegisterAgent
+from master.core.agents.failure_guard import LiftGuard, survey, view_guard
+from master.core.agents.registration import AgentUnlinked, RegisterAgent
 from master.core.effects import Effect, SendUpdates, TellHeld
-from master.core.frameworks import SubscribeFramework
+from master.core.frameworks.lifecycle import SubscribeFramework
 from master.core.invariants import check
 from master.core.leadership import Tick
 from master.core.offers.offers import AcceptOffers
 from master.core.settings import SECOND_NS, Settings
-from master.core.tasks.updates import PENDING_MAX, AcknowledgeUpdates, UpdateStatuses
+from master.core.tasks.status_updates import PENDING_MAX, AcknowledgeUpdates, UpdateStatuses
 from protocol.messages.agent import RegisterAgent as Registration
 from protocol.messages.framework import Acknowledgement
 from protocol.messages.operator import ZoneView

@@ -5,15 +5,15 @@ from dataclasses import dataclass, field, replace
 
 import pytest
 
-from master.core.agents.agents import RegisterAgent
-from master.core.frameworks import SubscribeFramework
+from master.core.agents.registration import RegisterAgent
+from master.core.allocation.demand import RequestResources
+from master.core.allocation.policies import SetPolicy
+from master.core.frameworks.lifecycle import SubscribeFramework
 from master.core.offers.offers import AcceptOffers, DeclineOffers
-from master.core.offers.policies import SetPolicy
-from master.core.offers.requests import RequestResources
+from master.core.roles.quotas import SetQuota
+from master.core.roles.weights import ReviveOffers, SetWeight
 from master.core.settings import SECOND_NS, Settings
-from master.core.shares.quotas import SetQuota
-from master.core.shares.roles import ReviveOffers, SetWeight
-from master.core.tasks.updates import AcknowledgeUpdates, UpdateStatuses
+from master.core.tasks.status_updates import AcknowledgeUpdates, UpdateStatuses
 from protocol.messages.framework import Acknowledgement, Decline, Request, Revive, Want
 from protocol.messages.values import Quantity, TaskState
 from protocol.model.ids import AgentId, FrameworkId

@@ -4,10 +4,10 @@ from dataclasses import replace
 
 import pytest
 
-from master.core.agents.agents import AgentUnlinked, RegisterAgent
-from master.core.draft import ToBeContinued
+from master.core.agents.registration import AgentUnlinked, RegisterAgent
+from master.core.decision_builder import ToBeContinued
 from master.core.effects import AnswerAgent
-from master.core.frameworks import SubscribeFramework
+from master.core.frameworks.lifecycle import SubscribeFramework
 from master.core.invariants import check
 from master.core.leadership import Tick
 from master.core.machine import Machine

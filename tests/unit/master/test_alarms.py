@@ -5,7 +5,7 @@ from typing import Any
 from hypothesis import given
 from hypothesis import strategies as st
 
-from master.core.alarms import AlarmKind
+from master.core.timers import AlarmKind
 from rlog.core.timers import STALE_MAX, Alarms
 
 KIND = AlarmKind.OFFER_OLD

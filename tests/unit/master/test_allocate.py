@@ -9,9 +9,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from master.allocator.allocate import Claimant, Grant, Ledger, Standings, Supply
-from master.allocator.lottery import Lottery
-from master.allocator.sorter import Sorter
-from master.allocator.tree import MakeOrder, RoleTree, sum_up
+from master.allocator.drf_sorter import Sorter
+from master.allocator.random_sorter import Lottery
+from master.allocator.role_tree import MakeOrder, RoleTree, sum_up
 from protocol.resources import Resources
 
 Refusing = Callable[[str, str, Supply], bool]

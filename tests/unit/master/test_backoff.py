@@ -1,9 +1,9 @@
 """Pauses of frameworks that waste offers, where they end with the framework."""
 
-from master.core.frameworks import SubscribeFramework
-from master.core.offers.standing import BackOffCleared, BackOffSet
+from master.core.allocation.demand_state import BackOffCleared, BackOffSet
+from master.core.frameworks.lifecycle import SubscribeFramework
+from master.core.leader_state import FrameworkDetached
 from master.core.records import BackOff
-from master.core.soft import FrameworkDetached
 from protocol.model.ids import FrameworkId
 from tests.unit.master.leader import Leader, subscription
 

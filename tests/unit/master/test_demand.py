@@ -7,13 +7,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from master.allocator.demand import Demand, Want, take
-from master.core.agents.agents import RegisterAgent
-from master.core.draft import Reply
+from master.core.agents.registration import RegisterAgent
+from master.core.allocation.demand import RequestResources
+from master.core.decision_builder import Reply
 from master.core.effects import Effect
 from master.core.events import Event
-from master.core.frameworks import SubscribeFramework
+from master.core.frameworks.lifecycle import SubscribeFramework
 from master.core.offers.offers import DeclineOffers
-from master.core.offers.requests import RequestResources
 from master.core.settings import SECOND_NS, Settings
 from protocol.constraints import is_admitted
 from protocol.messages import framework as wire

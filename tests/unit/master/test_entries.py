@@ -4,7 +4,7 @@ import pytest
 
 from master.codec import decode_batch, encode_batch
 from master.core.events import AgentUnreachable, Batch
-from master.entries import decode_entry, encode_entry
+from master.fast_codec import decode_entry, encode_entry
 from protocol.errors import Malformed
 from rlog.kv.messages import KeysStored, SpaceOpened
 from rlog.kv.packed import pack

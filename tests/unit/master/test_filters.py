@@ -2,9 +2,9 @@
 
 import pytest
 
-from master.core.frameworks import SubscribeFramework
-from master.core.offers.filters import PATTERNS_MAX
-from master.core.offers.requests import RequestResources
+from master.core.allocation.demand import RequestResources
+from master.core.frameworks.filters import PATTERNS_MAX
+from master.core.frameworks.lifecycle import SubscribeFramework
 from master.core.reasons import Reason
 from protocol.messages.framework import OfferFilter, Request, Want
 from protocol.messages.values import Constraint, Quantity

@@ -4,16 +4,20 @@ from dataclasses import replace
 
 import pytest
 
-from master.core import frameworks
-from master.core.agents.agents import RegisterAgent
-from master.core.draft import Outcome
+from master.core.agents.registration import RegisterAgent
+from master.core.decision_builder import Outcome
 from master.core.effects import SendKill, SendUpdates, TellRest
-from master.core.frameworks import FrameworkUnlinked, SubscribeFramework, TeardownFramework
+from master.core.frameworks import lifecycle
+from master.core.frameworks.lifecycle import (
+    FrameworkUnlinked,
+    SubscribeFramework,
+    TeardownFramework,
+)
 from master.core.offers.offers import AcceptOffers
 from master.core.reasons import Reason
 from master.core.settings import SECOND_NS, Settings
-from master.core.tasks import tasks
-from master.core.tasks.tasks import ReconcileTasks
+from master.core.tasks import lifecycle as tasks
+from master.core.tasks.lifecycle import ReconcileTasks
 from protocol.messages.framework import Subscribe, Subscribed
 from protocol.messages.values import Label
 from protocol.model.ids import FrameworkId
@@ -148,7 +152,7 @@ def test_many_tasks_are_told_to_a_subscriber_by_portions(monkeypatch: pytest.Mon
 def test_crowd_of_a_removed_framework_is_killed_by_portions(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(frameworks, "DOOMED_MAX", 2)
+    monkeypatch.setattr(lifecycle, "DOOMED_MAX", 2)
     leader = leader_with_tasks(5)
     leader.submit(TeardownFramework(FrameworkId("fw-1")))
     leader.advance(0)

@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
-from master.core.agents.agents import AgentUnlinked, RegisterAgent
-from master.core.draft import ToBeContinued
-from master.core.frameworks import (
+from master.core.agents.registration import AgentUnlinked, RegisterAgent
+from master.core.decision_builder import ToBeContinued
+from master.core.frameworks.lifecycle import (
     FrameworkUnlinked,
     LeaveFramework,
     SubscribeFramework,
@@ -17,7 +17,7 @@ from master.core.frameworks import (
 )
 from master.core.offers.offers import AcceptOffers
 from master.core.reasons import Reason
-from master.core.tasks.updates import AcknowledgeUpdates, UpdateStatuses
+from master.core.tasks.status_updates import AcknowledgeUpdates, UpdateStatuses
 from protocol.errors import Malformed, NotLeader, Overloaded
 from protocol.messages.agent import (
     AgentRefused,

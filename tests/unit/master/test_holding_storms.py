@@ -8,18 +8,18 @@ from dataclasses import replace
 
 import pytest
 
-from master.core.agents.agents import AgentUnlinked, RegisterAgent
-from master.core.frameworks import SubscribeFramework, TeardownFramework
-from master.core.holdings.bookings import RemoveBooking, SetBooking
-from master.core.holdings.operations import AcknowledgeOperations
-from master.core.holdings.reservations import ReserveByOperator, UnreserveByOperator
-from master.core.holdings.volumes import ChangeVolumeByOperator, ReportVolumes
+from master.core.agents.registration import AgentUnlinked, RegisterAgent
+from master.core.allocation.policies import SetPolicy
+from master.core.frameworks.lifecycle import SubscribeFramework, TeardownFramework
 from master.core.offers.offers import AcceptOffers, DeclineOffers
-from master.core.offers.policies import SetPolicy
+from master.core.reservations.bookings import RemoveBooking, SetBooking
+from master.core.reservations.operations import AcknowledgeOperations
+from master.core.reservations.reserve import ReserveByOperator, UnreserveByOperator
+from master.core.reservations.volumes import ChangeVolumeByOperator, ReportVolumes
+from master.core.roles.quotas import SetQuota
 from master.core.settings import SECOND_NS
-from master.core.shares.quotas import SetQuota
 from master.core.snapshot import digest, dump, load
-from master.core.tasks.updates import UpdateStatuses
+from master.core.tasks.status_updates import UpdateStatuses
 from protocol.messages.agent import VolumeReport
 from protocol.messages.framework import (
     Accept,

@@ -5,8 +5,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from master.core.events import ResourcesReserved, ResourcesUnreserved
-from master.core.holdings.holdings import Reservations, depth_first, reserve, settle, unreserve
 from master.core.records import Agent
+from master.core.reservations.tree import Reservations, depth_first, reserve, settle, unreserve
 from protocol.messages.values import Reservation, StaticReservation
 from protocol.model.ids import AgentId
 from protocol.resources import Resources, parse_resources, sum_resources

@@ -12,18 +12,18 @@ from typing import Any
 
 import pytest
 
-from master.core.agents.absence import view_guard
-from master.core.explaining.explaining import explain
+from master.core.agents.failure_guard import view_guard
 from master.core.invariants import check
 from master.core.leadership import Tick
 from master.core.settings import Settings
 from master.core.snapshot import digest
-from master.handlers import AgentReceiver, FrameworkReceiver
-from master.operator import Answers, AsOf, OperatorReceiver
-from master.perform import Performer
-from master.probes import SilentMasterProbe
-from master.registrar import Registrar
-from master.sessions import Sessions
+from master.core.views.explain_framework import explain
+from master.metrics_hooks import SilentMasterProbe
+from master.rpc.effects import Performer
+from master.rpc.handlers import AgentReceiver, FrameworkReceiver
+from master.rpc.operator_handlers import Answers, AsOf, OperatorReceiver
+from master.rpc.sessions import Sessions
+from master.state_machine import Registrar
 from protocol.codecs.agent import encode_agent_message
 from protocol.codecs.framework import encode_framework_message
 from protocol.codecs.operator import encode_operator_message

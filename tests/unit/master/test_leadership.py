@@ -1,16 +1,16 @@
 """Leadership: what a leader finds again, and that offers' ids never come twice."""
 
-from master.core.agents.agents import AgentUnlinked, RegisterAgent
 from master.core.agents.maintenance import ScheduleWindow
+from master.core.agents.registration import AgentUnlinked, RegisterAgent
 from master.core.effects import SendKill, SendLaunch, SendOffers, SendUpdates
-from master.core.frameworks import SubscribeFramework
-from master.core.holdings.bookings import SetBooking
+from master.core.frameworks.lifecycle import SubscribeFramework
 from master.core.leadership import Tick
 from master.core.offers.offers import AcceptOffers
+from master.core.reservations.bookings import SetBooking
+from master.core.roles.quotas import SetQuota
 from master.core.settings import SECOND_NS, Settings
-from master.core.shares.quotas import SetQuota
-from master.core.tasks.tasks import KillTasks
-from master.core.tasks.updates import UpdateStatuses
+from master.core.tasks.lifecycle import KillTasks
+from master.core.tasks.status_updates import UpdateStatuses
 from protocol.messages.framework import KillTask
 from protocol.messages.values import Booking
 from protocol.model.ids import AgentId, FrameworkId

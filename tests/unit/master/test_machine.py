@@ -3,34 +3,34 @@
 from dataclasses import replace
 from typing import get_args
 
-from master.core import machine, soft
-from master.core.agents.absence import LiftGuard
-from master.core.agents.agents import AgentUnlinked, RegisterAgent
-from master.core.agents.duty import ActivateAgent, DeactivateAgent, DeclareGone, DrainAgent
+from master.core import leader_state, machine
+from master.core.agents.drain import ActivateAgent, DeactivateAgent, DeclareGone, DrainAgent
+from master.core.agents.failure_guard import LiftGuard
 from master.core.agents.maintenance import EndWindow, ScheduleWindow
+from master.core.agents.registration import AgentUnlinked, RegisterAgent
+from master.core.allocation.policies import SetPolicy
 from master.core.events import Event
-from master.core.frameworks import (
+from master.core.frameworks.lifecycle import (
     FrameworkUnlinked,
     LeaveFramework,
     SubscribeFramework,
     TeardownFramework,
 )
-from master.core.holdings.bookings import RemoveBooking, SetBooking
-from master.core.holdings.operations import AcknowledgeOperations
-from master.core.holdings.reservations import ReserveByOperator, UnreserveByOperator
-from master.core.holdings.volumes import ChangeVolumeByOperator, ReportVolumes
+from master.core.frameworks.update_roles import SetRoles
+from master.core.idempotency import ChangeOnce
 from master.core.leadership import TakeOver
 from master.core.machine import Command, Machine
-from master.core.offers.interests import SetRoles
 from master.core.offers.offers import AcceptOffers
-from master.core.offers.policies import SetPolicy
-from master.core.once import ChangeOnce
+from master.core.reservations.bookings import RemoveBooking, SetBooking
+from master.core.reservations.operations import AcknowledgeOperations
+from master.core.reservations.reserve import ReserveByOperator, UnreserveByOperator
+from master.core.reservations.volumes import ChangeVolumeByOperator, ReportVolumes
+from master.core.roles.quotas import SetQuota
+from master.core.roles.weights import ReviveOffers, SetWeight, SuppressOffers
 from master.core.settings import DAY_NS, SECOND_NS
-from master.core.shares.quotas import SetQuota
-from master.core.shares.roles import ReviveOffers, SetWeight, SuppressOffers
+from master.core.tasks.lifecycle import KillTasks
 from master.core.tasks.resizes import ResizeTask
-from master.core.tasks.tasks import KillTasks
-from master.core.tasks.updates import AcknowledgeUpdates, UpdateStatuses
+from master.core.tasks.status_updates import AcknowledgeUpdates, UpdateStatuses
 from protocol.messages.agent import VolumeReport
 from protocol.messages.framework import (
     Accept,
@@ -176,7 +176,7 @@ def test_every_event_is_applied_by_a_function() -> None:
 
 
 def test_every_soft_event_is_applied_by_a_function() -> None:
-    assert set(soft.APPLY) == set(get_args(soft.SoftEvent))
+    assert set(leader_state.APPLY) == set(get_args(leader_state.SoftEvent))
 
 
 def test_every_event_has_an_example() -> None:

@@ -2,11 +2,11 @@
 
 import pytest
 
-from master.core.agents.agents import RegisterAgent
-from master.core.agents.asked import Inverse
-from master.core.agents.inverse import AnswerInverseOffers
+from master.core.agents.inverse_offer_state import Inverse
+from master.core.agents.inverse_offers import AnswerInverseOffers
 from master.core.agents.maintenance import AGENTS_MAX, WINDOWS_MAX, EndWindow, ScheduleWindow
-from master.core.frameworks import FrameworkUnlinked, SubscribeFramework
+from master.core.agents.registration import RegisterAgent
+from master.core.frameworks.lifecycle import FrameworkUnlinked, SubscribeFramework
 from master.core.leadership import reconcile
 from master.core.offers.offers import AcceptOffers
 from master.core.reasons import Reason

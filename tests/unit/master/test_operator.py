@@ -6,18 +6,18 @@ from typing import Any
 
 import pytest
 
-from master.core.agents.absence import LiftGuard
-from master.core.agents.duty import ActivateAgent, DeactivateAgent, DeclareGone, DrainAgent
-from master.core.frameworks import TeardownFramework
-from master.core.holdings.reservations import ReserveByOperator
-from master.core.offers.policies import SetPolicy
-from master.core.once import ChangeOnce
+from master.core.agents.drain import ActivateAgent, DeactivateAgent, DeclareGone, DrainAgent
+from master.core.agents.failure_guard import LiftGuard
+from master.core.allocation.policies import SetPolicy
+from master.core.frameworks.lifecycle import TeardownFramework
+from master.core.idempotency import ChangeOnce
 from master.core.reasons import Reason
-from master.core.shares.quotas import SetQuota
-from master.core.shares.roles import SetWeight
-from master.core.tasks.tasks import KillByOperator
-from master.operator import Answers, AsOf, OperatorReceiver, page_of
-from master.probes import SilentMasterProbe
+from master.core.reservations.reserve import ReserveByOperator
+from master.core.roles.quotas import SetQuota
+from master.core.roles.weights import SetWeight
+from master.core.tasks.lifecycle import KillByOperator
+from master.metrics_hooks import SilentMasterProbe
+from master.rpc.operator_handlers import Answers, AsOf, OperatorReceiver, page_of
 from protocol.codecs.operator import decode_operator_message, encode_operator_message
 from protocol.errors import Fault, Malformed, NotLeader, TimedOut
 from protocol.messages.framework import Reserve

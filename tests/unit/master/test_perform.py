@@ -13,9 +13,9 @@ from master.core.effects import (
     SendOffers,
     SendUpdates,
 )
-from master.perform import ITEMS_MAX, Performer
-from master.probes import SilentMasterProbe
-from master.sessions import Sessions
+from master.metrics_hooks import SilentMasterProbe
+from master.rpc.effects import ITEMS_MAX, Performer
+from master.rpc.sessions import Sessions
 from protocol.messages.agent import (
     AcknowledgeStatuses,
     AgentRefused,

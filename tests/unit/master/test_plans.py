@@ -2,16 +2,16 @@
 
 from dataclasses import replace
 
-from master.core.agents.agents import RegisterAgent
-from master.core.draft import Said
-from master.core.frameworks import SubscribeFramework
+from master.core.agents.registration import RegisterAgent
+from master.core.allocation.demand import RequestResources
+from master.core.allocation.policies import SetPolicy
+from master.core.decision_builder import Said
+from master.core.frameworks.lifecycle import SubscribeFramework
 from master.core.machine import Command
 from master.core.offers.offers import AcceptOffers
-from master.core.offers.policies import SetPolicy
-from master.core.offers.requests import RequestResources
+from master.core.roles.quotas import SetQuota
+from master.core.roles.weights import SetWeight
 from master.core.settings import SECOND_NS
-from master.core.shares.quotas import SetQuota
-from master.core.shares.roles import SetWeight
 from master.core.snapshot import digest
 from protocol.messages.framework import Request, Want
 from protocol.messages.values import Quantity

@@ -6,9 +6,9 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from master.core.effects import TellRest
-from master.core.tasks.tasks import ReconcileTasks
-from master.portions import Portions
-from master.sessions import Sessions
+from master.core.tasks.lifecycle import ReconcileTasks
+from master.rpc.reconcile_pager import Portions
+from master.rpc.sessions import Sessions
 from protocol.errors import NotLeader
 from protocol.model.ids import FrameworkId
 from tests.unit.master.links import RecordedLink

@@ -6,7 +6,7 @@ from hypothesis import assume, given
 from hypothesis import strategies as st
 
 from master.allocator.allocate import Allotment, Claimant, Ledger, Standings, Supply
-from master.allocator.rations import Quota, Rations, guaranteed
+from master.allocator.quota_tracker import Quota, Rations, guaranteed
 from protocol.resources import Resources
 from tests.unit.master.test_allocate import Wishes, nobody
 

@@ -6,8 +6,8 @@ from master.codec import encode_batch
 from master.core import versions
 from master.core.events import AgentUnreachable, Batch, WeightSet
 from master.core.reasons import Reason
-from master.core.shares.roles import SetWeight
-from master.registrar import Registrar
+from master.core.roles.weights import SetWeight
+from master.state_machine import Registrar
 from protocol.errors import CorruptLog, NewerLog
 from protocol.support.decision import Refused
 from rlog.core.versions import Slowest, nobody

@@ -1,9 +1,9 @@
 """Calls that a scheduler makes again, as long as the leader remembers them."""
 
-from master.core.agents.agents import RegisterAgent
-from master.core.frameworks import SubscribeFramework
+from master.core.agents.registration import RegisterAgent
+from master.core.frameworks.call_dedup import MADE_MAX, CallMade
+from master.core.frameworks.lifecycle import SubscribeFramework
 from master.core.offers.offers import DeclineOffers
-from master.core.offers.repeats import MADE_MAX, CallMade
 from master.core.reasons import Reason
 from master.core.settings import SECOND_NS
 from protocol.messages.framework import Decline

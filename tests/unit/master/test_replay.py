@@ -9,25 +9,25 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from master.core import invariants
-from master.core.agents.agents import AgentUnlinked, RegisterAgent
-from master.core.frameworks import (
+from master.core.agents.registration import AgentUnlinked, RegisterAgent
+from master.core.allocation.demand import RequestResources
+from master.core.allocation.policies import SetPolicy
+from master.core.frameworks.lifecycle import (
     FrameworkUnlinked,
     LeaveFramework,
     SubscribeFramework,
     TeardownFramework,
 )
-from master.core.offers.interests import SetRoles
+from master.core.frameworks.update_roles import SetRoles
+from master.core.idempotency import ChangeOnce
 from master.core.offers.offers import AcceptOffers, DeclineOffers
-from master.core.offers.policies import SetPolicy
-from master.core.offers.requests import RequestResources
 from master.core.offers.transactions import ObserveCluster, TransactLaunches
-from master.core.once import ChangeOnce
+from master.core.roles.quotas import SetQuota
+from master.core.roles.weights import ReviveOffers, SetWeight, SuppressOffers
 from master.core.settings import DAY_NS, SECOND_NS, Settings
-from master.core.shares.quotas import SetQuota
-from master.core.shares.roles import ReviveOffers, SetWeight, SuppressOffers
 from master.core.snapshot import digest, dump, load
-from master.core.tasks.tasks import KillByOperator, KillTasks, ReconcileTasks
-from master.core.tasks.updates import AcknowledgeUpdates, UpdateStatuses
+from master.core.tasks.lifecycle import KillByOperator, KillTasks, ReconcileTasks
+from master.core.tasks.status_updates import AcknowledgeUpdates, UpdateStatuses
 from protocol.messages.framework import (
     Accept,
     Acknowledgement,

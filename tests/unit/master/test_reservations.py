@@ -1,14 +1,14 @@
 """Reservations under abuse: bounded in number, in size, and in what they cost everybody else."""
 
-from master.core.agents.agents import RegisterAgent
+from master.core.agents.registration import RegisterAgent
 from master.core.effects import SendOffers
-from master.core.frameworks import SubscribeFramework
-from master.core.holdings.bookings import SetBooking
-from master.core.holdings.holdings import PARTS_TOLD_MAX
-from master.core.holdings.operations import ReconcileOperations
-from master.core.holdings.reservations import ReserveByOperator
+from master.core.frameworks.lifecycle import SubscribeFramework
 from master.core.offers.offers import AcceptOffers
 from master.core.reasons import Reason
+from master.core.reservations.bookings import SetBooking
+from master.core.reservations.operations import ReconcileOperations
+from master.core.reservations.reserve import ReserveByOperator
+from master.core.reservations.tree import PARTS_TOLD_MAX
 from master.core.settings import SECOND_NS, Settings
 from master.core.snapshot import dump, load
 from protocol.codecs.framework import encode_framework_message

@@ -4,18 +4,18 @@ from dataclasses import replace
 
 import pytest
 
-from master.core.agents.agents import RegisterAgent
-from master.core.draft import Said
-from master.core.frameworks import SubscribeFramework
+from master.core.agents.registration import RegisterAgent
+from master.core.decision_builder import Said
+from master.core.frameworks.lifecycle import SubscribeFramework
 from master.core.leadership import reconcile
 from master.core.offers.offers import AcceptOffers
 from master.core.reasons import Reason
+from master.core.roles.quotas import SetQuota
 from master.core.settings import SECOND_NS, Settings
-from master.core.shares.quotas import SetQuota
 from master.core.snapshot import digest, dump, load
 from master.core.tasks.resizes import ResizeTask
-from master.core.tasks.updates import UpdateStatuses
-from master.core.view import view_tasks
+from master.core.tasks.status_updates import UpdateStatuses
+from master.core.views.listings import view_tasks
 from protocol.model.ids import AgentId, FrameworkId, TaskId, task_key
 from protocol.resources import parse_resources
 from protocol.support.decision import Refused

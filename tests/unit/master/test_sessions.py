@@ -1,6 +1,6 @@
 """Sessions: numbers of links, and who speaks for whom."""
 
-from master.sessions import Seats, Sessions
+from master.rpc.sessions import Seats, Sessions
 from protocol.model.ids import AgentId
 from tests.unit.master.links import RecordedLink
 

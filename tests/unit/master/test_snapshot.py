@@ -3,8 +3,8 @@
 import pytest
 
 from master.core import invariants
-from master.core.agents.agents import RegisterAgent
-from master.core.frameworks import SubscribeFramework
+from master.core.agents.registration import RegisterAgent
+from master.core.frameworks.lifecycle import SubscribeFramework
 from master.core.settings import SECOND_NS
 from master.core.snapshot import digest, dump, load
 from protocol.model.ids import FrameworkId

@@ -3,7 +3,7 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from master.allocator.sorter import SHARE_UNITS, Sorter
+from master.allocator.drf_sorter import SHARE_UNITS, Sorter
 
 TOTAL = {"cpus": 9_000, "mem": 18_000}
 

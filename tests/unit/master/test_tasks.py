@@ -5,16 +5,16 @@ from typing import Any
 
 import pytest
 
-from master.core.agents.agents import RegisterAgent
-from master.core.frameworks import SubscribeFramework
+from master.core.agents.registration import RegisterAgent
+from master.core.frameworks.lifecycle import SubscribeFramework
 from master.core.machine import Command
 from master.core.offers.offers import AcceptOffers, DeclineOffers
 from master.core.reasons import Reason
 from master.core.settings import SECOND_NS, Settings
-from master.core.tasks.tasks import KillTasks, ReconcileTasks
-from master.core.tasks.updates import AcknowledgeUpdates, UpdateStatuses
-from master.core.validity import weigh_description
-from master.core.view import view_tasks
+from master.core.tasks.lifecycle import KillTasks, ReconcileTasks
+from master.core.tasks.status_updates import AcknowledgeUpdates, UpdateStatuses
+from master.core.validation import weigh_description
+from master.core.views.listings import view_tasks
 from protocol.messages.framework import Accept, Acknowledgement, Decline, KillTask, LaunchTask
 from protocol.messages.values import (
     Check,

@@ -4,12 +4,12 @@ from dataclasses import replace
 
 import pytest
 
-from master.core.agents.agents import RegisterAgent
+from master.core.agents.registration import RegisterAgent
 from master.core.effects import SendAcknowledge
-from master.core.frameworks import SubscribeFramework, TeardownFramework
+from master.core.frameworks.lifecycle import SubscribeFramework, TeardownFramework
 from master.core.offers.offers import AcceptOffers
 from master.core.settings import SECOND_NS
-from master.core.tasks.updates import (
+from master.core.tasks.status_updates import (
     HISTORY_BYTES_MAX,
     HISTORY_MAX,
     PENDING_MAX,
@@ -18,7 +18,7 @@ from master.core.tasks.updates import (
     AcknowledgeUpdates,
     UpdateStatuses,
 )
-from master.core.validity import weigh_description
+from master.core.validation import weigh_description
 from protocol.messages.framework import Acknowledgement
 from protocol.messages.values import TaskState, Variable
 from protocol.model.ids import AgentId, FrameworkId, TaskId, task_key

@@ -2,22 +2,22 @@
 
 import pytest
 
-from master.core import view
-from master.core.agents.agents import RegisterAgent
-from master.core.frameworks import LeaveFramework, SubscribeFramework
-from master.core.holdings.bookings import SetBooking
-from master.core.holdings.reservations import ReserveByOperator
-from master.core.holdings.view import view_bookings, view_reservations
-from master.core.holdings.volumes import ChangeVolumeByOperator
+from master.core.agents.registration import RegisterAgent
+from master.core.allocation.policies import SetPolicy
+from master.core.frameworks.lifecycle import LeaveFramework, SubscribeFramework
 from master.core.machine import Command
 from master.core.offers.offers import AcceptOffers
-from master.core.offers.policies import SetPolicy
+from master.core.reservations.bookings import SetBooking
+from master.core.reservations.reserve import ReserveByOperator
+from master.core.reservations.view import view_bookings, view_reservations
+from master.core.reservations.volumes import ChangeVolumeByOperator
+from master.core.roles.quotas import SetQuota
+from master.core.roles.weights import SetWeight
 from master.core.settings import SECOND_NS
-from master.core.shares.quotas import SetQuota
-from master.core.shares.roles import SetWeight
-from master.core.tasks.tasks import KillTasks
-from master.core.tasks.updates import AcknowledgeUpdates, UpdateStatuses
-from master.core.totals import totals
+from master.core.tasks.lifecycle import KillTasks
+from master.core.tasks.status_updates import AcknowledgeUpdates, UpdateStatuses
+from master.core.views import listings
+from master.core.views.totals import totals
 from protocol.messages.framework import Acknowledgement, KillTask, Reserve
 from protocol.messages.operator import ChangeVolume
 from protocol.messages.values import Booking, TaskState
@@ -54,7 +54,7 @@ def leader_with_tasks() -> Leader:
 def test_agent_view_adds_up() -> None:
     leader = leader_with_tasks()
     leader.advance(SECOND_NS)
-    (agent,) = view.view_agents(leader.state)
+    (agent,) = listings.view_agents(leader.state)
     assert agent.state == "connected"
     assert agent.allocated == parse_resources("cpus:1;mem:1GiB")
     assert agent.offered == parse_resources("cpus:3;mem:7GiB")
@@ -64,16 +64,16 @@ def test_agent_view_adds_up() -> None:
 def test_framework_view_counts_live_tasks_and_offers() -> None:
     leader = leader_with_tasks()
     leader.advance(SECOND_NS)
-    (framework,) = view.view_frameworks(leader.state, is_all=False)
+    (framework,) = listings.view_frameworks(leader.state, is_all=False)
     assert (framework.name, framework.state) == ("shop", "connected")
-    assert (framework.tasks, framework.offers) == (1, len(view.view_offers(leader.state)))
+    assert (framework.tasks, framework.offers) == (1, len(listings.view_offers(leader.state)))
 
 
 def test_tasks_are_found_by_state_name_and_framework() -> None:
     state = leader_with_tasks().state
 
     def found(framework_id: str = "", task: str = "") -> list[str]:
-        tasks = view.view_tasks(state, is_all=False, framework_id=framework_id, task=task)
+        tasks = listings.view_tasks(state, is_all=False, framework_id=framework_id, task=task)
         return [each.status.task_id for each in tasks]
 
     assert found() == ["t1"]
@@ -81,11 +81,11 @@ def test_tasks_are_found_by_state_name_and_framework() -> None:
     assert found(task="fw-1/t2") == ["t2"]
     assert found(framework_id="fw-9") == []
     assert found(task="fw-9/t1") == []
-    assert len(view.view_tasks(state, is_all=True)) == 2
+    assert len(listings.view_tasks(state, is_all=True)) == 2
 
 
 def test_task_view_names_its_agent() -> None:
-    (task,) = view.view_tasks(leader_with_tasks().state, is_all=False)
+    (task,) = listings.view_tasks(leader_with_tasks().state, is_all=False)
     assert task.agent_address == "a1.example:7001"
     assert task.framework_name == "shop"
 
@@ -93,7 +93,7 @@ def test_task_view_names_its_agent() -> None:
 def test_roles_show_weight_and_dominant_share() -> None:
     leader = leader_with_tasks()
     leader.submit(SetWeight("spare", 3000))
-    spare, web = view.view_roles(leader.state)
+    spare, web = listings.view_roles(leader.state)
     assert (spare.role, spare.weight_milli, spare.frameworks) == ("spare", 3000, 0)
     assert (web.dominant_resource, web.dominant_share_millionths) == ("cpus", 250_000)
 
@@ -111,7 +111,7 @@ def test_roles_show_weight_and_dominant_share() -> None:
 def test_role_is_known_by_whatever_was_set_for_it(command: Command) -> None:
     leader = leader_with_tasks()
     assert not isinstance(leader.submit(command), Refused)
-    assert [role.role for role in view.view_roles(leader.state)] == ["ops", "web"]
+    assert [role.role for role in listings.view_roles(leader.state)] == ["ops", "web"]
 
 
 def test_totals_count_what_is_and_what_was() -> None:
@@ -129,13 +129,13 @@ def test_totals_count_what_is_and_what_was() -> None:
 def test_parents_have_what_all_below_them_have() -> None:
     leader = leader_with_tasks()
     leader.submit(SetWeight("eng/search/ads", 3000))
-    roles = [(role.role, role.weight_milli) for role in view.view_roles(leader.state)]
+    roles = [(role.role, role.weight_milli) for role in listings.view_roles(leader.state)]
     assert roles[:3] == [("eng", 1000), ("eng/search", 1000), ("eng/search/ads", 3000)]
 
 
 def test_views_do_not_change_with_the_state() -> None:
     leader = leader_with_tasks()
-    before = (totals(leader.state), view.view_roles(leader.state))
+    before = (totals(leader.state), listings.view_roles(leader.state))
     copies = repr(before)
     leader.submit(KillTasks(F1, (KillTask("t1"),)))
     leader.submit(UpdateStatuses(A1, (status(state=TaskState.KILLED, sequence=2),)))
@@ -147,21 +147,21 @@ def test_pages_put_together_are_the_whole_list() -> None:
     for number in range(5):
         leader.submit(RegisterAgent(registration(f"a{number}"), "p", number))
     seen: list[str] = []
-    while page := view.view_agents(leader.state, view.Page(seen[-1] if seen else "", 2)):
+    while page := listings.view_agents(leader.state, listings.Page(seen[-1] if seen else "", 2)):
         seen += [agent.agent_id for agent in page]
     assert seen == ["a0", "a1", "a2", "a3", "a4"]
 
 
 def test_pages_of_tasks_follow_their_launches() -> None:
     state = leader_with_tasks().state
-    first = view.view_tasks(state, is_all=True, page=view.Page("", 1))
-    second = view.view_tasks(state, is_all=True, page=view.Page(f"{1:020}", 1))
+    first = listings.view_tasks(state, is_all=True, page=listings.Page("", 1))
+    second = listings.view_tasks(state, is_all=True, page=listings.Page(f"{1:020}", 1))
     assert [each.status.task_id for each in (*first, *second)] == ["t1", "t2"]
 
 
 def test_page_after_no_number_of_a_launch_is_the_first() -> None:
     state = leader_with_tasks().state
-    assert len(view.view_tasks(state, is_all=True, page=view.Page("x", 9))) == 2
+    assert len(listings.view_tasks(state, is_all=True, page=listings.Page("x", 9))) == 2
 
 
 def test_totals_count_what_is_reserved_and_volumes_by_state() -> None:

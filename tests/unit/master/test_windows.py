@@ -6,8 +6,15 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from master.core.holdings.booked import ANNOUNCED, OPEN, OVER, WAITING, next_turn_ns, phase_of
-from master.core.holdings.windows import SECOND_NS, check_cron, window_at
+from master.core.reservations.booking_amounts import (
+    ANNOUNCED,
+    OPEN,
+    OVER,
+    WAITING,
+    next_turn_ns,
+    phase_of,
+)
+from master.core.reservations.booking_schedule import SECOND_NS, check_cron, window_at
 from protocol.messages.values import Booking
 
 HOUR_NS = 3600 * SECOND_NS

@@ -7,7 +7,7 @@ from typing import Any, TypeAlias
 from master.core import invariants
 from master.core.snapshot import digest
 from master.core.state import State
-from master.registrar import Registrar
+from master.state_machine import Registrar
 from rlog.kv import invariants as space_invariants
 from rlog.standalone.core import state as lone
 from rlog.standalone.state_machine import LoneRegistrar

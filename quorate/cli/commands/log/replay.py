@@ -6,14 +6,14 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Any
 
-from master.core.holdings.view import (
+from master.core.reservations.view import (
     view_bookings,
     view_operations,
     view_reservations,
     view_volumes,
 )
 from master.core.state import State
-from master.core.view import (
+from master.core.views.listings import (
     view_agents,
     view_frameworks,
     view_policies,

@@ -10,7 +10,7 @@ from master.core import snapshot as masters_snapshot
 from master.core.events import Batch
 from master.core.events import LeadershipTaken as MasterLed
 from master.core.state import State as MastersState
-from master.registrar import Registrar
+from master.state_machine import Registrar
 from protocol.errors import CorruptLog
 from protocol.support.decision import Refused
 from rlog.kv import invariants

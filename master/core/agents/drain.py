@@ -1,0 +1,278 @@
+"""Duty: agents that operators take out of service, empty, bring back, or give up for good."""
+
+from dataclasses import dataclass
+
+from master.core.agents.drain_safety import check_needed, check_volumes
+from master.core.agents.inverse_offers import ask_soon
+from master.core.agents.registration import discount, draft_removal, refusal_of_gone, refuse_gone
+from master.core.decision_builder import Draft, Outcome
+from master.core.effects import RefuseAgent
+from master.core.events import (
+    AgentActivated,
+    AgentDeactivated,
+    AgentDeclaredGone,
+    DrainBegun,
+)
+from master.core.leader_state import AgentDetached, AgentHandled
+from master.core.offers.offers import close_offers
+from master.core.reasons import Reason
+from master.core.records import Agent, Declaration, Drain, Task
+from master.core.settings import DAY_NS, SECOND_NS, Settings
+from master.core.state import State
+from master.core.tasks.lifecycle import want_dead
+from master.core.timers import AlarmKind
+from master.core.validation import check_duration, check_texts
+from protocol.messages.values import TaskReason
+from protocol.model.ids import AgentId
+from protocol.support.decision import Decision, Refused
+
+DEADLINE_MAX_NS = 30 * DAY_NS
+KILLS_MAX = 500  # ordered in one decision; an agent may have more tasks than an entry should hold
+
+
+@dataclass(frozen=True, slots=True)
+class DeactivateAgent:
+    """Offer nothing of the agent any more, though it were needed if `is_forced`.
+
+    `by` names the operator, as below.
+    """
+
+    agent_id: AgentId
+    by: str
+    is_forced: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class ActivateAgent:
+    """End a deactivation or a drain; kills that were ordered stand."""
+
+    agent_id: AgentId
+    by: str
+
+
+@dataclass(frozen=True, slots=True)
+class DrainAgent:
+    """Deactivate the agent, and kill its tasks once `deadline_ns` have passed.
+
+    `grace_ns` bounds each task's own grace (0: it does not); with `marks_gone` the agent is
+    declared gone when its last task has ended.
+    """
+
+    agent_id: AgentId
+    by: str
+    grace_ns: int = 0
+    deadline_ns: int = 0
+    marks_gone: bool = False
+    is_forced: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class DeclareGone:
+    """An agent that is away will not come back, and nothing runs there any more."""
+
+    agent_id: AgentId
+    by: str
+    is_forced: bool = False  # though there are volumes
+
+
+def decide_deactivate(
+    state: State, command: DeactivateAgent, now_ns: int, settings: Settings
+) -> Outcome:
+    """Refuses: UNKNOWN_AGENT, AGENT_GONE, BAD_NAME, AGENTS_NEEDED unless forced; AGENT_DRAINING
+    for one that does more.
+    """
+    agent = _find(state, command)
+    if isinstance(agent, Refused):
+        return agent
+    if agent.drain:
+        text = f"agent {agent.id} is being drained, and is offered to nobody already"
+        return Refused(Reason.AGENT_DRAINING, text)
+    if agent.is_deactivated:
+        return Decision()
+    was_needed = check_needed(state, (agent.id,), is_forced=command.is_forced)
+    if isinstance(was_needed, Refused):
+        return was_needed
+    draft = Draft(now_ns, settings)
+    draft.events.append(AgentDeactivated(agent.id, command.by, was_needed))
+    _close_all(draft, state, agent)
+    return draft.decision()
+
+
+def decide_activate(
+    state: State, command: ActivateAgent, now_ns: int, settings: Settings
+) -> Outcome:
+    """Refuses: UNKNOWN_AGENT, AGENT_GONE, BAD_NAME."""
+    agent = _find(state, command)
+    if isinstance(agent, Refused):
+        return agent
+    if agent.is_active:
+        return Decision()
+    draft = Draft(now_ns, settings)
+    draft.events.append(AgentActivated(agent.id, command.by))
+    ask_soon(draft, agent.id)
+    draft.touch(agent.id)
+    return draft.decision()
+
+
+def decide_drain(state: State, command: DrainAgent, now_ns: int, settings: Settings) -> Outcome:
+    """Begin to empty the agent, or go on under other terms.
+
+    Refuses: UNKNOWN_AGENT, AGENT_GONE, BAD_NAME, BAD_DURATION; AGENTS_NEEDED unless forced, and
+    VOLUMES_LOST for one that is to be marked as gone.
+    """
+    agent = _find(state, command)
+    if isinstance(agent, Refused):
+        return agent
+    refused = check_duration("kill grace", command.grace_ns, settings.grace_max_ns)
+    refused = refused or check_duration("deadline", command.deadline_ns, DEADLINE_MAX_NS)
+    if refused:
+        return refused
+    was_needed = check_needed(state, (agent.id,), is_forced=command.is_forced)
+    if isinstance(was_needed, Refused):
+        return was_needed
+    had_data = command.marks_gone and check_volumes(agent, is_forced=command.is_forced)
+    if isinstance(had_data, Refused):
+        return had_data
+    draft = Draft(now_ns, settings)
+    draft.events.append(
+        DrainBegun(
+            agent_id=agent.id,
+            by=command.by,
+            kill_ns=now_ns + command.deadline_ns,
+            grace_ns=command.grace_ns,
+            marks_gone=command.marks_gone,
+            is_forced=was_needed or had_data,
+        )
+    )
+    _close_all(draft, state, agent)
+    draft.alarm(AlarmKind.AGENT_DRAIN, (agent.id,), 0)
+    if command.deadline_ns:
+        ask_soon(draft, agent.id)
+    return draft.decision()
+
+
+def decide_gone(state: State, command: DeclareGone, now_ns: int, settings: Settings) -> Outcome:
+    """Tell that the agent's tasks are gone, forget it, and let it never return.
+
+    Refuses: UNKNOWN_AGENT, BAD_NAME, AGENT_CONNECTED for one that is plainly there, or may be;
+    VOLUMES_LOST unless forced.
+    """
+    if command.agent_id in state.gone:
+        return Decision()
+    agent = state.agents.get(command.agent_id)
+    if agent is None:
+        return _unknown(command.agent_id)
+    if refused := check_texts((("operator", command.by),)):
+        return refused
+    if agent.gone:
+        return Decision()
+    if agent.id in state.soft.agent_links:
+        text = (
+            f"agent {agent.id} is connected, and its tasks run: drain it, "
+            "and have it marked as gone when it is empty"
+        )
+        return Refused(Reason.AGENT_CONNECTED, text)
+    if (wait_ns := _time_to_return(state, agent, now_ns, settings)) > 0:
+        text = (
+            f"agent {agent.id} may be well: a new master leads, and agents have "
+            f"{-(-wait_ns // SECOND_NS)} s more to return to it; ask again then"
+        )
+        return Refused(Reason.AGENT_CONNECTED, text)
+    had_data = check_volumes(agent, is_forced=command.is_forced)
+    if isinstance(had_data, Refused):
+        return had_data
+    draft = Draft(now_ns, settings)
+    _draft_gone(draft, state, agent, command.by)
+    return draft.decision()
+
+
+def _time_to_return(state: State, agent: Agent, now_ns: int, settings: Settings) -> int:
+    """Return how much longer a new leader waits for an agent that it has not met."""
+    if agent.is_unreachable or agent.registered_ns >= state.taken_over_ns:
+        return 0
+    return state.taken_over_ns + settings.agent_timeout_ns - now_ns
+
+
+def ring_drain(draft: Draft, state: State, key: tuple[str, ...]) -> None:
+    """Kill what is left at the deadline, some of it at a time; see whether it was the last."""
+    agent = state.agents.get(AgentId(key[0]))
+    if agent is None or agent.drain is None:
+        return
+    drain = agent.drain
+    if not agent.tasks:
+        if drain.marks_gone and not agent.gone:
+            _draft_gone(draft, state, agent, drain.by)
+        return
+    if drain.kill_ns > draft.now_ns:
+        draft.alarm(AlarmKind.AGENT_DRAIN, key, drain.kill_ns - draft.now_ns)
+        return
+    killed = 0
+    for task_key in agent.tasks:
+        task = state.tasks[task_key]
+        grace_ns = _grace_of(task, drain)
+        if task.kill is None or task.kill.grace_ns != grace_ns:
+            if killed == KILLS_MAX:
+                draft.alarm(AlarmKind.AGENT_DRAIN, key, 0)
+                return
+            want_dead(draft, state, task, TaskReason.AGENT_DRAINING, grace_ns)
+            killed += 1
+
+
+def apply_agent_deactivated(state: State, event: AgentDeactivated) -> None:
+    state.agents[AgentId(event.agent_id)].is_deactivated = True
+
+
+def apply_agent_activated(state: State, event: AgentActivated) -> None:
+    agent = state.agents[AgentId(event.agent_id)]
+    agent.is_deactivated, agent.drain = False, None
+
+
+def apply_drain_begun(state: State, event: DrainBegun) -> None:
+    agent = state.agents[AgentId(event.agent_id)]
+    began_ns = agent.drain.began_ns if agent.drain else state.now_ns
+    agent.drain = Drain(event.by, began_ns, event.kill_ns, event.grace_ns, event.marks_gone)
+
+
+def apply_agent_declared_gone(state: State, event: AgentDeclaredGone) -> None:
+    agent = state.agents[AgentId(event.agent_id)]
+    assert not agent.gone
+    agent.gone = Declaration(event.by, state.now_ns)
+    if not agent.is_unreachable:
+        agent.is_unreachable, agent.unreachable_ns = True, state.now_ns
+        discount(state, agent)
+        state.soft.ledger = None
+
+
+def _draft_gone(draft: Draft, state: State, agent: Agent, by: str) -> None:
+    declaration = Declaration(by, draft.now_ns)
+    if agent.id in state.soft.agent_links:
+        refusal = refusal_of_gone(agent.id, declaration)
+        draft.soft.append(AgentDetached(agent.id))
+        draft.greetings.append(RefuseAgent(agent.id, refusal.reason.name, refusal.text))
+    draft.soft.append(AgentHandled(agent.id))
+    draft.events.append(AgentDeclaredGone(agent.id, by))
+    draft_removal(draft, state, agent, declaration)
+
+
+def _find(state: State, command: DeactivateAgent | ActivateAgent | DrainAgent) -> Agent | Refused:
+    if refused := check_texts((("operator", command.by),)):
+        return refused
+    agent = state.agents.get(command.agent_id)
+    if refused := refuse_gone(state, command.agent_id):
+        return refused
+    return agent or _unknown(command.agent_id)
+
+
+def _unknown(agent_id: str) -> Refused:
+    return Refused(Reason.UNKNOWN_AGENT, f"agent {agent_id[:140]!r} is not known")
+
+
+def _close_all(draft: Draft, state: State, agent: Agent) -> None:
+    offer_ids = tuple(state.soft.offers_by_agent.get(agent.id, ()))
+    close_offers(draft, state, offer_ids, is_told=True)
+
+
+def _grace_of(task: Task, drain: Drain) -> int:
+    """Return the grace of a kill: the task's own, or what the drain allows if that is less."""
+    own_ns = task.kill.grace_ns if task.kill else task.description.kill_grace_ns
+    return min(own_ns, drain.grace_ns) if own_ns and drain.grace_ns else own_ns or drain.grace_ns

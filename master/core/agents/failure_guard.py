@@ -1,0 +1,216 @@
+"""Absence: agents that have been silent for too long, and how many may be given up at once.
+
+One machine that dies is given up at once. Many that fall silent together are rather the network's
+fault, or the masters': giving them up would have every framework start replacements of what
+still runs, all at the same time. So they wait, and operators are told, until an operator lifts the
+guard or most are back; then the others have as long again to follow. Many are counted in the whole
+cluster and in each zone of it. One zone that falls silent as a whole is believed while the others
+are well.
+"""
+
+from collections.abc import Callable, Collection
+from dataclasses import dataclass
+
+from master.core.agents.registration import draft_removal, draft_unreachable
+from master.core.decision_builder import Draft, Outcome
+from master.core.effects import TellHeld
+from master.core.events import GuardLifted
+from master.core.leader_state import (
+    AgentHandled,
+    AgentOverdue,
+    AgentsHeld,
+    RemovalsCounted,
+    ZonesHeld,
+)
+from master.core.records import Agent, Zone
+from master.core.settings import DAY_NS, Settings
+from master.core.state import State
+from master.core.timers import AlarmKind
+from master.core.validation import check_duration, check_texts
+from protocol.messages.operator import GuardView, ZoneView
+from protocol.model.ids import AgentId
+
+LIFTED_MAX_NS = DAY_NS
+FRACTION_UNITS = 1000
+
+
+@dataclass(frozen=True, slots=True)
+class LiftGuard:
+    """An operator knows that the silent agents are gone: believe it of all for a while.
+
+    A duration of 0 puts the guard in place again.
+    """
+
+    by: str
+    duration_ns: int
+
+
+def decide_lift(state: State, command: LiftGuard, now_ns: int, settings: Settings) -> Outcome:
+    """Refuses: BAD_NAME, BAD_DURATION."""
+    refused = check_texts((("operator", command.by),)) or check_duration(
+        "time without the guard", command.duration_ns, LIFTED_MAX_NS
+    )
+    if refused:
+        return refused
+    draft = Draft(now_ns, settings)
+    draft.events.append(GuardLifted(command.by, now_ns + command.duration_ns))
+    if state.soft.overdue or state.soft.held:
+        draft.alarm(AlarmKind.ABSENCE, (), 0)
+    return draft.decision()
+
+
+def survey(
+    state: State, settings: Settings, now_ns: int, past: Collection[AgentId] = ()
+) -> tuple[Zone, ...]:
+    """Return how the cluster is as a whole, then each of its zones if agents name any.
+
+    Agents that operators drain are expected to go, and do not count; nor do those of the `past`.
+    """
+    counts: dict[str, list[int]] = {}
+    for agent in state.agents.values():
+        if agent.drain or agent.gone or agent.id in past:
+            continue
+        is_there = agent.id in state.soft.agent_links
+        is_old = agent.is_unreachable and agent.unreachable_ns < now_ns - settings.absence_window_ns
+        if is_there or not is_old:
+            count = counts.setdefault(_zone_of(agent, settings), [0, 0])
+            count[0] += 1
+            count[1] += not is_there
+    is_guarded = state.guard_lifted_ns <= now_ns
+    is_ailing = is_guarded and _is_ailing(counts, settings)
+    known, absent = (sum(count[each] for count in counts.values()) for each in (0, 1))
+    zones = [Zone("", known, absent, is_ailing, is_all=True)]
+    is_zoned = any(counts)  # has a name that is not empty
+    for name, (known, absent) in counts.items() if is_zoned else ():
+        is_part = absent >= settings.absent_min and not (name and absent == known)
+        is_held = is_guarded and is_part and _is_much(known, absent, settings)
+        zones.append(Zone(name, known, absent, is_ailing or is_held))
+    return tuple(zones)
+
+
+def held_of(zones: tuple[Zone, ...]) -> tuple[Zone, ...]:
+    """Return where nobody is given up: in the whole cluster, or in some of its zones."""
+    whole, *parts = zones
+    return (whole,) if whole.is_held else tuple(zone for zone in parts if zone.is_held)
+
+
+def view_guard(state: State, settings: Settings, now_ns: int) -> GuardView:
+    """Return what an operator is shown of the guard."""
+    zones = survey(state, settings, now_ns)
+    is_lifted = state.guard_lifted_ns > now_ns
+    return GuardView(
+        zones=tuple(ZoneView(z.name, z.known, z.absent, z.is_held, z.is_all) for z in zones),
+        waiting=len(state.soft.overdue),
+        lifted_until_ns=state.guard_lifted_ns if is_lifted else 0,
+    )
+
+
+def ring_silent(draft: Draft, state: State, key: tuple[str, ...]) -> None:
+    """Have an agent given up, in its turn."""
+    agent = state.agents.get(AgentId(key[0]))
+    if agent is not None and agent.id not in state.soft.agent_links and not agent.is_unreachable:
+        draft.soft.append(AgentOverdue(agent.id))
+        draft.alarm(AlarmKind.ABSENCE, (), 0)
+
+
+def ring_removal(draft: Draft, state: State, key: tuple[str, ...]) -> None:
+    """Have an unreachable agent forgotten, in its turn; one declared gone at once."""
+    agent = state.agents.get(AgentId(key[0]))
+    if agent is None or agent.id in state.soft.agent_links:
+        return
+    if agent.gone:
+        draft_removal(draft, state, agent)
+    else:
+        draft.soft.append(AgentOverdue(agent.id))
+        draft.alarm(AlarmKind.ABSENCE, (), 0)
+
+
+def ring_absence(draft: Draft, state: State, key: tuple[str, ...]) -> None:
+    """Give up as many of those that are overdue as may be now; say which zones are held."""
+    settings, soft = draft.settings, state.soft
+    held = held_of(survey(state, settings, draft.now_ns))
+    if [(each.is_all, each.name) for each in held] != [(z.is_all, z.name) for z in soft.held]:
+        draft.notices.append(TellHeld(held))
+    draft.soft.append(ZonesHeld(held))
+    counted_ns = soft.removals_counted_ns
+    for agent in _willing(draft, state, held):
+        counted_ns = max(counted_ns, draft.now_ns)
+        if counted_ns > draft.now_ns + settings.removal_interval_ns * (settings.removals_burst - 1):
+            draft.alarm(AlarmKind.ABSENCE, (), settings.removal_interval_ns)
+            break
+        if len(draft.events) >= settings.tick_events_max:
+            draft.alarm(AlarmKind.ABSENCE, (), 0)
+            break
+        give_up = draft_removal if agent.is_unreachable else draft_unreachable
+        if not give_up(draft, state, agent):
+            draft.alarm(AlarmKind.ABSENCE, (), 0)
+            break
+        counted_ns += settings.removal_interval_ns
+        draft.soft.append(AgentHandled(agent.id))
+    else:
+        if held:
+            draft.alarm(AlarmKind.ABSENCE, (), settings.absence_look_ns)
+    draft.soft.append(RemovalsCounted(counted_ns))
+
+
+def apply_guard_lifted(state: State, event: GuardLifted) -> None:
+    state.guard_lifted_ns = event.until_ns
+
+
+def _willing(draft: Draft, state: State, held: tuple[Zone, ...]) -> list[Agent]:
+    """Return the overdue agents that may be given up; who is held no more has as long again.
+
+    Who falls silent long after those that are held went by itself, and is judged without them.
+    """
+    settings, soft = draft.settings, state.soft
+    since_ns = draft.now_ns - settings.absence_window_ns
+    past = {each: None for each, held_ns in soft.overdue.items() if 0 < held_ns < since_ns}
+    lately = held_of(survey(state, settings, draft.now_ns, past)) if past else held
+    is_held, is_held_lately = (_guard_of(zones, settings) for zones in (held, lately))
+    willing: list[Agent] = []
+    newly: list[AgentId] = []
+    for agent_id, held_ns in soft.overdue.items():
+        agent = state.agents[agent_id]
+        if is_held(agent) and (held_ns or is_held_lately(agent)):
+            if not held_ns:
+                newly.append(agent_id)
+        elif held_ns and state.guard_lifted_ns <= draft.now_ns and not agent.drain:
+            kind = AlarmKind.AGENT_REMOVAL if agent.is_unreachable else AlarmKind.AGENT_SILENT
+            draft.alarm(kind, (agent_id,), settings.agent_timeout_ns)
+            draft.soft.append(AgentHandled(agent_id))
+        else:
+            willing.append(agent)
+    if newly:
+        draft.soft.append(AgentsHeld(tuple(newly), draft.now_ns))
+    return willing
+
+
+def _guard_of(held: tuple[Zone, ...], settings: Settings) -> Callable[[Agent], bool]:
+    """Return what says of an agent whether it is held; who is expected to go is not."""
+    is_all = any(zone.is_all for zone in held)
+    names = {zone.name: None for zone in held}
+    return lambda agent: not agent.drain and (is_all or _zone_of(agent, settings) in names)
+
+
+def _is_ailing(counts: dict[str, list[int]], settings: Settings) -> bool:
+    """Return whether too much of the cluster is absent to believe that all of it is dead.
+
+    One zone may go as a whole, since services are spread over zones just for that case. Where
+    nobody is left nobody could replace what ran either, so two are many there.
+    """
+    known, absent = (sum(count[each] for count in counts.values()) for each in (0, 1))
+    if absent == known:
+        return known > 1 and _is_much(known, absent, settings)
+    wholes = (known for name, (known, absent) in counts.items() if name and absent == known)
+    whole = max(wholes, default=0)
+    return absent >= settings.absent_min and _is_much(known - whole, absent - whole, settings)
+
+
+def _is_much(known: int, absent: int, settings: Settings) -> bool:
+    return absent * FRACTION_UNITS > known * settings.absent_milli_max
+
+
+def _zone_of(agent: Agent, settings: Settings) -> str:
+    """Return the zone by the agent's attribute; those without one are a zone together."""
+    found = (each.value for each in agent.attributes if each.name == settings.zone_attribute)
+    return next(found, "")

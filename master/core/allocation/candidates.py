@@ -1,0 +1,151 @@
+"""Wishes: what each framework would take of an agent, while one pass gives."""
+
+from collections.abc import Mapping
+from dataclasses import replace
+
+from master.allocator.allocate import Grant, Supply
+from master.allocator.demand import NOTHING, Demand, Want, take
+from master.core.allocation.demand_state import demand_of
+from master.core.allocation.eligibility import Obstacle, obstacle_of, refused_of
+from master.core.allocation.policies import policy_of
+from master.core.frameworks.filters import is_filtered
+from master.core.records import LENDING
+from master.core.reservations.volume_events import disk
+from master.core.settings import Settings
+from master.core.state import State
+from protocol.model.ids import AgentId, FrameworkId
+from protocol.resources import Resources, is_whole
+
+
+class Wishes:
+    """What frameworks have asked for and refused, and what is too little for anybody.
+
+    What the pass grants is taken off what they asked for here; the offers do so for good.
+    """
+
+    def __init__(self, state: State, settings: Settings, now_ns: int) -> None:
+        self.is_lending = False  # what is given may be taken back at any time
+        self._state = state
+        self._settings = settings
+        self._now_ns = now_ns
+        self._demands: dict[tuple[str, str], Demand] = {}  # not in the state yet
+        self._left: dict[tuple[str, str], list[int]] = {}
+        self._taken: tuple[int, int] = 0, 0  # of the part that was asked for last
+
+    def state_demand(self, framework_id: str, role: str, demand: Demand) -> list[int]:
+        """Let a demand count before it is in the state; return what is left of it, kept current."""
+        self._demands[framework_id, role] = demand
+        left = self._left[framework_id, role] = demand.left
+        return left
+
+    def part_for(
+        self, framework_id: str, role: str, supply: Supply, step: Mapping[str, int]
+    ) -> Supply | None:
+        demand = self._demands.get((framework_id, role)) or demand_of(
+            self._state, FrameworkId(framework_id), role
+        )
+        if demand is None:
+            may = self._may_offer(framework_id, role, supply)
+            return supply if may and not self.obstacle(framework_id, role, supply, None) else None
+        left = self._left.get((framework_id, role))
+        if left is None:
+            left = self._left[framework_id, role] = demand.left
+        taker = framework_id, role
+        most = self._part((demand, left), taker, supply, NOTHING)
+        if most is None or not self._may_offer(framework_id, role, most):
+            return None
+        return self._part((demand, left), taker, supply, step)
+
+    def grant(self, grant: Grant) -> None:
+        left = self._left.get((grant.framework_id, grant.role))
+        if left is not None:
+            place, count = self._taken
+            left[place] -= count
+
+    def is_refused(self, framework_id: str, role: str, part: Supply) -> bool:
+        """Whether the framework does not want so much of the agent now."""
+        known_as, agent_id = FrameworkId(framework_id), AgentId(part.agent_id)
+        if known_as not in self._state.soft.refusals:
+            return False
+        for name in (role, role + LENDING) if self.is_lending else (role,):
+            refused = refused_of(self._state, (known_as, name), agent_id, self._now_ns)
+            if refused is not None and refused.contains(part.everything + disk(part.volume_bytes)):
+                return True
+        return False
+
+    def is_worth_offering(self, resources: Resources) -> bool:
+        scalars, settings = resources.scalars, self._settings
+        return (
+            scalars.get("cpus", 0) >= settings.cpus_min
+            and scalars.get("mem", 0) >= settings.memory_bytes_min
+        )
+
+    def is_large_enough(self, role: str, resources: Resources) -> bool:
+        """Whether a role's policy lets so little be offered in it."""
+        if not self._state.policies:
+            return True
+        amounts = resources.quantities
+        least = policy_of(self._state, role).least
+        return all(amounts.get(name, 0) >= amount for name, amount in least.items())
+
+    def is_filtered(self, framework_id: str, role: str, supply: Supply) -> bool:
+        """Whether the framework cannot use this, as it said when it subscribed."""
+        filters = self._state.soft.filters.get(FrameworkId(framework_id))
+        if not filters:
+            return False
+        agent = self._state.agents[AgentId(supply.agent_id)]
+        return is_filtered(filters, role, agent, supply.everything)
+
+    def obstacle(
+        self, framework_id: str, role: str, supply: Supply, want: Want | None
+    ) -> Obstacle | None:
+        """Return why the agent is not for what the framework wants, or for one that never said."""
+        agent = self._state.agents[AgentId(supply.agent_id)]
+        taker, is_opened = (FrameworkId(framework_id), role), bool(supply.reserved)
+        return obstacle_of(self._state, self._settings, taker, agent, want, is_opened=is_opened)
+
+    def _may_offer(self, framework_id: str, role: str, supply: Supply) -> bool:
+        return (
+            not self.is_refused(framework_id, role, supply)
+            and self.is_large_enough(role, supply.everything)
+            and not self.is_filtered(framework_id, role, supply)
+        )
+
+    def _part(
+        self,
+        asked: tuple[Demand, list[int]],
+        taker: tuple[str, str],
+        supply: Supply,
+        step: Mapping[str, int],
+    ) -> Supply | None:
+        """Return what serves the first want that the agent can serve, but nothing too small.
+
+        What is reserved goes first: nobody else may have it.
+        """
+        (demand, left), (framework_id, role) = asked, taker
+        amounts = supply.everything.quantities
+
+        def may_serve(want: Want) -> bool:
+            return self.obstacle(framework_id, role, supply, want) is None
+
+        taken = take(demand.wants, left, may_serve, amounts, step)
+        if taken is None:
+            return None
+        self._taken = place, count = taken
+        caps = dict.fromkeys(amounts, 0)
+        for name, amount in demand.wants[place].amounts.items():
+            caps[name] = amounts[name] if is_whole(name) else count * amount
+        caps["cpus"] = max(caps["cpus"], self._settings.cpus_min)
+        caps["mem"] = max(caps["mem"], self._settings.memory_bytes_min)
+        for name, amount in policy_of(self._state, role).least.items():
+            caps[name] = max(caps.get(name, 0), amount)
+        if not supply.reserved:
+            return Supply(supply.agent_id, supply.resources.capped(caps))
+        stocks = []
+        for stock in supply.reserved:
+            part = stock.resources.capped(caps)
+            for name, amount in part.quantities.items():
+                caps[name] -= amount
+            if part or stock.volumes:
+                stocks.append(replace(stock, resources=part))
+        return Supply(supply.agent_id, supply.resources.capped(caps), tuple(stocks))

@@ -1,1 +1,0 @@
-"""Why somebody is offered nothing, and why a task is where it is."""

@@ -1,0 +1,57 @@
+"""Interests: a framework changes its roles and filters while it stays subscribed."""
+
+from dataclasses import dataclass
+
+from master.core.allocation.demand_state import InterestsKnown
+from master.core.allocation.dirty_agents import AllTouched
+from master.core.decision_builder import Draft, Outcome
+from master.core.events import RolesSet
+from master.core.frameworks.filters import check_filters
+from master.core.leader_state import RefusalsCleared
+from master.core.offers.offers import close_offers
+from master.core.settings import Settings
+from master.core.state import State, find_framework
+from master.core.validation import check_roles
+from protocol.messages.framework import OfferFilter
+from protocol.model.ids import FrameworkId
+from protocol.support.decision import Refused
+
+
+@dataclass(frozen=True, slots=True)
+class SetRoles:
+    """Be in these roles from now on, and offered there what these filters let through."""
+
+    framework_id: FrameworkId
+    roles: tuple[str, ...]
+    filters: tuple[OfferFilter, ...] = ()
+
+
+def decide_roles(state: State, command: SetRoles, now_ns: int, settings: Settings) -> Outcome:
+    """Take back what is offered in the roles that it leaves; all else that it has stays.
+
+    Refuses: UNKNOWN_FRAMEWORK, FRAMEWORK_REMOVED, BAD_ROLE, and what `check_filters` does.
+    """
+    framework = find_framework(state, command.framework_id)
+    if isinstance(framework, Refused):
+        return framework
+    roles = tuple(dict.fromkeys(command.roles))
+    if refused := check_roles(roles) or check_filters(command.filters, roles):
+        return refused
+    draft = Draft(now_ns, settings)
+    left = tuple(role for role in framework.roles if role not in roles)
+    offer_ids = state.soft.offers_by_framework.get(framework.id, ())
+    void = [each for each in offer_ids if state.soft.offers[each].role in left]
+    close_offers(draft, state, void, is_told=True)
+    if roles != framework.roles:
+        draft.events.append(RolesSet(framework.id, roles))
+    draft.soft.append(RefusalsCleared(framework.id, left))
+    draft.soft.append(InterestsKnown(framework.id, command.filters, left))
+    draft.soft.append(AllTouched(now_ns + settings.allocation_delay_ns))
+    return draft.decision()
+
+
+def apply_roles_set(state: State, event: RolesSet) -> None:
+    state.soft.ledger = None
+    framework = state.frameworks[FrameworkId(event.framework_id)]
+    framework.roles = event.roles
+    framework.suppressed = tuple(role for role in framework.suppressed if role in event.roles)

@@ -1,0 +1,48 @@
+"""Changes of operators: the log says whose they are, and each is made once for its token."""
+
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from typing import Any
+
+from master.core.answers import Answer, remember
+from master.core.decision_builder import Outcome, Said
+from master.core.events import ChangeAnswered
+from master.core.reasons import Reason
+from master.core.state import State
+from master.core.validation import check_texts
+from protocol.model.ids import check_id
+from protocol.support.decision import Decision, Refused
+
+
+@dataclass(frozen=True, slots=True)
+class ChangeOnce:
+    """What an operator wants, under a token that nothing else is ever asked for under, or none."""
+
+    token: str
+    change: Any  # any other command of the machine
+    by: str = ""
+
+
+def decide_once(state: State, command: ChangeOnce, decide: Callable[[Any], Outcome]) -> Outcome:
+    """Answer as before, or have the change decided.
+
+    What changes nothing is not remembered: asked for again, it is decided anew.
+    Refuses: BAD_ID, and what the change itself does.
+    """
+    if command.token and (fault := check_id(command.token)):
+        return Refused(Reason.BAD_ID, f"token {command.token[:140]!r}: {fault}")
+    if refused := check_texts((("operator", command.by),)):
+        return refused
+    if known := state.answers.get(command.token):
+        return Decision(reply=Said(known.text))
+    outcome = decide(command.change)
+    if isinstance(outcome, Refused) or not outcome.events:
+        return outcome
+    text = outcome.reply.text if isinstance(outcome.reply, Said) else ""
+    answered = ChangeAnswered(command.token, text, command.by)
+    return replace(outcome, events=(*outcome.events, answered))
+
+
+def apply_change_answered(state: State, event: ChangeAnswered) -> None:
+    if event.token:
+        remember(state.answers, event.token, Answer(event.text, state.now_ns))

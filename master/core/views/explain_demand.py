@@ -1,0 +1,62 @@
+"""Shortages: what stands between a framework and what it has asked for."""
+
+from collections.abc import Iterator
+
+from master.allocator.demand import Demand, Want
+from master.core.allocation.eligibility import Taker, obstacle_of
+from master.core.settings import Settings
+from master.core.state import State
+from protocol.constraints import format_constraints
+from protocol.messages.operator import Finding
+from protocol.model.quantities import format_quantities
+from protocol.support.text import count_of
+
+WANTS_NAMED_MAX = 5
+
+
+def explain_demand(
+    state: State, settings: Settings, taker: Taker, demand: Demand
+) -> Iterator[Finding]:
+    """Say what is asked for, what of it is offered, and what no agent has."""
+    _, role = taker
+    pairs = [
+        (want, count, left)
+        for (want, count), left in zip(demand.all_left, demand.left, strict=True)
+        if count
+    ]
+    if not pairs:
+        yield Finding(role, "WANTS_NOTHING", "it has asked for nothing in this role")
+    for want, count, left in pairs[:WANTS_NAMED_MAX]:
+        tasks = count_of(count, "task")
+        offered = "offered it" if not left else f"{left} not offered it yet"
+        yield Finding(role, "DEMAND", f"it asks for {tasks} of {describe_want(want)}: {offered}")
+    for want, _, left in pairs[:WANTS_NAMED_MAX]:
+        if left and (text := find_shortage(state, settings, taker, want)):
+            yield Finding(role, "SHORTAGE", text)
+
+
+def find_shortage(state: State, settings: Settings, taker: Taker, want: Want) -> str:
+    """Return what no agent can give that a task needs, empty when one can.
+
+    What is lent or kept for others counts as free here: it may come back.
+    """
+    agents = [state.agents[agent_id] for agent_id in state.soft.agent_links]
+    admitted = [each for each in agents if obstacle_of(state, settings, taker, each, want) is None]
+    if not admitted:
+        where = f" with {format_constraints(want.constraints)}" if want.constraints else ""
+        return f"no agent offers resources{where}"
+    free = [(each.total - each.allocated).quantities for each in admitted]
+    if any(want.fits(amounts) for amounts in free):
+        return ""
+    for name, amount in want.amounts.items():
+        most = max(amounts.get(name, 0) for amounts in free)
+        if most < amount:
+            wanted, found = (format_quantities({name: each}) for each in (amount, most))
+            return f"no agent offers {wanted} (the most is {found.partition(':')[2]})"
+    return f"no agent offers all of {format_quantities(want.amounts)} at once"
+
+
+def describe_want(want: Want) -> str:
+    """Return a task's size, and where it may be."""
+    where = f" ({format_constraints(want.constraints)})" if want.constraints else ""
+    return f"{format_quantities(want.amounts)}{where}"

@@ -1,0 +1,315 @@
+"""Explaining: why a framework or a role is, or is not, offered anything."""
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+
+from master.allocator.allocate import Ledger, Supply
+from master.allocator.demand import Want
+from master.allocator.drf_sorter import SHARE_UNITS, Sorter
+from master.allocator.quota_tracker import Quota, Rations
+from master.allocator.role_tree import HERE, WEIGHT_MILLI, is_within, lineage, sum_up
+from master.core.allocation.candidates import Wishes
+from master.core.allocation.cycle import standings, supply_of
+from master.core.allocation.demand_state import back_off_of, demand_of
+from master.core.allocation.eligibility import Obstacle
+from master.core.allocation.policies import policy_of
+from master.core.allocation.regions import region_of
+from master.core.allocation.scarce import scarce_of
+from master.core.frameworks.filters import describe_filters
+from master.core.records import Agent, Framework
+from master.core.roles.revocable import explain_lending
+from master.core.roles.revocable_pool import takes_only_lent
+from master.core.settings import Settings
+from master.core.state import State, charged_by_role, free_of
+from master.core.validation import format_duration
+from master.core.views.explain_demand import explain_demand
+from master.core.views.explain_task import explain_task, find_launch
+from protocol.constraints import format_constraints
+from protocol.messages.operator import Explain, Finding
+from protocol.model.ids import FrameworkId, TaskId
+from protocol.model.quantities import format_quantities
+from protocol.resources import sum_resources
+from protocol.support.text import count_of
+
+EXAMPLES_MAX = 3
+NAMED_MAX = 5  # roles or frameworks that are named as served earlier
+SECOND_NS = 1_000_000_000
+
+
+def explain(
+    settings: Settings, state: State, question: Explain, now_ns: int
+) -> tuple[Finding, ...]:
+    """Return what stands in the way of a framework's roles, or how a role stands.
+
+    Of a task: what became of it, and what it waits for. Nothing is found of a framework or a task
+    that is not known.
+    """
+    if question.task_id:
+        task = find_launch(state, FrameworkId(question.framework_id), TaskId(question.task_id))
+        return () if task is None else tuple(explain_task(state, task, now_ns))
+    explainer = _Explainer(state, settings, now_ns)
+    if not question.framework_id:
+        return tuple(explainer.explain_role(question.role))
+    framework = state.frameworks.get(FrameworkId(question.framework_id))
+    return () if framework is None else tuple(explainer.explain_framework(framework))
+
+
+@dataclass(frozen=True, slots=True)
+class _Reason:
+    code: str
+    text: str
+
+
+class _Explainer:
+    def __init__(self, state: State, settings: Settings, now_ns: int) -> None:
+        self._state, self._now_ns = state, now_ns
+        self._taking_part = standings(state, settings.fairness_excludes)
+        self._order = Ledger(self._taking_part).order()
+        self._wishes = Wishes(state, settings, now_ns)
+        self._rations = Rations(state.quotas, charged_by_role(state), state.capacity)
+        self._settings = settings
+
+    def explain_framework(self, framework: Framework) -> Iterator[Finding]:
+        name = framework.id
+        if framework.is_removed:
+            yield Finding(name, "REMOVED", f"it was removed: {framework.removal}")
+            return
+        if framework.has_left:
+            yield Finding(name, "LEFT", "its scheduler has left for good; it ends with its tasks")
+            return
+        if not self._state.soft.is_leading:
+            yield from self._explain_leaderless(name)
+        elif framework.id not in self._state.soft.framework_links:
+            yield Finding(name, "NOT_CONNECTED", "its scheduler is not connected to the leader")
+            return
+        if held := len(self._state.soft.offers_by_framework.get(framework.id, ())):
+            text = f"it holds {count_of(held, 'offer')} that it has not answered"
+            yield Finding(name, "OFFERS_OPEN", text)
+        for role in framework.roles:
+            if role in framework.suppressed:
+                text = "it wants no offers in this role until it revives them"
+                yield Finding(role, "SUPPRESSED", text)
+                continue
+            if policy_of(self._state, role).is_open:
+                yield self._explain_open(role)
+                continue
+            yield from self._explain_reclaims(role)
+            yield from self._explain_back_off(framework.id, role)
+            demand = demand_of(self._state, framework.id, role)
+            if demand is not None:
+                taker = framework.id, role
+                yield from explain_demand(self._state, self._settings, taker, demand)
+            yield from explain_lending(self._state, framework.id, role)
+            if takes_only_lent(self._state, framework.id):
+                continue
+            yield from self._explain_turn(role)
+            yield from self._explain_rank(framework.id, role)
+            yield from self._explain_quota(role)
+            yield from self._explain_agents(framework.id, role)
+
+    def _explain_leaderless(self, about: str) -> Iterator[Finding]:
+        text = "nobody leads the masters: nothing is offered or launched until one does"
+        yield Finding(about, "NO_LEADER", text)
+
+    def explain_role(self, role: str) -> Iterator[Finding]:
+        inside = [
+            each
+            for each in self._state.frameworks.values()
+            if not each.is_removed and any(role in lineage(mine) for mine in each.roles)
+        ]
+        text = f"{count_of(len(inside), 'framework')} in it or below it"
+        yield Finding(role, "FRAMEWORKS", text, len(inside), _named(each.id for each in inside))
+        wanting = {claim.role for claim in self._taking_part.claimants}
+        if not self._state.soft.is_leading:
+            yield from self._explain_leaderless(role)
+        elif not any(role in lineage(each) for each in wanting):
+            yield Finding(role, "NOBODY_WANTS", "none of them is connected and wants offers in it")
+        elif policy_of(self._state, role).is_open:
+            yield self._explain_open(role)
+        elif role in wanting:
+            yield from self._explain_turn(role)
+        yield from self._explain_quota(role)
+
+    def _explain_open(self, role: str) -> Finding:
+        text = "only what is reserved for it is offered: its frameworks make transactions"
+        return Finding(role, "OPEN", text)
+
+    def _explain_turn(self, role: str) -> Iterator[Finding]:
+        """Say how many roles are served before this one, and what decides that."""
+        order = list(dict.fromkeys(each for each, _ in self._order))
+        if role not in order:
+            return
+        place = order.index(role) + 1
+        before = order[: place - 1]
+        text = f"number {place} of {len(order)} roles to be served, {self._shares_of(role, order)}"
+        yield Finding(role, "TURN", text, len(before), _named(before, NAMED_MAX))
+
+    def _shares_of(self, role: str, order: list[str]) -> str:
+        """Return what the role has over its weight, and each branch that it goes by before."""
+        held, weights = self._taking_part.held, self._taking_part.weights_milli
+        sums = sum_up(held)
+        shares = Sorter(self._taking_part.total)
+        for branch in lineage(role):
+            shares.add(branch, sums.get(branch, {}), weights.get(branch, WEIGHT_MILLI))
+        branches = {branch: branch for branch in lineage(role)}
+        if any(other != role and is_within(other, role) for other in order):
+            shares.add(HERE, held.get(role, {}), WEIGHT_MILLI)
+            branches[HERE] = "its own frameworks"
+        told = {name: f"{100 * shares.share_of(name) / SHARE_UNITS:.1f}%" for name in branches}
+        if len(told) == 1:
+            return f"at {told[role]} over its weight"
+        return "over weights: " + ", ".join(f"{branches[name]} at {told[name]}" for name in told)
+
+    def _explain_reclaims(self, role: str) -> Iterator[Finding]:
+        found = [key for key, each in self._state.soft.reclaims.items() if each.role == role]
+        if found:
+            text = f"{count_of(len(found), 'task')} of others asked back for it: {found[0]}"
+            more = ", …" if len(found) > 1 else ""
+            yield Finding(role, "RECLAIMING", text + more)
+
+    def _explain_back_off(self, framework_id: FrameworkId, role: str) -> Iterator[Finding]:
+        back_off = back_off_of(self._state, framework_id, role)
+        if back_off is not None and back_off.is_paused:
+            seconds = -(-(back_off.until_ns - self._state.now_ns) // SECOND_NS)
+            text = (
+                f"backed off: {back_off.rounds} times in a row it used nothing of what it was "
+                f"offered; nothing is for {max(1, seconds)} s more"
+            )
+            yield Finding(role, "BACKED_OFF", text)
+
+    def _explain_rank(self, framework_id: str, role: str) -> Iterator[Finding]:
+        """Say who in the role is served earlier."""
+        order = [each for of_role, each in self._order if of_role == role]
+        if framework_id in order and len(order) > 1:
+            place = order.index(framework_id) + 1
+            text = f"number {place} of {len(order)} frameworks in the role"
+            before = order[: place - 1]
+            yield Finding(role, "RANK", text, len(before), _named(before, NAMED_MAX))
+
+    def _explain_quota(self, role: str) -> Iterator[Finding]:
+        for branch in lineage(role):
+            quota = self._state.quotas.get(branch)
+            if quota is not None:
+                yield from self._explain_limit(branch, quota)
+        if owed := {name: amount for name, amount in self._rations.owed(role).items() if amount}:
+            text = f"it goes first: it lacks {format_quantities(owed)} of what it is guaranteed"
+            yield Finding(role, "GUARANTEED", text)
+
+    def _explain_limit(self, branch: str, quota: Quota) -> Iterator[Finding]:
+        held = self._rations.held(branch)
+        for name, limit in sorted(quota.limit.items()):
+            has = held.get(name, 0)
+            is_reached = has >= limit
+            text = (
+                f"{branch} has {format_quantities({name: has})} of its limit of "
+                f"{format_quantities({name: limit})}"
+            )
+            yield Finding(branch, "LIMIT_REACHED" if is_reached else "LIMIT", text)
+
+    def _explain_agents(self, framework_id: str, role: str) -> Iterator[Finding]:
+        """Say of every agent why it is not offered now, those of one reason together."""
+        found: dict[_Reason, list[str]] = {}
+        for agent in self._state.agents.values():
+            found.setdefault(self._reason_of(agent, framework_id, role), []).append(agent.id)
+        for reason, agents in sorted(found.items(), key=lambda item: -len(item[1])):
+            yield Finding(role, reason.code, reason.text, len(agents), _named(agents))
+
+    def _reason_of(self, agent: Agent, framework_id: str, role: str) -> _Reason:
+        state = self._state
+        if agent.is_unreachable:
+            return _Reason("UNREACHABLE", "unreachable")
+        if agent.id not in state.soft.agent_links and state.soft.is_leading:
+            return _Reason("NOT_LINKED", "not connected to the leader")
+        if not agent.is_active:
+            return _Reason("NOT_ACTIVE", "deactivated or drained by an operator")
+        supply = supply_of(state, agent)
+        free = supply.resources
+        own = tuple(stock for stock in supply.reserved if is_within(role, stock.role))
+        if not own and not self._wishes.is_worth_offering(free):
+            holders = [
+                offer.framework_id
+                for each in state.soft.offers_by_agent.get(agent.id, ())
+                if not (offer := state.soft.offers[each]).is_revocable
+            ]
+            if framework_id in holders:
+                return _Reason("OFFERED_TO_IT", "offered to it already")
+            if holders:
+                return _Reason("OFFERED", "offered to others, who have not answered")
+            if supply.reserved:
+                return _Reason("RESERVED", "free only where it is reserved for other roles")
+            return _Reason("IN_USE", f"in use but for less than {self._smallest()}")
+        caps: Mapping[str, int] = {}
+        if state.quotas:
+            caps = self._rations.caps(role, free.quantities, is_owed=False)
+        supply = Supply(agent.id, free.capped(caps), own)
+        if not own and not self._wishes.is_worth_offering(supply.resources):
+            return _Reason("KEPT_BY_QUOTAS", "kept back by quotas: limits, or others' guarantees")
+        back_off = back_off_of(state, FrameworkId(framework_id), role)
+        if back_off is not None and back_off.is_paused:
+            return _Reason("BACKED_OFF", "free, but it is backed off")
+        if unfit := self._unfit(agent, framework_id, role, supply):
+            return unfit
+        if self._wishes.part_for(framework_id, role, supply, {}) is None:
+            refusal = state.soft.refusals.get(FrameworkId(framework_id), {}).get((role, agent.id))
+            if refusal is None:  # what quotas leave is too little for what it asks for
+                return _Reason("KEPT_BY_QUOTAS", "kept back by quotas: limits, or guarantees")
+            seconds = max(1, (refusal.until_ns - self._now_ns) // SECOND_NS)
+            limit = format_duration(_rounded(seconds) * SECOND_NS)
+            return _Reason("REFUSED", f"refused by it for up to {limit} more; a revive ends that")
+        return _Reason("FREE", "free: offered in its turn")
+
+    def _unfit(self, agent: Agent, framework_id: str, role: str, supply: Supply) -> _Reason | None:
+        """Return why it is not what the framework, or its role, takes."""
+        demand = demand_of(self._state, FrameworkId(framework_id), role)
+        wants: list[Want | None] = [None]
+        if demand is not None:
+            pairs = zip(demand.wants, demand.left, strict=True)
+            wants = [want for want, left in pairs if left]
+        if not wants:
+            text = "free: it has all it asked for, or asked for nothing"
+            return _Reason("NOT_NEEDED", text)
+        found = [self._wishes.obstacle(framework_id, role, supply, want) for want in wants]
+        if found[0] and all(found):
+            return self._describe(found[0], agent, (framework_id, role), wants[0])
+        fitting = [want for want, obstacle in zip(wants, found, strict=True) if not obstacle]
+        own = sum_resources(stock.resources for stock in supply.reserved)
+        free = (free_of(self._state, agent) + own).quantities
+        if fitting[0] and not any(want and want.fits(free) for want in fitting):
+            least = format_quantities(fitting[0].amounts)
+            return _Reason("TOO_SMALL", f"with less free than {least}")
+        if self._wishes.is_filtered(framework_id, role, supply):
+            return self._describe(Obstacle.FILTERED, agent, (framework_id, role), None)
+        if not self._wishes.is_large_enough(role, supply.resources):
+            least = format_quantities(policy_of(self._state, role).least)
+            return _Reason("BELOW_LEAST", f"with less free than the role is offered: {least}")
+        return None
+
+    def _describe(
+        self, obstacle: Obstacle, agent: Agent, taker: tuple[str, str], want: Want | None
+    ) -> _Reason:
+        framework_id, role = taker
+        match obstacle:
+            case Obstacle.SCARCE:
+                names = " or ".join(scarce_of(agent, self._settings.scarce_resources))
+                text = f"kept for those who ask for their {names}"
+            case Obstacle.CONSTRAINED:
+                text = f"not {format_constraints(want.constraints if want else ())}"
+            case Obstacle.OTHER_REGION:
+                text = f"in region {region_of(agent)}, and it did not say that it knows of regions"
+            case Obstacle.FILTERED:
+                filters = self._state.soft.filters[FrameworkId(framework_id)]
+                text = f"not what it said it can use: {describe_filters(filters, role)}"
+        return _Reason(obstacle.name, text)
+
+    def _smallest(self) -> str:
+        settings = self._settings
+        return format_quantities({"cpus": settings.cpus_min, "mem": settings.memory_bytes_min})
+
+
+def _rounded(seconds: int) -> int:
+    """Return at least so many: few different ones, so that agents group."""
+    return next((step for step in (1, 5, 15, 60, 300, 3600, 86_400) if seconds <= step), seconds)
+
+
+def _named(names: Iterator[str] | list[str], most: int = EXAMPLES_MAX) -> tuple[str, ...]:
+    return tuple(name for _, name in zip(range(most), names, strict=False))

@@ -1,0 +1,352 @@
+"""What operators ask: views at a proven point of the log, and the few things they change."""
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
+from functools import partial
+from typing import Any, Protocol, TypeAlias
+
+from master.core import idempotency
+from master.core.agents.drain_safety import need_of
+from master.core.decision_builder import Said
+from master.core.machine import Command
+from master.core.reservations.view import (
+    view_bookings,
+    view_operations,
+    view_reservations,
+    view_volumes,
+)
+from master.core.state import State
+from master.core.views import listings as view
+from master.metrics_hooks import MasterProbe
+from master.rpc.operator_commands import command_of
+from master.rpc.sessions import Link
+from protocol.codecs.operator import decode_operator_message, encode_operator_message
+from protocol.errors import Fault, Malformed
+from protocol.messages.link import Leader
+from protocol.messages.operator import (
+    Agents,
+    AskMember,
+    Bookings,
+    ChangeOnce,
+    Done,
+    Explain,
+    Explanation,
+    Failed,
+    Finding,
+    Frameworks,
+    GuardView,
+    ListAgents,
+    ListBookings,
+    ListFrameworks,
+    ListOffers,
+    ListOperations,
+    ListPolicies,
+    ListQuotas,
+    ListReservations,
+    ListRoles,
+    ListTasks,
+    ListVolumes,
+    ListWindows,
+    OfferList,
+    Operations,
+    OperatorMessage,
+    Policies,
+    Quotas,
+    Reservations,
+    Roles,
+    ShowGuard,
+    ShowNeed,
+    Tasks,
+    ToldByMember,
+    Volumes,
+    Windows,
+)
+from protocol.model.ids import AgentId
+from protocol.model.operator_calls import Change
+from protocol.support.decision import Refused
+from protocol.views import List, Look
+from rlog.admin.handlers import LogDesk, LogQuestion, failed
+from rlog.apply.replies import Outcome, Submit, reason_of
+
+PAGE_ITEMS_MAX = 1000
+ENVELOPE_BYTES = 1024  # around an answer: a master's name and some numbers
+
+Page: TypeAlias = (
+    Agents
+    | Frameworks
+    | Tasks
+    | OfferList
+    | Roles
+    | Quotas
+    | Policies
+    | Reservations
+    | Volumes
+    | Windows
+    | Bookings
+    | Operations
+)
+
+
+class Asker(Protocol):
+    """Takes an answer of at most so many bytes."""
+
+    @property
+    def payload_bytes_max(self) -> int: ...
+    def send(self, payload: bytes, epoch: int = 0) -> None: ...
+
+
+class Query(Protocol):
+    """`rlog.apply.loop.Loop.query`."""
+
+    def __call__(
+        self, view: Callable[[State], Sequence[Any]], done: Callable[[Sequence[Any] | Fault], None]
+    ) -> None: ...
+
+
+@dataclass(frozen=True, slots=True)
+class AsOf:
+    """Which master knew something, and when: at which entry, written when."""
+
+    master: str
+    index: int
+    stamp_ns: int
+
+
+@dataclass(frozen=True, slots=True)
+class Answers:
+    """How questions are answered that are about more than the state."""
+
+    explain: Callable[[State, Explain], Sequence[Finding]]
+    plan: Callable[[State, Command], Outcome]  # what a command would lead to
+    guard: Callable[[State], GuardView]
+    look: Query  # at what is known here, though it may be old
+    as_of: Callable[[], AsOf]
+    now_ns: Callable[[], int]  # the log's time stands still while nothing happens
+    excludes: frozenset[str] = frozenset()  # resources that fairness leaves out
+
+
+class OperatorReceiver:
+    """Receives from operators' tools; every request is answered under its own number."""
+
+    def __init__(
+        self,
+        submit: Submit[Command],
+        query: Query,
+        desk: LogDesk,
+        answers: Answers,
+        probe: MasterProbe,
+    ) -> None:
+        self._submit = submit
+        self._query = query
+        self._desk = desk
+        self._answers = answers
+        self._probe = probe
+
+    def connected(self, peer: Link) -> None:
+        return
+
+    def disconnected(self, peer: Link, reason: str) -> None:
+        self._desk.forget(peer)
+
+    def leader_changed(self, peer: Link, leader: Leader) -> None:
+        raise Malformed("an operator does not know who leads")
+
+    def received(self, peer: Link, payload: bytes, epoch: int) -> None:
+        """Take one request. Raises: Malformed."""
+        request = decode_operator_message(payload)
+        self._probe.received(type(request).__name__)
+        match request:
+            case _ if isinstance(request, Look):
+                self._show(peer, request, self._query)
+            case AskMember():
+                self._show_as_known(peer, request)
+            case _ if isinstance(request, Change):
+                self._change(peer, request)
+            case ChangeOnce():
+                self._change(peer, _change_in(request), request.token)
+            case _ if isinstance(request, LogQuestion):
+                self._desk.answer(request, peer, partial(_send, peer))
+            case _:
+                raise Malformed(f"{type(request).__name__} to a master")
+
+    def _show_as_known(self, peer: Link, request: AskMember) -> None:
+        """Answer with what is applied here. Raises: Malformed."""
+        question = decode_operator_message(request.question)
+        if not isinstance(question, Look):
+            raise Malformed(f"{type(question).__name__} is for the leading master")
+        self._show(_Envelope(peer, request.call, self._answers.as_of), question, self._answers.look)
+
+    def _show(self, peer: Asker, request: Look, query: Query) -> None:
+        match request:
+            case Explain():
+                self._answer_why(peer, request, query)
+            case ShowGuard():
+                self._answer_guard(peer, request, query)
+            case ShowNeed():
+                self._answer_need(peer, request, query)
+            case _:
+                self._answer_list(peer, request, query)
+
+    def _answer_list(self, peer: Asker, request: List, query: Query) -> None:
+        def answer(views: Sequence[Any] | Fault) -> None:
+            if isinstance(views, Fault):
+                _send(peer, _failed(request.call, views))
+            else:
+                _send_page(peer, request, views)
+
+        excludes, now_ns = self._answers.excludes, self._answers.now_ns
+        query(lambda state: list_views(state, request, excludes, now_ns()), answer)
+
+    def _answer_why(self, peer: Asker, request: Explain, query: Query) -> None:
+        def answer(findings: Sequence[Any] | Fault) -> None:
+            if isinstance(findings, Fault):
+                _send(peer, _failed(request.call, findings))
+            else:
+                _send(peer, Explanation(request.call, tuple(findings)))
+
+        query(lambda state: self._answers.explain(state, request), answer)
+
+    def _answer_guard(self, peer: Asker, request: ShowGuard, query: Query) -> None:
+        def answer(views: Sequence[Any] | Fault) -> None:
+            if isinstance(views, Fault):
+                _send(peer, _failed(request.call, views))
+            else:
+                _send(peer, replace(views[0], call=request.call))
+
+        query(lambda state: (self._answers.guard(state),), answer)
+
+    def _answer_need(self, peer: Asker, request: ShowNeed, query: Query) -> None:
+        def answer(texts: Sequence[Any] | Fault) -> None:
+            if isinstance(texts, Fault):
+                _send(peer, _failed(request.call, texts))
+            else:
+                _send(peer, Done(request.call, texts[0]))
+
+        agent_ids, span = map(AgentId, request.agents), (request.start_ns, request.end_ns)
+        query(lambda state: (need_of(state, agent_ids, span),), answer)
+
+    def _change(self, peer: Link, request: Change, token: str = "") -> None:
+        def answer(outcome: Outcome) -> None:
+            if isinstance(outcome, (Refused, Fault)):
+                _send(peer, _failed(request.call, outcome))
+            else:
+                _send(peer, Done(request.call, outcome.text if isinstance(outcome, Said) else ""))
+
+        def answer_plan(outcomes: Sequence[Any] | Fault) -> None:
+            answer(outcomes if isinstance(outcomes, Fault) else outcomes[0])
+
+        command = command_of(request, peer)
+        if getattr(request, "plan", False):
+            self._query(lambda state: (self._answers.plan(state, command),), answer_plan)
+        else:
+            by = peer.principal or peer.name
+            self._submit(idempotency.ChangeOnce(token, command, by), answer)
+
+
+class _Envelope:
+    """Wraps an answer in a word on who knew it, and when."""
+
+    def __init__(self, peer: Link, call: int, as_of: Callable[[], AsOf]) -> None:
+        self._peer = peer
+        self._call = call
+        self._as_of = as_of
+
+    @property
+    def payload_bytes_max(self) -> int:
+        return self._peer.payload_bytes_max - ENVELOPE_BYTES
+
+    def send(self, payload: bytes, epoch: int = 0) -> None:
+        as_of = self._as_of()
+        told = ToldByMember(self._call, payload, as_of.master, as_of.index, as_of.stamp_ns)
+        self._peer.send(encode_operator_message(told), epoch)
+
+
+def list_views(state: State, request: List, excludes: frozenset[str], now_ns: int) -> Sequence[Any]:
+    """Return one page of what the request asks for, and one view more when there is more."""
+    page = view.Page(request.after, PAGE_ITEMS_MAX + 1)
+    match request:
+        case ListAgents():
+            return view.view_agents(state, page)
+        case ListFrameworks():
+            return view.view_frameworks(state, is_all=request.all, page=page)
+        case ListTasks():
+            named = {"framework_id": request.framework_id, "task": request.task}
+            named["agent_id"] = request.agent_id
+            return view.view_tasks(state, is_all=request.all, page=page, **named)
+        case ListOffers():
+            return view.view_offers(state, page)
+        case ListRoles():
+            return view.view_roles(state, page, excludes)
+        case ListQuotas():
+            return view.view_quotas(state, page)
+        case ListReservations():
+            return view_reservations(state, page, now_ns)
+        case ListPolicies():
+            return view.view_policies(state, page)
+        case ListVolumes():
+            return view_volumes(state, page)
+        case ListWindows():
+            return view.view_windows(state, page)
+        case ListBookings():
+            return view_bookings(state, page, now_ns)
+        case ListOperations():
+            return view_operations(state, page)
+
+
+def page_of(request: List, views: Sequence[Any], items_max: int) -> Page:
+    """Return the first views as an answer, at most so many of them."""
+    items, is_more = tuple(views[:items_max]), len(views) > items_max
+    match request:
+        case ListAgents():
+            return Agents(request.call, items, is_more)
+        case ListFrameworks():
+            return Frameworks(request.call, items, is_more)
+        case ListTasks():
+            return Tasks(request.call, items, is_more)
+        case ListOffers():
+            return OfferList(request.call, items, is_more)
+        case ListRoles():
+            return Roles(request.call, items, is_more)
+        case ListQuotas():
+            return Quotas(request.call, items, is_more)
+        case ListReservations():
+            return Reservations(request.call, items, is_more)
+        case ListPolicies():
+            return Policies(request.call, items, is_more)
+        case ListVolumes():
+            return Volumes(request.call, items, is_more)
+        case ListWindows():
+            return Windows(request.call, items, is_more)
+        case ListBookings():
+            return Bookings(request.call, items, is_more)
+        case ListOperations():
+            return Operations(request.call, items, is_more)
+
+
+def _send_page(peer: Asker, request: List, views: Sequence[Any]) -> None:
+    """Send as much as fits in a frame, at least one item."""
+    items_max = PAGE_ITEMS_MAX
+    while True:
+        content = encode_operator_message(page_of(request, views, items_max))
+        if len(content) <= peer.payload_bytes_max or items_max == 1:
+            peer.send(content)
+            return
+        items_max //= 2
+
+
+def _change_in(request: ChangeOnce) -> Change:
+    """Return what is asked for under a token. Raises: Malformed."""
+    change = decode_operator_message(request.change)
+    if not isinstance(change, Change):
+        raise Malformed(f"{type(change).__name__} under a token")
+    return replace(change, call=request.call)
+
+
+def _failed(call: int, outcome: Refused | Fault) -> Failed:
+    if isinstance(outcome, Refused):
+        return Failed(call, *reason_of(outcome))
+    return failed(call, outcome)
+
+
+def _send(peer: Asker, answer: OperatorMessage) -> None:
+    peer.send(encode_operator_message(answer))
