@@ -16,29 +16,29 @@ from agent.config import (
     parse_reserved,
     split_address,
 )
-from agent.containerizer.containerizer import Containerizer, Exited
-from agent.containerizer.isolation import name_tree
+from agent.containerizer.host_features import name_tree
+from agent.containerizer.interface import Containerizer, Exited
+from agent.containerizer.linux.processes import read_start_ticks
 from agent.containerizer.network.network import Network
-from agent.containerizer.outputs import PAUSE_S_MAX, Trimmer
-from agent.containerizer.processes import read_start_ticks
+from agent.containerizer.supervisor.log_trim import PAUSE_S_MAX, Trimmer
 from agent.core.kills import ShareFates
 from agent.core.recovery import NameAgent, Recover
 from agent.core.state import State
 from agent.core.tasks import ContainerEnded, ContainerStarted
-from agent.discovery import new_agent_id
+from agent.disk.gc import Housekeeper
 from agent.fitting import fit_tasks
-from agent.gathering import clear_directories
-from agent.handlers import Handlers
-from agent.housekeeper import Housekeeper
-from agent.operators.files import Files
-from agent.operators.operators import Operators
+from agent.host_resources import new_agent_id
+from agent.metrics_hooks import AgentProbe
 from agent.paths import Paths
-from agent.perform import Performer
-from agent.probes import AgentProbe
-from agent.sandbox import guard_sandboxes, list_permissions
-from agent.session import Session
-from agent.starter import Starter
-from agent.usage.lending import Lending, choose_estimator
+from agent.rpc.effects import Performer
+from agent.rpc.handlers import Handlers
+from agent.rpc.master_session import Session
+from agent.rpc.operator_server import Operators
+from agent.rpc.sandbox_files import Files
+from agent.tasks.group_barrier import clear_directories
+from agent.tasks.launch import Starter
+from agent.tasks.sandbox import guard_sandboxes, list_permissions
+from agent.usage.oversubscription import Lending, choose_estimator
 from agent.usage.series import Series
 from agent.usage.statistics import Statistics
 from protocol.credentials import Credentials, load_credentials

@@ -13,7 +13,7 @@ from agent.core.effects import Effect
 from agent.core.events import CheckpointBatch, CheckpointEvent
 from agent.core.machine import Command
 from agent.core.state import GRACE_NS, State
-from agent.core.updates import Outcome, TakeOver, Tick, Told
+from agent.core.status_updates import Outcome, TakeOver, Tick, Told
 from protocol.errors import CorruptLog, Fault
 from rlog.apply.loop import Loop
 

@@ -27,7 +27,7 @@ from agent.config import (
 from agent.containerizer.launcher import protect_from_oom
 from agent.containerizer.native import NativeContainerizer
 from agent.containerizer.oci.containerizer import OciContainerizer, find_runtime
-from agent.discovery import (
+from agent.host_resources import (
     add_disks,
     detect_address,
     detect_hostname,

@@ -13,8 +13,8 @@ from typing import TypeVar
 import pytest
 from pyroute2 import IPRoute
 
-from agent.containerizer.mounts import MS_PRIVATE, MS_REC, mount
-from agent.containerizer.namespaces import (
+from agent.containerizer.linux.mounts import MS_PRIVATE, MS_REC, mount
+from agent.containerizer.linux.namespaces import (
     CLONE_NEWNET,
     CLONE_NEWNS,
     check,

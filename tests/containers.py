@@ -14,11 +14,11 @@ from typing import Self
 
 import pytest
 
-from agent.containerizer.containerizer import ContainerSpec, Exited, LaunchFailed, Started
-from agent.containerizer.isolation import name_tree
+from agent.containerizer.host_features import name_tree
+from agent.containerizer.interface import ContainerSpec, Exited, LaunchFailed, Started
+from agent.containerizer.linux.processes import read_stat
 from agent.containerizer.native import NativeContainerizer
 from agent.containerizer.oci.containerizer import OciContainerizer
-from agent.containerizer.processes import read_stat
 from protocol.model.capabilities import CAPABILITIES
 from quorate.cli.dev.processes import remove_cgroups
 from tests.runtimes import find_runtime

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from agent.containerizer.isolation import Runtime
+from agent.containerizer.host_features import Runtime
 
 NAMES = ("runc", "crun")
 PROGRAMS = Path(__file__).parent.parent / ".venv/debian/usr"

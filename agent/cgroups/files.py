@@ -75,7 +75,7 @@ class Files:
 
     def allow_devices(self, directory: str, others: tuple[tuple[int, int, int], ...]) -> None:
         """Let the processes of a group of version 2 open the usual devices and these."""
-        from agent.cgroups.devices import allow_devices  # few need what it takes
+        from agent.cgroups.bpf_devices import allow_devices  # few need what it takes
 
         allow_devices(directory, others)
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple, Protocol
 from agent.cgroups.files import Files
 
 if TYPE_CHECKING:
-    from agent.cgroups.meter import Meter
+    from agent.cgroups.stats import Meter
 
 PERIOD_US = 100_000
 QUOTA_US_MIN = 1_000  # the kernel refuses smaller quotas

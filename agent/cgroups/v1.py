@@ -12,7 +12,7 @@ from agent.cgroups.hierarchy import Counters, Limits, Wishes, explain_disk
 from agent.cgroups.v2 import kill_processes
 
 if TYPE_CHECKING:
-    from agent.cgroups.meter import Meter
+    from agent.cgroups.stats import Meter
 
 TREE_TRIES_MAX = 5
 
@@ -120,7 +120,7 @@ class HierarchyV1:
         )
 
     def meter(self, container: str) -> Meter:
-        from agent.cgroups.meter import GAUGES_V1, PRESSURE, Meter  # supervisors need none
+        from agent.cgroups.stats import GAUGES_V1, PRESSURE, Meter  # supervisors need none
 
         paths = [
             (f"{directory}/{container}/{file}", parse)

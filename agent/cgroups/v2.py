@@ -19,7 +19,7 @@ from agent.cgroups.hierarchy import (
 )
 
 if TYPE_CHECKING:
-    from agent.cgroups.meter import Meter
+    from agent.cgroups.stats import Meter
 
 CONTROLLERS = ("cpu", "memory", "pids", "io", "cpuset", "hugetlb")
 LIMITING = CONTROLLERS[:3]
@@ -160,7 +160,7 @@ class HierarchyV2:
         return f"{directory}/cpu.stat", f"{directory}/memory.peak", f"{directory}/memory.events"
 
     def meter(self, container: str) -> Meter:
-        from agent.cgroups.meter import GAUGES_V2, Meter  # supervisors need none
+        from agent.cgroups.stats import GAUGES_V2, Meter  # supervisors need none
 
         directory = f"{self._directory}/{container}"
         return Meter(self._files, ((f"{directory}/{file}", parse) for file, parse in GAUGES_V2))

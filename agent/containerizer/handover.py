@@ -12,7 +12,7 @@ import sys
 from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple, NoReturn
 
-from agent.containerizer.namespaces import (
+from agent.containerizer.linux.namespaces import (
     CLONE_ARGS,
     CLONE_INTO_CGROUP,
     CLONE_PARENT,

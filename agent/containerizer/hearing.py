@@ -4,9 +4,9 @@ import json
 import socket
 import struct
 
-from agent.containerizer.console import HANDLES_BYTES_MAX
-from agent.containerizer.records import StepError
-from agent.containerizer.task import READY
+from agent.containerizer.runtime_dir import StepError
+from agent.containerizer.supervisor.child_setup import READY
+from agent.containerizer.supervisor.console import HANDLES_BYTES_MAX
 
 CREDENTIALS = struct.Struct("3i")  # struct ucred: pid, uid, gid
 ANSWER_BYTES_MAX = 8192

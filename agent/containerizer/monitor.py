@@ -10,9 +10,9 @@ import os
 import signal
 import sys
 
-from agent.containerizer.carrier import FREE, HANDLES, Carrier, find_code
-from agent.containerizer.namespaces import open_signals
+from agent.containerizer.linux.namespaces import open_signals
 from agent.containerizer.programs import describe_program, open_program
+from agent.containerizer.supervisor.log_forwarder import FREE, HANDLES, Carrier, find_code
 
 NAME = "monitor"  # as long as that of who carries, who writes it over
 AWAITED = (signal.SIGCHLD, signal.SIGTERM)

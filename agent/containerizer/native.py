@@ -10,18 +10,17 @@ from dataclasses import asdict, replace
 
 import structlog
 
+from agent.cgroups.bpf_ports import allow_ports
 from agent.cgroups.hierarchy import Hierarchy, Limits
-from agent.cgroups.leftovers import remove_leftovers
-from agent.cgroups.ports import allow_ports
-from agent.containerizer import records
-from agent.containerizer.burial import PAUSE_S, bury, remove_groups, remove_records, sweep
-from agent.containerizer.connection import (
-    LauncherConnection,
-    Message,
-    lock_containers,
-    reach_launcher,
-)
-from agent.containerizer.containerizer import (
+from agent.cgroups.orphans import remove_leftovers
+from agent.containerizer import runtime_dir
+from agent.containerizer.cleanup import PAUSE_S, bury, remove_groups, remove_records, sweep
+from agent.containerizer.container import Watch
+from agent.containerizer.cpu_pinning import choose_cpus
+from agent.containerizer.exec_client import begin_attachment, begin_visit
+from agent.containerizer.exec_helper import Entry
+from agent.containerizer.host_features import NONE, choose_isolation, lock_groups
+from agent.containerizer.interface import (
     Amounts,
     ContainerSpec,
     Exited,
@@ -30,22 +29,19 @@ from agent.containerizer.containerizer import (
     Started,
     Visit,
 )
-from agent.containerizer.enclosure import Obstacles
-from agent.containerizer.isolation import NONE, choose_isolation, lock_groups
 from agent.containerizer.launcher import CONTAINERS
-from agent.containerizer.orders import order_of
-from agent.containerizer.outcome import describe_exit, describe_loss, describe_start
-from agent.containerizer.outputs import trim_last
-from agent.containerizer.pins import choose_cpus
-from agent.containerizer.processes import (
-    find_session,
-    kill_all,
-    read_boot_id,
+from agent.containerizer.launcher_client import (
+    LauncherConnection,
+    Message,
+    lock_containers,
+    reach_launcher,
 )
-from agent.containerizer.records import ExitRecord, PidRecord, StepError
-from agent.containerizer.visit import begin_attachment, begin_visit
-from agent.containerizer.visitor import Entry
-from agent.containerizer.watch import Watch
+from agent.containerizer.linux.processes import find_session, kill_all, read_boot_id
+from agent.containerizer.linux.template_namespaces import Obstacles
+from agent.containerizer.outcome import describe_exit, describe_loss, describe_start
+from agent.containerizer.runtime_dir import ExitRecord, PidRecord, StepError
+from agent.containerizer.spec_builder import order_of
+from agent.containerizer.supervisor.log_trim import trim_last
 from agent.usage.pressure import Memory, read_memory
 from protocol.errors import Unavailable
 from protocol.messages.values import ContainerUsage
@@ -190,7 +186,7 @@ class NativeContainerizer:
         if watch is not None:
             watch.close()
         if not self._remove_empty_groups(container):
-            record = records.read_pid(directory)
+            record = runtime_dir.read_pid(directory)
             if record is not None and record.boot_id == self._boot_id:
                 await bury(self._hierarchy, container, record)
             if self._hierarchy and not await remove_groups(self._hierarchy, container):
@@ -251,13 +247,13 @@ class NativeContainerizer:
     def _write_order(self, spec: ContainerSpec) -> None:
         """Write what the supervisor is to do. Raises FileExistsError when one did it before."""
         os.makedirs(spec.directory, 0o700, exist_ok=True)
-        if records.is_claimed(spec.directory):
+        if runtime_dir.is_claimed(spec.directory):
             raise FileExistsError("a container of this name was launched before")
         cpus, containers = "", f"{self._work_dir}/{CONTAINERS}"
         if spec.isolation.is_pinned:
             cpus = choose_cpus(containers, spec.cpus_milli, self._hierarchy)
         order = order_of(spec, self._chosen, cpus)
-        records.write_order(spec.directory, order)
+        runtime_dir.write_order(spec.directory, order)
 
     def _conclude_launch(self, container: str, answer: Message) -> Started | LaunchFailed:
         if isinstance(failed := answer.get("failed"), list):
@@ -270,7 +266,7 @@ class NativeContainerizer:
         """Find out what became of a launch that nobody answered; None: nobody will begin it."""
         directory = self._directory(container)
         try:
-            os.close(records.take_claim(directory))
+            os.close(runtime_dir.take_claim(directory))
         except FileExistsError:
             pass
         else:
@@ -278,7 +274,7 @@ class NativeContainerizer:
                 await self._connect()  # heard: whoever was asked is gone, or has met our claim
             except LauncherUnavailable as error:
                 return LaunchFailed("launcher", str(error))
-            records.drop_claim(directory)
+            runtime_dir.drop_claim(directory)
             return None
         found = await self._look_up(container)
         if found is None:
@@ -287,7 +283,7 @@ class NativeContainerizer:
             return self._begin(container, found)
         if found.failed_step:
             return LaunchFailed(found.failed_step, found.text)
-        record = records.read_pid(directory)
+        record = runtime_dir.read_pid(directory)
         assert record is not None  # written before the exec whose end is recorded
         return self._begin(container, record)
 
@@ -305,14 +301,14 @@ class NativeContainerizer:
         """
         directory = self._directory(container)
         for _ in range(CLAIMED_TRIES_MAX):
-            if not records.is_claimed(directory):
+            if not runtime_dir.is_claimed(directory):
                 return None
-            is_supervised = records.is_supervised(directory)
-            found = records.read_exit(directory) or records.read_pid(directory)
+            is_supervised = runtime_dir.is_supervised(directory)
+            found = runtime_dir.read_exit(directory) or runtime_dir.read_pid(directory)
             if found is not None:
                 return found
             if not is_supervised:
-                records.drop_claim(directory)
+                runtime_dir.drop_claim(directory)
                 return None
             await asyncio.sleep(PAUSE_S)
         raise LauncherUnavailable(f"container {container} neither starts nor fails")
@@ -322,7 +318,9 @@ class NativeContainerizer:
         if record.boot_id != self._boot_id:
             return describe_loss("the machine restarted while it ran")
         watch = Watch(record, lambda: self._end_seen(container))
-        ended = records.read_exit(self._directory(container))  # after looking for the supervisor
+        ended = runtime_dir.read_exit(
+            self._directory(container)
+        )  # after looking for the supervisor
         if ended is None and not watch.is_empty:
             self._watches[container] = watch
             watch.begin()
@@ -334,7 +332,7 @@ class NativeContainerizer:
 
     def _end_seen(self, container: str) -> None:
         watch = self._watches[container]
-        record = records.read_exit(self._directory(container))
+        record = runtime_dir.read_exit(self._directory(container))
         if record is None and watch.follow_task():
             log.warning("supervisor of a running container is gone", container=container)
             return
@@ -363,7 +361,7 @@ class NativeContainerizer:
 
     def _remove_empty_groups(self, container: str) -> bool:
         """Remove the groups of a container that ended; False when somebody may still be there."""
-        if records.read_exit(self._directory(container)) is None:
+        if runtime_dir.read_exit(self._directory(container)) is None:
             return False
         return self._hierarchy is None or self._hierarchy.remove(container)
 

@@ -5,10 +5,10 @@ import signal
 from dataclasses import replace
 
 from agent.cgroups.hierarchy import MEMORY_BYTES_MIN
-from agent.containerizer.command import EXEC, LOOKUP
-from agent.containerizer.containerizer import Exited, Started
-from agent.containerizer.processes import read_stat
-from agent.containerizer.records import ExitRecord, PidRecord
+from agent.containerizer.interface import Exited, Started
+from agent.containerizer.linux.processes import read_stat
+from agent.containerizer.runtime_dir import ExitRecord, PidRecord
+from agent.containerizer.supervisor.child_exec import EXEC, LOOKUP
 from protocol.messages.values import CONTAINER_USAGE_UNSET, ContainerUsage
 
 TICK_NS = 1_000_000_000 // os.sysconf("SC_CLK_TCK")

@@ -8,19 +8,19 @@ import contextlib
 import os
 import socket
 
-from agent.containerizer import records
-from agent.containerizer.groups import Places, describe_places
+from agent.containerizer import runtime_dir
+from agent.containerizer.cgroup_setup import Places, describe_places
 from agent.containerizer.handover import lend, shares_memory
-from agent.containerizer.mounts import MS_PRIVATE, MS_REC, NO_DEVICES, NO_SETUID, mount
-from agent.containerizer.namespaces import (
+from agent.containerizer.linux.mounts import MS_PRIVATE, MS_REC, NO_DEVICES, NO_SETUID, mount
+from agent.containerizer.linux.namespaces import (
     CLONE_NEWNS,
     block_signals,
     leave_namespaces,
     set_end_with_parent,
 )
-from agent.containerizer.records import Order
-from agent.containerizer.supervisor import Known, Supervisor
-from agent.containerizer.task import BEGIN, GO
+from agent.containerizer.runtime_dir import Order
+from agent.containerizer.supervisor.child_setup import BEGIN, GO
+from agent.containerizer.supervisor.supervisor import Known, Supervisor
 
 ROUNDS = 12  # Python looks at what a function does when it has run eight times
 STAGE = "/tmp"  # noqa: S108 - in mounts of its own
@@ -41,7 +41,7 @@ def _play(known: Known) -> None:
     with contextlib.suppress(Exception):
         set_end_with_parent(is_bound=True)
         _set_stage()
-        claim = records.take_claim(DIRECTORY)
+        claim = runtime_dir.take_claim(DIRECTORY)
         none = os.open(os.devnull, os.O_RDONLY)  # no program: we have to see the end as we are
         enclosure = known.enclosure._replace(monitor=none)
         orders, heard = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
@@ -61,4 +61,4 @@ def _set_stage() -> None:
     for path in (DIRECTORY, SANDBOX):
         os.makedirs(path)
     order = Order("none", ["/bin/true"], {}, SANDBOX, 0, 0, 0, "", "", True, {}, is_filtered=True)
-    records.write_order(DIRECTORY, order)
+    runtime_dir.write_order(DIRECTORY, order)

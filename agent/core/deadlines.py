@@ -1,9 +1,9 @@
 """Deadlines: tasks that may run for so long and no longer, whether or not a master is there."""
 
-from agent.core import checks, executors, fences, updates
+from agent.core import executors, fences, health_checks, status_updates
 from agent.core.kills import kill_of, kill_together
 from agent.core.state import State
-from agent.core.updates import Outcome
+from agent.core.status_updates import Outcome
 from protocol.messages.values import TaskReason
 from protocol.support.decision import Decision
 
@@ -13,7 +13,7 @@ KILLS_MAX = 256  # in one decision; the others are due at once again
 
 def decide_tick(state: State, now_ns: int) -> Outcome:
     """End what has run for long enough, ask what runs how it is, repeat what has had no answer."""
-    repeated = updates.decide_tick(state, now_ns)
+    repeated = status_updates.decide_tick(state, now_ns)
     assert isinstance(repeated, Decision)
     over = [launch for launch, deadline_ns in state.timed.items() if deadline_ns <= now_ns]
     late = (state.tasks[launch] for launch in over[:KILLS_MAX])
@@ -25,7 +25,7 @@ def decide_tick(state: State, now_ns: int) -> Outcome:
     effects = list(ended.effects)
     soft: list[object] = [*(repeated.soft or ended.soft)]
     soft += executors.await_silent(state, now_ns)
-    for question, noted in checks.ask_due(state, now_ns):
+    for question, noted in health_checks.ask_due(state, now_ns):
         effects.append(question)
         soft.append(noted)
     return Decision(ended.events, tuple(soft), (*repeated.effects, *effects))
@@ -37,6 +37,6 @@ def due(state: State) -> int | None:
     times += executors.due(state)
     times += fences.due(state)
     times += (tally.due_ns for tallies in state.checked.values() for tally in tallies)
-    if (retry_ns := updates.due(state)) is not None:
+    if (retry_ns := status_updates.due(state)) is not None:
         times.append(retry_ns)
     return min(times, default=None)

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from agent.core.kills import AcceptKill, kill_of
 from agent.core.state import State
-from agent.core.updates import Outcome
+from agent.core.status_updates import Outcome
 from protocol.messages.values import TaskReason
 from protocol.support.decision import Decision
 

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from agent.core.kills import kill_of, kill_together
 from agent.core.records import TaskRecord
 from agent.core.state import State
-from agent.core.updates import Outcome
+from agent.core.status_updates import Outcome
 from protocol.messages.values import TaskReason
 from protocol.resources import Resources, format_resources, sum_resources
 

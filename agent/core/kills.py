@@ -9,7 +9,7 @@ from agent.core.events import CheckpointEvent, KillAccepted, StateChanged
 from agent.core.reasons import Reason
 from agent.core.records import KillIntent, TaskRecord
 from agent.core.state import State
-from agent.core.updates import Decided, Outcome, next_status, plan_retry
+from agent.core.status_updates import Decided, Outcome, next_status, plan_retry
 from protocol.groups import members_of
 from protocol.messages.agent import Kill, Launch
 from protocol.messages.values import TaskReason, TaskState, TaskStatus, Verdict

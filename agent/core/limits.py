@@ -4,7 +4,7 @@ from dataclasses import dataclass
 
 from agent.core.kills import decide_kill, kill_of
 from agent.core.state import State
-from agent.core.updates import Outcome, find_live
+from agent.core.status_updates import Outcome, find_live
 from protocol.messages.values import TaskReason
 from protocol.support.decision import Refused
 

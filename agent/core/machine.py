@@ -1,21 +1,20 @@
 """Machine: the agent's whole core as two functions, decide and apply."""
 
 from agent.core import (
-    checks,
     deadlines,
     executors,
     fences,
     fitting,
+    health_checks,
     kills,
     limits,
     recovery,
     resizes,
     starting,
+    status_updates,
     tasks,
-    updates,
     volumes,
 )
-from agent.core.checks import CheckAnswered, TalliesNoted
 from agent.core.events import (
     AgentNamed,
     BootNoted,
@@ -38,6 +37,7 @@ from agent.core.executors import (
 )
 from agent.core.fences import MastersNoted, NoteMasters
 from agent.core.fitting import MakeRoom
+from agent.core.health_checks import CheckAnswered, TalliesNoted
 from agent.core.kills import AcceptKill, EndAll, ShareFates
 from agent.core.limits import LimitExceeded
 from agent.core.recovery import JoinCluster, NameAgent, Recover
@@ -45,19 +45,19 @@ from agent.core.resizes import AcceptResize, ContainerResized
 from agent.core.squeezes import TaskSqueezed, decide_squeezed
 from agent.core.starting import Progressed
 from agent.core.state import State
-from agent.core.tasks import (
-    AcceptLaunch,
-    ContainerEnded,
-    ContainerStarted,
-    LaunchFailed,
-)
-from agent.core.updates import (
+from agent.core.status_updates import (
     AcknowledgeStatus,
     Outcome,
     RetryPlanned,
     TakeOver,
     TellTasks,
     Tick,
+)
+from agent.core.tasks import (
+    AcceptLaunch,
+    ContainerEnded,
+    ContainerStarted,
+    LaunchFailed,
 )
 from agent.core.volumes import (
     KeepVolume,
@@ -117,7 +117,7 @@ def decide(state: State, command: Command, now_ns: int) -> Outcome:
         case ContainerResized():
             return resizes.decide_resized(state, command, now_ns)
         case CheckAnswered():
-            return checks.decide_answered(state, command, now_ns)
+            return health_checks.decide_answered(state, command, now_ns)
         case LimitExceeded():
             return limits.decide_exceeded(state, command, now_ns)
         case MakeRoom():
@@ -139,13 +139,13 @@ def decide(state: State, command: Command, now_ns: int) -> Outcome:
         case ContainerEnded():
             return tasks.decide_ended(state, command, now_ns)
         case AcknowledgeStatus():
-            return updates.decide_acknowledge(state, command)
+            return status_updates.decide_acknowledge(state, command)
         case TellTasks():
-            return updates.decide_tell(state)
+            return status_updates.decide_tell(state)
         case Tick():
             return deadlines.decide_tick(state, now_ns)
         case TakeOver():
-            return updates.decide_take_over(state, now_ns)
+            return status_updates.decide_take_over(state, now_ns)
         case NameAgent():
             return recovery.decide_name(state, command)
         case JoinCluster():
@@ -177,13 +177,13 @@ def apply(state: State, event: CheckpointEvent) -> None:
         case TaskAccepted():
             tasks.apply_accepted(state, event)
         case StateChanged():
-            updates.apply_state_changed(state, event)
+            status_updates.apply_state_changed(state, event)
         case StatusAcknowledged():
-            updates.apply_acknowledged(state, event)
+            status_updates.apply_acknowledged(state, event)
         case KillAccepted():
             kills.apply_kill(state, event)
         case TaskForgotten():
-            updates.apply_forgotten(state, event)
+            status_updates.apply_forgotten(state, event)
         case VolumeKept():
             volumes.apply_kept(state, event)
         case VolumeDropped():
@@ -202,13 +202,13 @@ def apply_soft(state: State, event: object) -> None:
     """Make a soft event part of the head state."""
     match event:
         case RetryPlanned():
-            updates.apply_retry_planned(state, event)
+            status_updates.apply_retry_planned(state, event)
         case ExecutorAwaited():
             executors.apply_awaited(state, event)
         case MastersNoted():
             fences.apply_noted(state, event)
         case TalliesNoted():
-            checks.apply_noted(state, event)
+            health_checks.apply_noted(state, event)
         case _:
             raise AssertionError(event)
 
@@ -219,6 +219,6 @@ def drop_soft(state: State) -> None:
     state.checked, state.awaited = {}, {}
     for launch in state.live.values():
         record = state.tasks[launch]
-        updates.watch_checks(state, record)
+        status_updates.watch_checks(state, record)
         if record.description.execution.is_executor and record.is_started and not record.kill:
             state.awaited[launch] = 0

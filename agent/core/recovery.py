@@ -15,8 +15,8 @@ from agent.core.kills import destroy
 from agent.core.reasons import Reason
 from agent.core.records import TaskRecord
 from agent.core.state import State
+from agent.core.status_updates import Outcome, next_status
 from agent.core.tasks import ContainerEnded, ContainerStarted, decide_started, ended_status
-from agent.core.updates import Outcome, next_status
 from agent.core.volumes import unfinished
 from protocol.messages.values import TaskReason, TaskState
 from protocol.support.decision import Decision, Refused

@@ -6,7 +6,7 @@ from agent.core.effects import ResizeContainer, SendStatuses
 from agent.core.events import StateChanged
 from agent.core.reasons import Reason
 from agent.core.state import State
-from agent.core.updates import Outcome, next_status, plan_retry
+from agent.core.status_updates import Outcome, next_status, plan_retry
 from protocol.messages.agent import Resize
 from protocol.messages.values import TaskReason
 from protocol.model.ids import task_key

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from agent.core.effects import SendStatuses
 from agent.core.events import StateChanged
 from agent.core.state import State
-from agent.core.updates import Outcome, next_status, plan_retry
+from agent.core.status_updates import Outcome, next_status, plan_retry
 from protocol.messages.values import TaskReason
 from protocol.support.decision import Decision
 

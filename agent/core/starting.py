@@ -6,7 +6,7 @@ from agent.core.effects import SendStatuses
 from agent.core.events import StateChanged
 from agent.core.reasons import Reason
 from agent.core.state import State
-from agent.core.updates import Outcome, find_live, next_status, plan_retry
+from agent.core.status_updates import Outcome, find_live, next_status, plan_retry
 from protocol.messages.values import TaskReason, TaskState
 from protocol.support.decision import Decision, Refused
 

@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass, replace
 
-from agent.core import executed, groups
+from agent.core import executor_tasks, groups
 from agent.core.effects import (
     Effect,
     FitExecutor,
@@ -20,7 +20,7 @@ from agent.core.kills import OWN_FAULTS, destroy, kill_each, kills_after, kills_
 from agent.core.reasons import Reason
 from agent.core.records import TaskRecord
 from agent.core.state import TASKS_MAX, State
-from agent.core.updates import Decided, Outcome, find_live, next_status, plan_retry
+from agent.core.status_updates import Decided, Outcome, find_live, next_status, plan_retry
 from agent.core.volumes import fault_of_mounts
 from protocol.messages.agent import Launch
 from protocol.messages.executor import LaunchInExecutor
@@ -91,7 +91,7 @@ def decide_launch(state: State, command: AcceptLaunch, now_ns: int) -> Outcome:
         return _turn_away(state, launch, TaskState.DROPPED, f"the task runs as launch {live}")
     if fault := (
         groups.fault_of(state, launch)
-        or executed.fault_of(state, launch)
+        or executor_tasks.fault_of(state, launch)
         or fault_of_mounts(state, launch)
     ):
         return _turn_away(state, launch, TaskState.DROPPED, fault)
@@ -103,7 +103,7 @@ def decide_launch(state: State, command: AcceptLaunch, now_ns: int) -> Outcome:
         user=launch.user,
         principal=launch.principal,
     )
-    if executor := executed.executor_of(state, launch):
+    if executor := executor_tasks.executor_of(state, launch):
         handed = LaunchInExecutor(launch.launch, launch.description)
         fitted = FitExecutor(executor.launch)
         return Decision((accepted,), effects=(fitted, TellExecutor(executor.launch, handed)))
@@ -187,7 +187,7 @@ def ended_status(record: TaskRecord, ended: ContainerEnded, now_ns: int) -> Task
 def end_task(state: State, record: TaskRecord, status: TaskStatus, now_ns: int) -> Decided:
     """Give a launch its last status, clear its container away, and end who shares its fate."""
     others = kill_each(state, kills_after(state, record, status), now_ns)
-    orphans, said = executed.orphan(state, record, status, now_ns)
+    orphans, said = executor_tasks.orphan(state, record, status, now_ns)
     return Decision(
         events=(StateChanged(status, record.start_ticks), *orphans, *others.events),
         effects=(SendStatuses((status,)), destroy(record), *said, *others.effects),

@@ -12,7 +12,7 @@ from agent.core.effects import MakeVolume, SendReports, WipeVolume
 from agent.core.events import VolumeDropped, VolumeKept, VolumeWiped
 from agent.core.reasons import Reason
 from agent.core.state import VOLUMES_MAX, State
-from agent.core.updates import Outcome
+from agent.core.status_updates import Outcome
 from protocol.groups import members_of
 from protocol.messages.agent import Launch, VolumeReport
 from protocol.messages.values import Volume, VolumeState

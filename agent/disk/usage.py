@@ -6,7 +6,7 @@ from contextlib import suppress
 from itertools import islice
 from typing import NamedTuple
 
-from agent.disk.trees import walk
+from agent.disk.walk import walk
 
 BLOCK_BYTES = 512  # what st_blocks counts
 FILE_BYTES = 4096  # each takes that much, but for empty ones, which could use up a disk's files

@@ -13,9 +13,9 @@ import struct
 import tarfile
 from typing import IO
 
-from agent.fetching.allowance import Bounds
-from agent.fetching.archive import RATIO_FREE_BYTES, RATIO_MAX
-from agent.fetching.tar import CHUNK_BYTES, BadArchive, open_tar, refuse_unreadable
+from agent.fetcher.disk_budget import Bounds
+from agent.fetcher.extract.archive import RATIO_FREE_BYTES, RATIO_MAX
+from agent.fetcher.extract.tar import CHUNK_BYTES, BadArchive, open_tar, refuse_unreadable
 
 MEMBERS_MAX = 1_000_000
 SYS_OPENAT2 = 437  # the same on every architecture

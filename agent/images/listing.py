@@ -2,7 +2,7 @@
 
 import io
 
-from agent.fetching.tar import open_tar, refuse_unreadable
+from agent.fetcher.extract.tar import open_tar, refuse_unreadable
 
 INDEX, SAVED = "index.json", "manifest.json"  # of an OCI layout, and of `docker save`
 FILES = frozenset(

@@ -6,15 +6,15 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import IO
 
-from agent.disk.trees import remove_tree
-from agent.fetching.archive import Owner
-from agent.fetching.download import open_download
-from agent.fetching.fetcher import Fetcher, FetchRules
-from agent.fetching.sources import check_directory, local_path, open_file
-from agent.fetching.transfer import Transfer
-from agent.fetching.unpacking import Kind as Unpacked
-from agent.fetching.unpacking import unpack_apart
-from agent.fetching.web import Web
+from agent.disk.walk import remove_tree
+from agent.fetcher.extract.archive import Owner
+from agent.fetcher.extract.client import Kind as Unpacked
+from agent.fetcher.extract.client import unpack_apart
+from agent.fetcher.fetcher import Fetcher, FetchRules
+from agent.fetcher.http import Web
+from agent.fetcher.resume import open_download
+from agent.fetcher.sources import check_directory, local_path, open_file
+from agent.fetcher.transfer import Transfer
 from agent.images.layouts import Layout, SavedImages, open_below
 from agent.images.listing import INDEX
 from agent.images.references import Kind, Reference, parse_reference

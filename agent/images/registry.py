@@ -12,8 +12,8 @@ from typing import IO, Any
 
 import msgspec
 
-from agent.fetching.download import Download
-from agent.fetching.web import PageError, Web, open_page
+from agent.fetcher.http import PageError, Web, open_page
+from agent.fetcher.resume import Download
 from agent.images.manifests import ACCEPTED, MANIFEST_BYTES_MAX, decode
 from agent.images.references import DOCKER, Reference
 

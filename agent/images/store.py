@@ -18,9 +18,9 @@ from pathlib import Path
 
 import msgspec
 
-from agent.disk.trees import remove_tree
-from agent.fetching.transfer import Transfer, Turns, check_digest
-from agent.fetching.unpacking import Kind, unpack_apart
+from agent.disk.walk import remove_tree
+from agent.fetcher.extract.client import Kind, unpack_apart
+from agent.fetcher.transfer import Transfer, Turns, check_digest
 from agent.images.manifests import (
     LAYERS_MAX,
     MANIFEST_BYTES_MAX,

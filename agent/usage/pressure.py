@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from agent.cgroups.meter import number_after
+from agent.cgroups.stats import number_after
 from protocol.messages.values import ContainerUsage
 
 LATENCY_FILE = ".latency"  # in a sandbox: its latency now, and the most it should be

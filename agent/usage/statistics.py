@@ -8,12 +8,12 @@ from itertools import islice
 import structlog
 
 from agent.checkpoint import CheckpointLoop
-from agent.containerizer.containerizer import Containerizer
+from agent.containerizer.interface import Containerizer
 from agent.core.state import State
 from agent.disk.usage import measure
+from agent.metrics_hooks import AgentProbe
 from agent.paths import Paths
-from agent.probes import AgentProbe
-from agent.session import Session
+from agent.rpc.master_session import Session
 from agent.usage.series import Series
 from protocol.messages.agent import AgentUsage, FrameworkUsage
 from protocol.messages.operator import ListUsage, TaskUsage, Usages

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import structlog
 
-from agent.containerizer.network.membership import Publication
+from agent.containerizer.network.endpoints import Publication
 from agent.containerizer.network.network import Network, Wish
 from tests.apart import HERE, Outside, run_apart
 from tests.bench import streams

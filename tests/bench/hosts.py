@@ -11,8 +11,8 @@ from dataclasses import dataclass
 import structlog
 import uvloop
 
-from agent.probes import SilentProbe
-from agent.session import Session
+from agent.metrics_hooks import SilentProbe
+from agent.rpc.master_session import Session
 from protocol.credentials import load_credentials
 from protocol.messages.agent import (
     AcknowledgeStatuses,

@@ -6,7 +6,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from agent.disk.keeper import DiskKeeper
+from agent.disk.enforcer import DiskKeeper
 from agent.paths import Paths
 from protocol.messages.values import Volume
 from tests.faults.uml import ROOT

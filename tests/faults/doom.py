@@ -22,16 +22,16 @@ CONTAINERS = "agent.containerizer"
 # Step → module and function; the process dies when it is called, or "+" when it has returned.
 AGENT = {
     "launch heard": ("agent.core.tasks", "decide_launch"),
-    "launch durable": ("agent.perform", "Performer._start"),
-    "sandbox made": ("agent.starter", "Starter._launch"),
+    "launch durable": ("agent.rpc.effects", "Performer._start"),
+    "sandbox made": ("agent.tasks.launch", "Starter._launch"),
     "order written": (f"{CONTAINERS}.connection", "LauncherConnection.ask_launch"),
     "start answered": (f"{CONTAINERS}.native", "NativeContainerizer._conclude_launch"),
     "start heard": ("agent.core.tasks", "decide_started"),
-    "start durable": ("agent.session", "Session.send_statuses"),
-    "start acknowledged": ("agent.core.updates", "decide_acknowledge"),
+    "start durable": ("agent.rpc.master_session", "Session.send_statuses"),
+    "start acknowledged": ("agent.core.status_updates", "decide_acknowledge"),
     "end heard": ("agent.core.tasks", "decide_ended"),
-    "end durable": ("agent.perform", "Performer._destroy"),
-    "end acknowledged": ("agent.core.updates", "decide_acknowledge"),
+    "end durable": ("agent.rpc.effects", "Performer._destroy"),
+    "end acknowledged": ("agent.core.status_updates", "decide_acknowledge"),
     "container removed": (f"{CONTAINERS}.native", "NativeContainerizer._remove_empty_groups+"),
 }
 LAUNCHER = {

@@ -10,8 +10,8 @@ import sys
 from dataclasses import replace
 from pathlib import Path
 
-from agent.containerizer.containerizer import Amounts, Exited, LaunchFailed, Started
-from agent.containerizer.visitor import Entry
+from agent.containerizer.exec_helper import Entry
+from agent.containerizer.interface import Amounts, Exited, LaunchFailed, Started
 from protocol.messages.values import ContainerUsage, Isolation
 from tests.containers import (
     TRY_PORTS,

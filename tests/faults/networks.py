@@ -8,7 +8,7 @@ from typing import TypeVar
 
 import pytest
 
-from agent.containerizer.namespaces import CLONE_NEWNET, join_namespaces
+from agent.containerizer.linux.namespaces import CLONE_NEWNET, join_namespaces
 from tests.faults.relay import Faults, Relay, open_tap
 
 N = TypeVar("N", bound="Net")

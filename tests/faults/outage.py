@@ -20,7 +20,7 @@ from pathlib import Path
 
 import pytest
 
-from agent.containerizer.namespaces import CLONE_NEWNET, CLONE_NEWPID, leave_namespaces
+from agent.containerizer.linux.namespaces import CLONE_NEWNET, CLONE_NEWPID, leave_namespaces
 from tests.apart import with_own_mounts
 from tests.faults.disks import is_in_use
 

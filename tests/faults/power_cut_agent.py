@@ -11,7 +11,7 @@ from pathlib import Path
 
 import structlog
 
-from agent.containerizer import records
+from agent.containerizer import runtime_dir
 from protocol.messages.agent import KeepVolumes, Launch, LaunchTasks, VolumeReports
 from protocol.messages.values import Mount, TaskDescription, TaskState, Volume
 from tests.integration.scripted_master import AgentProcess, ScriptedMaster, cluster, until
@@ -36,7 +36,7 @@ async def prepare(master: ScriptedMaster, agent: AgentProcess) -> None:
     await master.end(3)
     await agent.end(signal.SIGKILL)
     RELEASE.write_text("")
-    await until(lambda: not records.is_supervised(f"{WORK_DIR}/containers/2"))
+    await until(lambda: not runtime_dir.is_supervised(f"{WORK_DIR}/containers/2"))
 
 
 async def serve() -> None:

@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable, Coroutine, Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
-from agent.containerizer.processes import read_stat
+from agent.containerizer.linux.processes import read_stat
 from protocol.errors import Fault
 from protocol.messages.operator import MasterView
 from quorate.cli.client import ask_every_master

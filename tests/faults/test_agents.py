@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from agent.containerizer import records
+from agent.containerizer import runtime_dir
 from protocol.messages.values import TaskState, TaskStatus
 from quorate.cli.dev.cluster import EmbeddedCluster
 from quorate.cli.dev.processes import LAUNCHER
@@ -147,15 +147,15 @@ def kill_launchers(cluster: EmbeddedCluster) -> int:
     return killed
 
 
-def read_records(cluster: EmbeddedCluster) -> list[records.PidRecord]:
+def read_records(cluster: EmbeddedCluster) -> list[runtime_dir.PidRecord]:
     directories = (cluster.directory / "a1" / "containers").iterdir()
-    found = [records.read_pid(str(directory)) for directory in directories]
+    found = [runtime_dir.read_pid(str(directory)) for directory in directories]
     return [record for record in found if record is not None]
 
 
 def kill_supervisor(cluster: EmbeddedCluster, status: TaskStatus) -> None:
     directory = cluster.directory / "a1" / "containers" / str(status.launch)
-    record = records.read_pid(str(directory))
+    record = runtime_dir.read_pid(str(directory))
     assert record is not None
     os.kill(record.supervisor, signal.SIGKILL)
 

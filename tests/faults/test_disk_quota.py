@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from agent.disk.fences import choose_fence
+from agent.disk.fs_quota import choose_fence
 from tests.faults.disks import DISK_BYTES
 from tests.faults.uml import KERNEL, ROOT, booted
 

@@ -12,8 +12,8 @@ from pathlib import Path
 
 import pytest
 
-from agent.containerizer import records
-from agent.containerizer.processes import kill_all, read_stat
+from agent.containerizer import runtime_dir
+from agent.containerizer.linux.processes import kill_all, read_stat
 from agent.paths import Paths
 from protocol.messages.values import TaskReason, TaskState
 from quorate.cli.dev.cluster import EmbeddedCluster
@@ -93,7 +93,7 @@ class Victim:
         """
         self._agent = self._find_agent()
         directory = self._find_container()
-        record = records.read_pid(directory)
+        record = runtime_dir.read_pid(directory)
         assert record is not None
         is_early = self._step == "command ended"
         os.kill(record.supervisor if is_early else self._agent, signal.SIGSTOP)
@@ -101,14 +101,16 @@ class Victim:
         if is_early:
             await until(lambda: read_stat(record.pid)[0] == "Z", "the command ends")
         else:
-            await until(lambda: records.read_exit(directory) is not None, "the end is on record")
+            await until(
+                lambda: runtime_dir.read_exit(directory) is not None, "the end is on record"
+            )
         kill_all([self._agent, record.supervisor])
 
     def _find_container(self) -> str:
         """Return the runtime directory of its container."""
         directories = map(str, Path(self._cluster.directory, "a1/containers").iterdir())
         mark = f"/{self.name}."
-        return next(each for each in directories if mark in records.read_order(each).sandbox)
+        return next(each for each in directories if mark in runtime_dir.read_order(each).sandbox)
 
     def _arm(self) -> None:
         self._agent = self._find_agent()

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from agent.containerizer.isolation import name_tree
-from agent.mounts import find_memory
+from agent.containerizer.host_features import name_tree
+from agent.tasks.mounts import find_memory
 from protocol.messages.agent import KeepVolumes, Launch, LaunchTasks
 from protocol.messages.values import (
     Container,

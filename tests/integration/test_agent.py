@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from agent.containerizer import records
+from agent.containerizer import runtime_dir
 from agent.paths import Paths
 from protocol.credentials import Credentials
 from protocol.messages.agent import AgentUsage
@@ -197,7 +197,7 @@ def test_agent_on_another_boot_tells_ended_tasks_from_those_that_it_cut_short(
             await master.status(number, TaskState.RUNNING)
         await agent.end(signal.SIGKILL)
         release.touch()
-        await until(lambda: records.read_exit(f"{work_dir}/containers/2") is not None)
+        await until(lambda: runtime_dir.read_exit(f"{work_dir}/containers/2") is not None)
         again = AgentProcess(work_dir, f"127.0.0.1:{master.port}", "--set", "boot_id=b2")
         await again.start()
         tasks = (await master.registration()).tasks

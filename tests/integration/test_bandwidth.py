@@ -7,8 +7,8 @@ from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 
-from agent.containerizer.network.links import BURST_BYTES_MIN
-from agent.containerizer.network.membership import Publication
+from agent.containerizer.network.bridge_veth import BURST_BYTES_MIN
+from agent.containerizer.network.endpoints import Publication
 from agent.containerizer.network.network import Network, Wish
 from tests.apart import ANSWER_S_MAX, HERE, Outside, run_apart
 from tests.containers import Containers, needs_root, python, run_containers

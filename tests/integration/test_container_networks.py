@@ -14,10 +14,10 @@ from pyroute2 import IPRoute
 from pyroute2.netlink.nfnetlink.nftsocket import NFT_MSG_GETSETELEM, nft_set_elem_list_msg
 from pyroute2.nftables.main import NFTables
 
-from agent.containerizer.network.links import write_setting
-from agent.containerizer.network.membership import Publication
+from agent.containerizer.network.bridge_veth import write_setting
+from agent.containerizer.network.endpoints import Publication
 from agent.containerizer.network.network import Network, Wish
-from agent.containerizer.records import read_pid
+from agent.containerizer.runtime_dir import read_pid
 from tests.apart import CLOSED_S_MAX, HERE, OUTSIDE, Outside, fetch, in_thread, run_apart
 from tests.containers import Containers, needs_root, python, run_containers
 

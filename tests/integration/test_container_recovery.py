@@ -14,19 +14,19 @@ from pathlib import Path
 import pytest
 
 import agent
-from agent.cgroups.leftovers import remove_leftovers
 from agent.cgroups.mounts import parse_mounts
-from agent.containerizer import launcher, records
-from agent.containerizer.connection import find_version
-from agent.containerizer.containerizer import (
-    Exited,
-    LauncherUnavailable,
-    Started,
-    WorkDirectoryInUse,
-)
-from agent.containerizer.isolation import name_tree
+from agent.cgroups.orphans import remove_leftovers
+from agent.containerizer import launcher, runtime_dir
+from agent.containerizer.host_features import name_tree
+from agent.containerizer.interface import Exited, LauncherUnavailable, Started, WorkDirectoryInUse
 from agent.containerizer.launcher import LOCK
-from agent.containerizer.processes import find_descendants, kill_all, read_start_ticks, read_stat
+from agent.containerizer.launcher_client import find_version
+from agent.containerizer.linux.processes import (
+    find_descendants,
+    kill_all,
+    read_start_ticks,
+    read_stat,
+)
 from tests.containers import (
     STUBBORN,
     Containers,
@@ -86,7 +86,7 @@ def test_launcher_may_die_while_containers_run(tmp_path: Path, backend: str) -> 
 def test_ends_are_heard_though_no_launcher_can_start(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("agent.containerizer.connection.CONNECT_TRIES_MAX", 1)
+    monkeypatch.setattr("agent.containerizer.launcher_client.CONNECT_TRIES_MAX", 1)
 
     async def body(containers: Containers) -> None:
         launcher = containers.containerizer.launcher_pid
@@ -129,11 +129,11 @@ def test_launches_in_flight_survive_the_launcher(tmp_path: Path, backend: str) -
 def test_container_whose_supervisor_was_stopped_is_killed(
     tmp_path: Path, backend: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("agent.containerizer.watch.SUPERVISOR_END_S", 0.05)
+    monkeypatch.setattr("agent.containerizer.container.SUPERVISOR_END_S", 0.05)
 
     async def body(containers: Containers) -> None:
         await containers.launch("c", "sleep", "3600")
-        record = records.read_pid(f"{tmp_path}/containers/c")
+        record = runtime_dir.read_pid(f"{tmp_path}/containers/c")
         assert record is not None
         os.kill(record.supervisor, signal.SIGSTOP)
         await containers.containerizer.kill("c", grace_s=0)
@@ -146,7 +146,7 @@ def test_container_whose_supervisor_was_stopped_is_killed(
 def test_lost_supervisor_leaves_the_task_watched(tmp_path: Path, backend: str) -> None:
     async def body(containers: Containers) -> None:
         started = await containers.launch("c", "sleep", "3600")
-        record = records.read_pid(f"{tmp_path}/containers/c")
+        record = runtime_dir.read_pid(f"{tmp_path}/containers/c")
         assert record is not None
         os.kill(record.supervisor, signal.SIGKILL)
         await wait_for_end(record.supervisor)
@@ -165,7 +165,7 @@ def test_lost_supervisor_and_task_are_found_lost(tmp_path: Path, backend: str) -
     async def body(containers: Containers) -> None:
         await containers.launch("c", *python(STUBBORN))
         await containers.wait_for_output("c", "ready")
-        record = records.read_pid(f"{tmp_path}/containers/c")
+        record = runtime_dir.read_pid(f"{tmp_path}/containers/c")
         assert record is not None
         os.kill(record.supervisor, signal.SIGKILL)
         await wait_for_end(record.supervisor)
@@ -186,14 +186,14 @@ def test_container_of_an_earlier_boot_is_not_running(tmp_path: Path, backend: st
         await containers.launch("c", "/bin/true")
         await containers.end_of("c")
         directory = f"{tmp_path}/containers/c"
-        record = records.read_pid(directory)
+        record = runtime_dir.read_pid(directory)
         assert record is not None
-        Path(directory, records.EXIT).unlink(missing_ok=True)
-        os.truncate(f"{directory}/{records.CLAIM}", 0)  # a monitor wrote the end there
-        os.unlink(f"{directory}/{records.PID}")
+        Path(directory, runtime_dir.EXIT).unlink(missing_ok=True)
+        os.truncate(f"{directory}/{runtime_dir.CLAIM}", 0)  # a monitor wrote the end there
+        os.unlink(f"{directory}/{runtime_dir.PID}")
         live = record._replace(pid=os.getpid(), start_ticks=read_start_ticks(os.getpid()))
         record = live._replace(boot_id="another")
-        records.write_pid(directory, records.describe_pid(record))
+        runtime_dir.write_pid(directory, runtime_dir.describe_pid(record))
         adopted = await containers.containerizer.adopt("c")
         assert isinstance(adopted, Exited)
         assert adopted.was_lost
@@ -206,8 +206,8 @@ def test_claim_without_supervisor_may_be_launched_again(tmp_path: Path, backend:
     async def body(containers: Containers) -> None:
         directory = Path(tmp_path, "containers", "c")
         directory.mkdir(parents=True)
-        os.close(records.take_claim(str(directory)))  # whoever held it was killed
-        (directory / records.PID).touch()  # when it was about to say who it is
+        os.close(runtime_dir.take_claim(str(directory)))  # whoever held it was killed
+        (directory / runtime_dir.PID).touch()  # when it was about to say who it is
         assert await containers.containerizer.adopt("c") is None
         await containers.launch("c", "/bin/true")
         assert (await containers.end_of("c")).exit_code == 0
@@ -289,7 +289,7 @@ def test_launcher_of_other_files_steps_aside(
     tmp_path: Path, backend: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     before = install_elsewhere(tmp_path / "before", monkeypatch)
-    with (before / "agent/containerizer/seccomp.py").open("a") as file:
+    with (before / "agent/containerizer/linux/seccomp.py").open("a") as file:
         file.write("# a hole that the next version has no more\n")
 
     async def body(containers: Containers) -> None:
@@ -378,8 +378,8 @@ def test_last_launcher_leaves_no_group(tmp_path: Path) -> None:
 def test_supervisor_ends_pid_1_whoever_else_it_has_in_there(tmp_path: Path) -> None:
     code = """
 import signal, socket, sys
-from agent.containerizer.enclosure import make_enclosure
-from agent.containerizer.supervisor import Known, Supervisor
+from agent.containerizer.linux.template_namespaces import make_enclosure
+from agent.containerizer.supervisor.supervisor import Known, Supervisor
 supervisor = Supervisor(Known("", "0", make_enclosure(sys.argv[1])[0]))
 signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # as in the nursery
 orders, heard = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)

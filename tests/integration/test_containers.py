@@ -7,11 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from agent.containerizer import connection
-from agent.containerizer.containerizer import (
-    Exited,
-    LaunchFailed,
-)
+from agent.containerizer import launcher_client
+from agent.containerizer.interface import Exited, LaunchFailed
 from tests.containers import (
     STUBBORN,
     Containers,
@@ -130,7 +127,7 @@ def test_command_may_hold_as_many_descriptors_as_the_agent_was_started_with(
         await containers.end_of("c")
         assert containers.output("c") == "512\n"
 
-    monkeypatch.setattr(connection, "DESCRIPTORS_MAX", 512)
+    monkeypatch.setattr(launcher_client, "DESCRIPTORS_MAX", 512)
     run_containers(tmp_path, "process", body)
 
 

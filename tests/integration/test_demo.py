@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from agent.containerizer.isolation import name_tree
+from agent.containerizer.host_features import name_tree
 from tests.shell import NOBODY, Command, environment_in, processes_in, running_quorate
 
 ROOT = Path(__file__).parents[2]

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from agent.cgroups.devices import CHARACTER, allow_devices
+from agent.cgroups.bpf_devices import CHARACTER, allow_devices
 from agent.cgroups.mounts import parse_mounts
-from agent.containerizer.namespaces import fork_into_group
+from agent.containerizer.linux.namespaces import fork_into_group
 from tests.containers import needs_root
 
 pytestmark = needs_root

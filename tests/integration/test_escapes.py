@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from agent.containerizer.containerizer import LaunchFailed
-from agent.containerizer.enclosure import LAYERS_MAX
+from agent.containerizer.interface import LaunchFailed
+from agent.containerizer.linux.template_namespaces import LAYERS_MAX
 from protocol.messages.values import HostPath, Isolation, ProcessLimit
 from tests.containers import Containers, held_capabilities, needs_root, python, run_containers
 from tests.roots import make_root

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from agent.containerizer.containerizer import ContainerSpec, LaunchFailed
+from agent.containerizer.interface import ContainerSpec, LaunchFailed
 from protocol.messages.values import Isolation
 from tests.containers import Containers, find_groups, needs_root, python, run_containers
 

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from agent.containerizer.outputs import BLOCK_BYTES
-from agent.containerizer.records import read_pid
+from agent.containerizer.runtime_dir import read_pid
+from agent.containerizer.supervisor.log_trim import BLOCK_BYTES
 from tests.containers import (
     END_S_MAX,
     Containers,

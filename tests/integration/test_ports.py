@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from agent.cgroups.joining import join_group, leave_group
-from agent.containerizer.isolation import find_port_groups
+from agent.cgroups.attach import join_group, leave_group
+from agent.containerizer.host_features import find_port_groups
 from tests.apart import run_apart
 from tests.containers import TRY_PORTS, Containers, needs_root, python, run_containers
 

@@ -9,11 +9,11 @@ from pathlib import Path
 
 import pytest
 
-from agent.containerizer.mounts import mount, unmount
-from agent.containerizer.pool import IDLE_MAX
-from agent.containerizer.processes import find_descendants, kill_all
-from agent.containerizer.ready import MOMENT_MS
-from agent.containerizer.records import is_claimed
+from agent.containerizer.linux.mounts import mount, unmount
+from agent.containerizer.linux.prebuilt_rootfs import MOMENT_MS
+from agent.containerizer.linux.processes import find_descendants, kill_all
+from agent.containerizer.runtime_dir import is_claimed
+from agent.containerizer.supervisor.pool import IDLE_MAX
 from tests.apart import with_own_mounts
 from tests.containers import Containers, needs_root, run_containers
 from tests.faults.disks import is_in_use, make_disk

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from agent.cgroups.mounts import parse_mounts
-from agent.containerizer.isolation import name_tree
+from agent.containerizer.host_features import name_tree
 from tests.clusters import SLEEPER, Cluster, running_cluster, wait_for
 
 MIB = 1 << 20

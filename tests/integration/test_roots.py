@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from agent.containerizer.containerizer import LaunchFailed
-from agent.containerizer.visitor import Entry
+from agent.containerizer.exec_helper import Entry
+from agent.containerizer.interface import LaunchFailed
 from protocol.messages.values import HostPath, Isolation
 from tests.containers import Containers, needs_root, run_containers
 from tests.roots import make_root

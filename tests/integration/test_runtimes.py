@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from agent.containerizer.containerizer import LaunchFailed
-from agent.containerizer.isolation import Runtime
+from agent.containerizer.host_features import Runtime
+from agent.containerizer.interface import LaunchFailed
 from agent.containerizer.oci.containerizer import OciContainerizer, RuntimeUnusable
 from tests.containers import Containers, make_containerizer, needs_root, python, run_containers
 from tests.integration import (

@@ -5,8 +5,8 @@ import os
 import signal
 from pathlib import Path
 
-from agent.containerizer.containerizer import LaunchFailed, Visit
-from agent.containerizer.visitor import Entry
+from agent.containerizer.exec_helper import Entry
+from agent.containerizer.interface import LaunchFailed, Visit
 from tests.containers import (
     Containers,
     each_backend,

@@ -16,7 +16,7 @@ import structlog
 
 from agent.agent import Agent
 from agent.config import AgentConfig
-from agent.probes import SilentProbe
+from agent.metrics_hooks import SilentProbe
 from master.config import MasterConfig
 from master.master import Master
 from rlog.local_log import LocalLog, LocalLogConfig

@@ -10,7 +10,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from unittest import mock
 
-from agent.containerizer.containerizer import (
+from agent.containerizer.exec_helper import Entry
+from agent.containerizer.interface import (
     Amounts,
     ContainerSpec,
     Exited,
@@ -18,7 +19,6 @@ from agent.containerizer.containerizer import (
     Started,
     Visit,
 )
-from agent.containerizer.visitor import Entry
 from agent.disk.unlinked import UnlinkedFiles
 from agent.usage.pressure import Memory
 from protocol.messages.values import ContainerUsage

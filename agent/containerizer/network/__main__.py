@@ -4,7 +4,7 @@ import asyncio
 import os
 import sys
 
-from agent.containerizer.isolation import name_tree
+from agent.containerizer.host_features import name_tree
 from agent.containerizer.network.network import Network
 
 

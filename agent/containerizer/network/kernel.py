@@ -5,16 +5,16 @@ import os
 from collections.abc import Collection, Iterable
 from ipaddress import IPv4Network
 
-from agent.containerizer.network.connections import forget_connections
-from agent.containerizer.network.links import Links
-from agent.containerizer.network.machine import begin_forwarding, end_forwarding, one_at_a_time
-from agent.containerizer.network.membership import (
+from agent.containerizer.network.bridge_veth import Links
+from agent.containerizer.network.conntrack import forget_connections
+from agent.containerizer.network.endpoints import (
     BRIDGE_PREFIX,
     Membership,
     choose_subnet,
     name_device,
 )
-from agent.containerizer.network.rules import Rules
+from agent.containerizer.network.host import begin_forwarding, end_forwarding, one_at_a_time
+from agent.containerizer.network.nftables import Rules
 
 POOL = IPv4Network("10.213.0.0/16")  # of which agents without a subnet of their own take parts
 POOL_PREFIX = 22  # 1,021 containers on each of 64 agents of one machine

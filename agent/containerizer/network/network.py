@@ -21,14 +21,14 @@ from typing import TYPE_CHECKING, TypeVar
 
 import structlog
 
-from agent.containerizer.network.files import Bind, write_files
-from agent.containerizer.network.membership import (
+from agent.containerizer.network.endpoints import (
     BRIDGE_PREFIX,
     Membership,
     Publication,
     choose_address,
     gateway_of,
 )
+from agent.containerizer.network.etc_files import Bind, write_files
 
 if TYPE_CHECKING:
     from agent.containerizer.network.kernel import Kernel

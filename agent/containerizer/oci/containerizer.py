@@ -6,10 +6,10 @@ import shutil
 import tempfile
 from collections.abc import Callable
 
-from agent.containerizer.containerizer import ContainerSpec, Exited, LaunchFailed
-from agent.containerizer.enclosure import Obstacles
-from agent.containerizer.isolation import Runtime, choose_isolation
+from agent.containerizer.host_features import Runtime, choose_isolation
+from agent.containerizer.interface import ContainerSpec, Exited, LaunchFailed
 from agent.containerizer.launcher import CONTAINERS
+from agent.containerizer.linux.template_namespaces import Obstacles
 from agent.containerizer.native import NativeContainerizer
 from protocol.errors import Broken
 

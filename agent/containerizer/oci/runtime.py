@@ -6,12 +6,12 @@ import os
 import select
 import signal
 
-from agent.containerizer.command import EXEC, LOOKUP, NAME_CHARS_MAX, PATH_DEFAULT
-from agent.containerizer.oci.groups import hide_groups
-from agent.containerizer.privileges import may_leave_programs
-from agent.containerizer.records import Order, StepError
-from agent.containerizer.seccomp import keep_modes
-from agent.containerizer.task import reset_signals
+from agent.containerizer.linux.privileges import may_leave_programs
+from agent.containerizer.linux.seccomp import keep_modes
+from agent.containerizer.oci.cgroups import hide_groups
+from agent.containerizer.runtime_dir import Order, StepError
+from agent.containerizer.supervisor.child_exec import EXEC, LOOKUP, NAME_CHARS_MAX, PATH_DEFAULT
+from agent.containerizer.supervisor.child_setup import reset_signals
 
 STATE, LOG, CONFIGURATION = "runtime", "runtime.log", "config.json"
 RUNTIME = "runtime"  # the step of a launch

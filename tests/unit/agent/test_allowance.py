@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from agent.fetching.allowance import Allowance
-from agent.fetching.fetcher import Fetcher, FetchFailed
-from agent.fetching.transfer import Transfer
+from agent.fetcher.disk_budget import Allowance
+from agent.fetcher.fetcher import Fetcher, FetchFailed
+from agent.fetcher.transfer import Transfer
 from protocol.messages.values import Uri
 from tests.unit.agent.test_fetcher import rules_of
 from tests.web import QuietHandler, answering, web

@@ -13,10 +13,10 @@ from pathlib import Path
 
 import pytest
 
-from agent.fetching import archive
-from agent.fetching.archive import Owner, is_zip
-from agent.fetching.tar import BadArchive
-from agent.fetching.transfer import Transfer
+from agent.fetcher.extract import archive
+from agent.fetcher.extract.archive import Owner, is_zip
+from agent.fetcher.extract.tar import BadArchive
+from agent.fetcher.transfer import Transfer
 
 MIB = 1 << 20
 

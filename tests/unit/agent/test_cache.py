@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from agent.fetching.fetcher import FetchFailed, FetchRules
+from agent.fetcher.fetcher import FetchFailed, FetchRules
 from protocol.messages.values import Uri
 from tests.unit.agent.test_fetcher import fetch, rules_of
 from tests.web import QuietHandler, answering, web

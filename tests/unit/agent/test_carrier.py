@@ -11,7 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from agent.containerizer.carrier import (
+from agent.containerizer.cgroup_setup import Places
+from agent.containerizer.supervisor.log_forwarder import (
     HANDLES,
     INSTRUCTIONS,
     MISSING,
@@ -19,7 +20,6 @@ from agent.containerizer.carrier import (
     make_program,
     open_pipe,
 )
-from agent.containerizer.groups import Places
 
 pytestmark = pytest.mark.skipif(
     os.uname().machine not in INSTRUCTIONS, reason="no carrier is known for this machine"

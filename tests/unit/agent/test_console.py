@@ -2,7 +2,7 @@
 
 import socket
 
-from agent.containerizer.console import Attached
+from agent.containerizer.supervisor.console import Attached
 
 CHUNK_BYTES = 10_007  # hardly one ends with a line
 READ_BYTES = 150_001

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from agent.discovery import (
+from agent.host_resources import (
     MIB,
     contest_ports,
     cpu_limits_milli,

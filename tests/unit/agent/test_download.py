@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from agent.fetching.fetcher import FetchFailed
+from agent.fetcher.fetcher import FetchFailed
 from protocol.messages.values import Uri
 from tests.unit.agent.test_fetcher import fetch
 from tests.web import QuietHandler, answering, web

@@ -1,6 +1,6 @@
 """A task's environment says where it is."""
 
-from agent.environment import PATH, environment_of
+from agent.tasks.environment import PATH, environment_of
 from protocol.messages.agent import Launch
 from protocol.messages.values import TaskDescription, Variable
 from protocol.resources import parse_resources

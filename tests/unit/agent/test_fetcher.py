@@ -9,10 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from agent.fetching.cache import Cache
-from agent.fetching.fetcher import Fetcher, FetchFailed, FetchRules, file_name
-from agent.fetching.transfer import Transfer
-from agent.fetching.web import WebPolicy
+from agent.fetcher.cache import Cache
+from agent.fetcher.fetcher import Fetcher, FetchFailed, FetchRules, file_name
+from agent.fetcher.http import WebPolicy
+from agent.fetcher.transfer import Transfer
 from protocol.messages.values import Uri
 from tests.web import QuietHandler, answering, redirecting, web
 

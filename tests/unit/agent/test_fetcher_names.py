@@ -4,8 +4,8 @@ import threading
 
 import pytest
 
-from agent.fetching import names
-from agent.fetching.cancellation import Cancellation
+from agent.fetcher import dns
+from agent.fetcher.cancellation import Cancellation
 
 HERE = ("127.0.0.1", 80)
 
@@ -18,8 +18,8 @@ def test_machine_without_threads_finds_addresses_however_often_it_is_asked(
 
     with monkeypatch.context() as patched:
         patched.setattr(threading.Thread, "start", refuse)
-        for _ in range(names.ASKING_MAX + 1):
-            assert names.find_addresses(HERE, Cancellation())[0][4] == HERE
+        for _ in range(dns.ASKING_MAX + 1):
+            assert dns.find_addresses(HERE, Cancellation())[0][4] == HERE
     begun: list[threading.Thread] = []
     start = threading.Thread.start
 
@@ -28,5 +28,5 @@ def test_machine_without_threads_finds_addresses_however_often_it_is_asked(
         start(thread)
 
     monkeypatch.setattr(threading.Thread, "start", note)
-    assert names.find_addresses(HERE, Cancellation())[0][4] == HERE
+    assert dns.find_addresses(HERE, Cancellation())[0][4] == HERE
     assert begun

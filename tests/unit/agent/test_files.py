@@ -9,14 +9,8 @@ import pytest
 
 from agent.core.tasks import AcceptLaunch
 from agent.core.volumes import KeepVolume
-from agent.operators.files import (
-    LENGTH_MAX,
-    Unreadable,
-    find_volumes,
-    list_files,
-    read_chunk,
-)
 from agent.paths import Paths
+from agent.rpc.sandbox_files import LENGTH_MAX, Unreadable, find_volumes, list_files, read_chunk
 from protocol.messages.operator import ListFiles, ReadFile
 from protocol.messages.values import Mount, Volume
 from tests.containers import needs_root
@@ -149,7 +143,7 @@ def test_volumes_are_seen_where_the_task_has_them(paths: Paths) -> None:
 def test_list_of_very_many_files_takes_little_memory(
     paths: Paths, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("agent.operators.files.FILES_MAX", 10)
+    monkeypatch.setattr("agent.rpc.sandbox_files.FILES_MAX", 10)
     for number in range(3000):
         (paths.sandbox("f1", "t1", 3) / "logs" / f"{number:0200}").touch()
     tracemalloc.start()

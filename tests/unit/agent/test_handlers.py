@@ -7,11 +7,11 @@ import pytest
 
 from agent.checkpoint import Checkpoint, CheckpointLoop
 from agent.core.recovery import NameAgent
+from agent.core.status_updates import decide_tell
 from agent.core.tasks import ContainerEnded
-from agent.core.updates import decide_tell
-from agent.handlers import Handlers, pending_statuses
-from agent.probes import SilentProbe
-from agent.session import Session, without_texts
+from agent.metrics_hooks import SilentProbe
+from agent.rpc.handlers import Handlers, pending_statuses
+from agent.rpc.master_session import Session, without_texts
 from protocol.codecs.agent import encode_agent_message
 from protocol.credentials import Credentials
 from protocol.messages.agent import AgentRefused, LaunchTasks, RegisterAgent

@@ -9,7 +9,7 @@ BEGIN = """
 import os, signal, sys
 from agent.containerizer import handover
 from agent.containerizer.handover import Program, forget_imports, lend
-from agent.containerizer.namespaces import block_signals
+from agent.containerizer.linux.namespaces import block_signals
 
 if sys.argv[1] == "copied":
     handover._lend = None
@@ -66,7 +66,7 @@ def test_lender_ends_when_its_memory_is_left_in_disorder() -> None:
 
 def test_child_ends_with_its_lender() -> None:
     code = """
-from agent.containerizer.namespaces import set_end_with_parent
+from agent.containerizer.linux.namespaces import set_end_with_parent
 import time
 
 def begin():

@@ -10,14 +10,14 @@ import pytest
 from agent.config import AgentConfig
 from agent.core.state import State
 from agent.core.tasks import AcceptLaunch, ContainerStarted
-from agent.disk.keeper import DiskKeeper, Excess
-from agent.fetching.cache import Page
-from agent.housekeeper import RELIEVE_S, YOUNG_NS, Housekeeper, Removed, choose_pause_s
+from agent.disk.enforcer import DiskKeeper, Excess
+from agent.disk.gc import RELIEVE_S, YOUNG_NS, Housekeeper, Removed, choose_pause_s
+from agent.fetcher.cache import Page
 from agent.images.store import Image
+from agent.metrics_hooks import SilentProbe
 from agent.paths import Paths, Sandbox
-from agent.probes import SilentProbe
-from agent.provisioner import Provisioner
-from agent.sandbox import empty_sandboxes, make_sandbox, mark_ended
+from agent.tasks.provisioner import Provisioner
+from agent.tasks.sandbox import empty_sandboxes, make_sandbox, mark_ended
 from tests.faults.disks import small_disk
 from tests.unit.agent.core.lives import Life, launch_of
 

@@ -5,8 +5,8 @@ import os
 
 import pytest
 
-from agent.containerizer.isolation import explain_no_groups
-from agent.containerizer.seccomp import SYS_ADMIN, make_filter
+from agent.containerizer.host_features import explain_no_groups
+from agent.containerizer.linux.seccomp import SYS_ADMIN, make_filter
 
 ROOT = "/sys/fs/cgroup"
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from agent.cgroups.meter import _network, number_after
+from agent.cgroups.stats import _network, number_after
 from protocol.messages.values import ContainerUsage
 from tests.unit.agent.test_cgroups import v1_tree, v2_tree
 

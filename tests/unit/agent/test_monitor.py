@@ -10,9 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from agent.containerizer import records
+from agent.containerizer import runtime_dir
 from agent.containerizer.monitor import INSTRUCTIONS
-from agent.containerizer.records import ExitRecord
+from agent.containerizer.runtime_dir import ExitRecord
 from tests.clusters import wait_for
 
 pytestmark = pytest.mark.skipif(
@@ -22,10 +22,10 @@ GO_ON = """
 import os, sys
 from subprocess import Popen
 from agent.containerizer import records
-from agent.containerizer.carrier import HANDLES, Carrier, open_pipe
-from agent.containerizer.groups import Places
+from agent.containerizer.supervisor.log_forwarder import HANDLES, Carrier, open_pipe
+from agent.containerizer.cgroup_setup import Places
 from agent.containerizer.monitor import become_monitor, make_monitor
-from agent.containerizer.namespaces import block_signals
+from agent.containerizer.linux.namespaces import block_signals
 
 directory, command = sys.argv[1:]
 block_signals(is_all=True)
@@ -74,14 +74,14 @@ def test_end_is_told_with_what_the_control_groups_say(directory: Path, start: St
     (directory / "kills").write_text("oom 3\noom_kill 2\n")
     start("exit 3").wait()
     expected = ExitRecord(exit_code=3, cpu_ns=5000, memory_peak_bytes=7, oom_kills=2)
-    assert records.read_exit(str(directory)) == expected
+    assert runtime_dir.read_exit(str(directory)) == expected
 
 
 def test_end_is_told_with_what_the_task_used_where_no_group_says_it(
     directory: Path, start: Start
 ) -> None:
     start("kill -9 $$").wait()
-    ended = records.read_exit(str(directory))
+    ended = runtime_dir.read_exit(str(directory))
     assert ended is not None
     assert (ended.signal, ended.oom_kills) == (signal.SIGKILL, 0)
     assert ended.memory_peak_bytes > 0
@@ -96,11 +96,11 @@ def test_output_is_whole_though_who_carries_it_is_killed(directory: Path, start:
     os.kill(first, signal.SIGKILL)
     gate.write_text("go\n")
     wait_for(lambda: find_carriers(monitor.pid) not in ([], [first]), "another one is there")
-    assert records.read_exit(str(directory)) is None
+    assert runtime_dir.read_exit(str(directory)) is None
     monitor.terminate()  # ends pid 1, and so the task
     monitor.wait()
     assert (directory / "out").read_text() == "first\nsecond\nlast\n"
-    assert records.read_exit(str(directory)) is not None
+    assert runtime_dir.read_exit(str(directory)) is not None
 
 
 def find_carriers(monitor: int) -> list[int]:

@@ -3,13 +3,13 @@
 from ipaddress import IPv4Network
 from pathlib import Path
 
-from agent.containerizer.network.files import find_resolvers, write_files
-from agent.containerizer.network.membership import (
+from agent.containerizer.network.endpoints import (
     choose_address,
     choose_subnet,
     name_device,
     name_hardware,
 )
+from agent.containerizer.network.etc_files import find_resolvers, write_files
 
 SUBNET = IPv4Network("10.0.0.0/29")
 

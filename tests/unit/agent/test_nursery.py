@@ -10,9 +10,9 @@ from pathlib import Path
 # A launcher that is killed while its nursery forks for it; what goes on behind it is a second one.
 LAUNCHER = """
 import os, signal, socket, struct, sys
-from agent.containerizer.enclosure import Enclosure
-from agent.containerizer.nursery import PLAIN, Nursery
-from agent.containerizer.supervisor import Known
+from agent.containerizer.linux.template_namespaces import Enclosure
+from agent.containerizer.supervisor.zygote import PLAIN, Nursery
+from agent.containerizer.supervisor.supervisor import Known
 
 signal.signal(signal.SIGPIPE, signal.SIG_IGN)
 try:
@@ -48,10 +48,10 @@ def test_nursery_ends_with_the_launcher_that_it_forks_for(tmp_path: Path) -> Non
 # A nursery that is killed between a fork and the word of it.
 KILLED = """
 import os, signal
-from agent.containerizer.enclosure import Enclosure
-from agent.containerizer.nursery import Nursery
-from agent.containerizer.pool import Pool
-from agent.containerizer.supervisor import Known
+from agent.containerizer.linux.template_namespaces import Enclosure
+from agent.containerizer.supervisor.zygote import Nursery
+from agent.containerizer.supervisor.pool import Pool
+from agent.containerizer.supervisor.supervisor import Known
 
 forked, fork = [], Nursery.fork
 

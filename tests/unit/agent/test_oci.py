@@ -6,9 +6,9 @@ from pathlib import Path
 import pytest
 
 from agent.containerizer.oci import runtime
-from agent.containerizer.oci.configuration import amend
 from agent.containerizer.oci.containerizer import RuntimeUnusable, find_runtime
-from agent.containerizer.records import Order, StepError
+from agent.containerizer.oci.spec import amend
+from agent.containerizer.runtime_dir import Order, StepError
 
 
 @pytest.mark.parametrize(

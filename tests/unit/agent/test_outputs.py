@@ -5,10 +5,10 @@ from pathlib import Path
 
 import pytest
 
-from agent.containerizer.outputs import BLOCK_BYTES, HOLE_BYTES, Trimmer, trim_outputs
-from agent.containerizer.records import Order, take_claim, write_order
-from agent.operators.files import read_chunk
+from agent.containerizer.runtime_dir import Order, take_claim, write_order
+from agent.containerizer.supervisor.log_trim import BLOCK_BYTES, HOLE_BYTES, Trimmer, trim_outputs
 from agent.paths import Paths
+from agent.rpc.sandbox_files import read_chunk
 from protocol.messages.operator import ReadFile
 
 MIB = 1 << 20
@@ -66,7 +66,7 @@ def test_output_that_is_given_back_while_it_is_read_is_read_behind_that(
         trim_outputs(str(sandbox), MIB)
         return pread(*arguments)
 
-    monkeypatch.setattr("agent.operators.files.os.pread", read)
+    monkeypatch.setattr("agent.rpc.sandbox_files.os.pread", read)
     paths = Paths(str(sandbox.parent.parent.parent))
     chunk = read_chunk(paths, ReadFile(0, "f1", "t1", "stdout", 0, 64), 1)
     assert chunk.content == 3 * LINE  # from the first whole one

@@ -16,10 +16,10 @@ from agent.containerizer.native import NativeContainerizer
 from agent.containerizer.network.network import Network
 from agent.core.effects import DestroyContainer
 from agent.core.state import State
+from agent.metrics_hooks import SilentProbe
 from agent.paths import Paths
-from agent.perform import Performer
-from agent.probes import SilentProbe
-from agent.starter import Starter
+from agent.rpc.effects import Performer
+from agent.tasks.launch import Starter
 from tests.unit.agent.descriptors import no_descriptors
 
 THREADS_MAX = 32  # that asyncio has for what may wait

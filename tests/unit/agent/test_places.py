@@ -2,7 +2,7 @@
 
 import asyncio
 
-from agent.fetching.places import Places
+from agent.fetcher.fair_semaphore import Places
 
 
 async def take_all(places: Places, *owner: str) -> int:

@@ -14,8 +14,8 @@ import pytest
 from agent.containerizer.native import NativeContainerizer
 from agent.core.records import TaskRecord
 from agent.core.tasks import AcceptLaunch, ContainerStarted
-from agent.prober import Prober
-from agent.probes import SilentProbe
+from agent.metrics_hooks import SilentProbe
+from agent.tasks.health_checks import Prober
 from protocol.messages.values import Check, CheckKind
 from tests.unit.agent.core.lives import Life, launch_of
 from tests.unit.agent.descriptors import no_descriptors
@@ -72,7 +72,7 @@ def test_questions_wait_until_containers_are_taken_back(tmp_path: Path) -> None:
 def test_many_questions_are_asked_one_after_the_other(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("agent.prober.COMMAND_PAUSE_S", 3600.0)
+    monkeypatch.setattr("agent.tasks.health_checks.COMMAND_PAUSE_S", 3600.0)
     check = Check(CheckKind.COMMAND, command=("true",))
     record = record_of(check, check)
 

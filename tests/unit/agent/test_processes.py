@@ -10,9 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from agent.containerizer.command import explain_exec
-from agent.containerizer.outcome import describe_exit, describe_loss, measure_process
-from agent.containerizer.processes import (
+from agent.containerizer.linux.processes import (
     find_descendants,
     find_session,
     has_ended,
@@ -21,7 +19,9 @@ from agent.containerizer.processes import (
     read_start_ticks,
     send_signal,
 )
-from agent.containerizer.records import ExitRecord
+from agent.containerizer.outcome import describe_exit, describe_loss, measure_process
+from agent.containerizer.runtime_dir import ExitRecord
+from agent.containerizer.supervisor.child_exec import explain_exec
 
 TREE = """
 import os, sys, time

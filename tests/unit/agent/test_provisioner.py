@@ -17,14 +17,14 @@ from queue import Queue
 import pytest
 
 from agent.config import AgentConfig
-from agent.disk.keeper import DiskKeeper
-from agent.fetching.fetcher import FetchFailed
-from agent.fetching.transfer import NoRoom
+from agent.disk.enforcer import DiskKeeper
+from agent.fetcher.fetcher import FetchFailed
+from agent.fetcher.transfer import NoRoom
 from agent.images.references import name_in_full
+from agent.metrics_hooks import SilentProbe
 from agent.paths import Paths, Sandbox
-from agent.probes import SilentProbe
-from agent.provisioner import FETCHING_MAX, Provisioner, Start, is_here
-from agent.sandbox import Account
+from agent.tasks.provisioner import FETCHING_MAX, Provisioner, Start, is_here
+from agent.tasks.sandbox import Account
 from protocol.messages.values import Container, Image, Uri
 from protocol.resources import parse_resources
 from tests.images import build
@@ -35,8 +35,8 @@ END_S_MAX = 60.0
 QUICK_S = 20.0  # only ever spent by a test that fails
 READ = """
 import sys
-from agent.fetching.cancellation import Cancellation
-from agent.fetching.library import LibraryFile
+from agent.fetcher.cancellation import Cancellation
+from agent.fetcher.fsspec_source import LibraryFile
 
 LibraryFile(sys.argv[1], Cancellation())
 """

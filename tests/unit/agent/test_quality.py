@@ -1,6 +1,6 @@
 """Quality: borrowers are held back first, and ended only when that does not help."""
 
-from agent.usage.quality import (
+from agent.usage.qos_controller import (
     CALM_MIN,
     LEAST,
     PATIENCE,

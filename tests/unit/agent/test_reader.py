@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from agent.fetching.cancellation import Cancellation
-from agent.fetching.library import LibraryFile
+from agent.fetcher.cancellation import Cancellation
+from agent.fetcher.fsspec_source import LibraryFile
 from tests.hostile import SPECIFICATION
 
 

@@ -9,9 +9,9 @@ from tests.containers import needs_root
 REHEARSE = """
 import os, signal, sys
 from pathlib import Path
-from agent.containerizer.enclosure import make_enclosure
+from agent.containerizer.linux.template_namespaces import make_enclosure
 from agent.containerizer.rehearsal import STAGE, rehearse
-from agent.containerizer.supervisor import Known, Supervisor
+from agent.containerizer.supervisor.supervisor import Known, Supervisor
 
 known = Known("", "0", make_enclosure(sys.argv[1])[0])
 signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # as in the nursery

@@ -5,10 +5,10 @@ from pathlib import Path
 
 import pytest
 
-from agent.containerizer.records import Order, write_order
-from agent.disk.keeper import DiskKeeper
+from agent.containerizer.runtime_dir import Order, write_order
+from agent.disk.enforcer import DiskKeeper
 from agent.paths import Paths, Sandbox
-from agent.sandbox import (
+from agent.tasks.sandbox import (
     KEPT_MAX,
     KEPT_MIN,
     NOBODY,

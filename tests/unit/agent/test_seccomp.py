@@ -6,8 +6,8 @@ import struct
 
 import pytest
 
-from agent.containerizer import seccomp
-from agent.containerizer.seccomp import (
+from agent.containerizer.linux import seccomp
+from agent.containerizer.linux.seccomp import (
     ALLOW,
     DENIED,
     ERRNO,

@@ -1,8 +1,8 @@
 """Slack: what tasks hold above what they use, found with care."""
 
 from agent.core.records import TaskRecord
+from agent.usage.estimator import SAMPLES_MIN, ByUsage, Fixed
 from agent.usage.series import Series
-from agent.usage.slack import SAMPLES_MIN, ByUsage, Fixed
 from protocol.messages.values import ContainerUsage, TaskDescription, TaskStatus
 from protocol.resources import EMPTY, Resources, parse_resources
 

@@ -6,16 +6,16 @@ from pathlib import Path
 from typing import Any, cast
 
 from agent.config import AgentConfig
-from agent.containerizer.containerizer import LaunchFailed as NotLaunched
+from agent.containerizer.interface import LaunchFailed as NotLaunched
 from agent.containerizer.network.network import Network, Wish
 from agent.core.events import TaskAccepted
 from agent.core.state import State
 from agent.core.tasks import ContainerEnded, LaunchFailed, apply_accepted
-from agent.gathering import Gathering
+from agent.metrics_hooks import SilentProbe
 from agent.paths import Paths
-from agent.probes import SilentProbe
-from agent.provisioner import Start
-from agent.starter import Starter, outcome_of, wish_of
+from agent.tasks.group_barrier import Gathering
+from agent.tasks.launch import Starter, outcome_of, wish_of
+from agent.tasks.provisioner import Start
 from protocol.messages.agent import Launch
 from protocol.messages.values import Container, Group, Isolation, TaskDescription, TaskReason, Uri
 from protocol.messages.values import Network as Wanted

@@ -6,8 +6,8 @@ from typing import Any
 
 from agent.core.records import TaskRecord
 from agent.core.state import State
+from agent.metrics_hooks import SilentProbe
 from agent.paths import Paths
-from agent.probes import SilentProbe
 from agent.usage.series import SECOND_NS, Series
 from agent.usage.statistics import USAGES_MAX, Statistics, answer_usage, sum_usages
 from observability.usage import Sample, UsageLedger

@@ -4,8 +4,8 @@ from contextlib import ExitStack
 
 import pytest
 
-from agent.fetching.cancellation import Unwanted
-from agent.fetching.transfer import Transfer, Turns
+from agent.fetcher.cancellation import Unwanted
+from agent.fetcher.transfer import Transfer, Turns
 
 MANY = 100
 

@@ -10,16 +10,16 @@ from pathlib import Path
 import pytest
 
 from agent.disk.headroom import explain_lack
-from agent.fetching.cancellation import Unwanted
-from agent.fetching.transfer import NoRoom, Transfer
-from agent.fetching.unpacking import Kind, unpack_apart
+from agent.fetcher.cancellation import Unwanted
+from agent.fetcher.extract.client import Kind, unpack_apart
+from agent.fetcher.transfer import NoRoom, Transfer
 from tests.faults.disks import small_disk
 from tests.unit.agent.test_archive import member, packed
 
 ABOVE = """
 import json, sys
-from agent.fetching.confinement import confine_to
-from agent.fetching.unpacker import LIMITS, OF_LAYERS
+from agent.fetcher.drop_privileges import confine_to
+from agent.fetcher.extract.worker import LIMITS, OF_LAYERS
 from tests.hostile import take_over
 
 _, directory, agent, secret, place = sys.argv
@@ -57,7 +57,7 @@ def test_directories_that_an_archive_leaves_out_are_the_tasks_too(tmp_path: Path
 def test_limits_of_the_agent_hold_where_they_are_lower(shelf: Path) -> None:
     (shelf / "file").write_text("content")
     lower = ("prlimit", "--data=1000000000", "setpriv", "--bounding-set", "-sys_resource")
-    command = (*lower, sys.executable, "-m", "agent.fetching.reader")
+    command = (*lower, sys.executable, "-m", "agent.fetcher.fsspec_worker")
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as reader:
         assert reader.stdin is not None
         assert reader.stdout is not None

@@ -5,18 +5,12 @@ from pathlib import Path
 
 import pytest
 
-from agent.containerizer.binds import link_binds
-from agent.discovery import add_disks
-from agent.disk.keeper import DiskKeeper
+from agent.containerizer.linux.bind_mounts import link_binds
+from agent.disk.enforcer import DiskKeeper
 from agent.disk.usage import measure
+from agent.disk.volumes import TooMuchInside, group_of, is_open_to_group, make_volume, wipe_volume
+from agent.host_resources import add_disks
 from agent.paths import Paths
-from agent.volumes import (
-    TooMuchInside,
-    group_of,
-    is_open_to_group,
-    make_volume,
-    wipe_volume,
-)
 from protocol.messages.values import Volume
 from protocol.support.settings import ConfigError
 

@@ -10,9 +10,9 @@ import pytest
 from pyroute2 import IPRoute
 
 from agent.config import AgentConfig
-from agent.fetching.cancellation import Cancellation, Unwanted
-from agent.fetching.web import PageError, Web, WebPolicy, open_page
-from agent.provisioner import web_policy_of
+from agent.fetcher.cancellation import Cancellation, Unwanted
+from agent.fetcher.http import PageError, Web, WebPolicy, open_page
+from agent.tasks.provisioner import web_policy_of
 from tests.apart import HERE, OUTSIDE, Outside, run_apart
 from tests.web import QuietHandler, answering, redirecting, web
 

@@ -9,7 +9,7 @@ from threading import Event, Thread
 
 import pytest
 
-from agent.containerizer.isolation import name_tree
+from agent.containerizer.host_features import name_tree
 from quorate.cli.dev.processes import Child, free_ports, kill_leftovers, remove_cgroups, stop_all
 from tests.containers import needs_root
 

@@ -7,8 +7,8 @@ from agent.core.kills import AcceptKill
 from agent.core.machine import Command
 from agent.core.recovery import NameAgent, Recover
 from agent.core.state import State
+from agent.core.status_updates import AcknowledgeStatus
 from agent.core.tasks import AcceptLaunch, ContainerStarted
-from agent.core.updates import AcknowledgeStatus
 from protocol.messages.agent import Kill, Launch, StatusAcknowledgement
 from protocol.messages.values import TaskDescription, TaskReason, TaskStatus
 from protocol.support.decision import Decision, Refused

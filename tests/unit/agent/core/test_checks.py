@@ -5,12 +5,12 @@ from dataclasses import replace
 
 import pytest
 
-from agent.core.checks import PENDING_MAX, CheckAnswered
 from agent.core.deadlines import due
 from agent.core.effects import AskTask, KillContainer
+from agent.core.health_checks import PENDING_MAX, CheckAnswered
+from agent.core.status_updates import TakeOver, Tick
 from agent.core.tallies import ANSWER_NS_MAX, INTERVAL_NS, TIMEOUT_NS
 from agent.core.tasks import AcceptLaunch, ContainerEnded, ContainerStarted
-from agent.core.updates import TakeOver, Tick
 from protocol.messages.values import Check, CheckKind, TaskReason, TaskState, Verdict
 from protocol.support.decision import Refused
 from tests.unit.agent.core.lives import GRACE_NS, SECOND_NS, Life, launch_of

@@ -5,8 +5,8 @@ from dataclasses import replace
 from agent.core.deadlines import due
 from agent.core.effects import KillContainer
 from agent.core.recovery import Recover
+from agent.core.status_updates import Tick
 from agent.core.tasks import AcceptLaunch, ContainerEnded, ContainerStarted
-from agent.core.updates import Tick
 from protocol.messages.values import TaskReason, TaskState
 from protocol.support.decision import Refused
 from tests.unit.agent.core.lives import GRACE_NS, SECOND_NS, Life, launch_of

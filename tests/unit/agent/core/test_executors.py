@@ -13,8 +13,8 @@ from agent.core.executors import (
 )
 from agent.core.kills import ShareFates
 from agent.core.recovery import Recover
+from agent.core.status_updates import TakeOver, Tick
 from agent.core.tasks import AcceptLaunch, ContainerEnded, ContainerStarted
-from agent.core.updates import TakeOver, Tick
 from protocol.messages.agent import Launch
 from protocol.messages.executor import (
     ExecutorAcknowledge,

@@ -5,20 +5,20 @@ from dataclasses import replace
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from agent.core.checks import CheckAnswered
 from agent.core.effects import SendStatuses
 from agent.core.executors import ExecutorLinked, ExecutorTold, ExecutorUnlinked
+from agent.core.health_checks import CheckAnswered
 from agent.core.kills import AcceptKill, EndAll, ShareFates
 from agent.core.machine import Command
 from agent.core.recovery import Recover
 from agent.core.resizes import AcceptResize, ContainerResized
+from agent.core.status_updates import AcknowledgeStatus, Tick
 from agent.core.tasks import (
     AcceptLaunch,
     ContainerEnded,
     ContainerStarted,
     LaunchFailed,
 )
-from agent.core.updates import AcknowledgeStatus, Tick
 from protocol.messages.agent import Kill, Launch, Resize, StatusAcknowledgement
 from protocol.messages.executor import ExecutorStatus
 from protocol.messages.values import (

@@ -2,8 +2,8 @@
 
 from agent.core.effects import KillContainer, SendStatuses
 from agent.core.reasons import Reason
+from agent.core.status_updates import RETRY_NS, Tick, due
 from agent.core.tasks import ContainerEnded, LaunchFailed
-from agent.core.updates import RETRY_NS, Tick, due
 from protocol.messages.values import TaskReason, TaskState
 from protocol.support.decision import Refused
 from tests.unit.agent.core.lives import GRACE_NS, Life

@@ -9,8 +9,8 @@ from agent.core.effects import MakeVolume, SendReports, StartContainer, WipeVolu
 from agent.core.machine import Command
 from agent.core.reasons import Reason
 from agent.core.recovery import Recover
+from agent.core.status_updates import TellTasks, decide_tell
 from agent.core.tasks import AcceptLaunch, ContainerEnded
-from agent.core.updates import TellTasks, decide_tell
 from agent.core.volumes import (
     KeepVolume,
     RemoveVolume,

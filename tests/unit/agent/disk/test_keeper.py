@@ -10,8 +10,8 @@ import pytest
 
 from agent.core.tasks import AcceptLaunch, ContainerStarted
 from agent.core.volumes import KeepVolume
-from agent.disk.fences import choose_fence
-from agent.disk.keeper import DiskKeeper
+from agent.disk.enforcer import DiskKeeper
+from agent.disk.fs_quota import choose_fence
 from agent.disk.usage import FILES_MIN, Taken
 from agent.paths import Paths
 from protocol.messages.values import Mount, Volume

@@ -8,13 +8,13 @@ from pathlib import Path
 
 import pytest
 
-from agent.disk.keeper import DiskKeeper
-from agent.disk.trees import HELD_MAX, remove_tree, walk
+from agent.disk.enforcer import DiskKeeper
 from agent.disk.usage import measure
-from agent.gathering import clear_directories
-from agent.mounts import find_memory
+from agent.disk.volumes import make_volume, wipe_volume
+from agent.disk.walk import HELD_MAX, remove_tree, walk
 from agent.paths import Paths
-from agent.volumes import make_volume, wipe_volume
+from agent.tasks.group_barrier import clear_directories
+from agent.tasks.mounts import find_memory
 from protocol.messages.values import Volume
 
 NOBODY = 65534
@@ -60,7 +60,7 @@ def test_deep_tree_goes_and_what_its_links_name_stays(place: Path) -> None:
 def test_directories_without_number_take_little_memory(
     place: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("agent.disk.trees.WAITING_MAX", 100)
+    monkeypatch.setattr("agent.disk.walk.WAITING_MAX", 100)
     tree = place / "tree"
     for number in range(3000):
         (tree / f"{number:0200}" / "inner").mkdir(parents=True)

@@ -12,8 +12,8 @@ from typing import Any, cast
 import pytest
 
 from agent.core.tasks import AcceptLaunch, ContainerStarted
-from agent.executors.door import SOCKET
-from agent.executors.switchboard import STRANGERS_MAX, Switchboard
+from agent.executors.server import STRANGERS_MAX, Switchboard
+from agent.executors.socket_auth import SOCKET
 from agent.paths import Paths
 from protocol.codecs.executor import encode_executor_message
 from protocol.messages.agent import PassedNote
@@ -110,7 +110,7 @@ def test_stranger_cannot_have_much_kept_for_it(tmp_path: Path) -> None:
 def test_executor_that_says_much_leaves_time_for_others(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("agent.executors.switchboard.NOTE_S", 3600.0)
+    monkeypatch.setattr("agent.executors.server.NOTE_S", 3600.0)
     paths = Paths(str(tmp_path))
     heard: list[PassedNote] = []
 

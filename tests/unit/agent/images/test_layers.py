@@ -12,13 +12,13 @@ from pathlib import Path
 import pytest
 from backports import zstd
 
-from agent.containerizer.accounts import Account, find_inside
-from agent.containerizer.records import StepError
+from agent.containerizer.linux.passwd import Account, find_inside
+from agent.containerizer.runtime_dir import StepError
 from agent.disk.headroom import explain_lack
-from agent.fetching.tar import BadArchive
-from agent.fetching.transfer import NoRoom, Transfer
+from agent.fetcher.extract.tar import BadArchive
+from agent.fetcher.transfer import NoRoom, Transfer
 from agent.images.layers import unpack_layer
-from agent.images.running import read_in
+from agent.images.runtime_config import read_in
 from tests.faults.disks import small_disk
 from tests.images import Files, member, pack
 

@@ -14,8 +14,8 @@ from pathlib import Path
 
 import pytest
 
-from agent.fetching.tar import BadArchive
-from agent.fetching.transfer import Transfer
+from agent.fetcher.extract.tar import BadArchive
+from agent.fetcher.transfer import Transfer
 from agent.images.puller import ImageRules, Puller
 from agent.images.store import Image, ImageGoneError, ImageStore
 from tests.images import LOGIN, build, pack, registry_of

@@ -1,0 +1,193 @@
+"""The agent's end of a command that joined a container: its streams, and how it ended."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import json
+import os
+import socket
+import struct
+from typing import Any, TypeVar
+
+from agent.containerizer.exec_helper import REQUEST_BYTES_MAX, STREAMS, TERMINAL, Entry
+from agent.containerizer.interface import LaunchFailed
+from agent.containerizer.launcher_client import LauncherConnection
+from agent.containerizer.supervisor.console import HANDLES_BYTES_MAX, INPUT_ENDED, SOCKET
+from agent.containerizer.supervisor.console import TERMINAL as CONSOLE_TERMINAL
+from agent.containerizer.supervisor.log_forwarder import open_pipe
+
+MESSAGE_BYTES_MAX = 8192
+END_KEY = b"\x04"  # ctrl-D: a terminal has no other end of input
+
+T = TypeVar("T")
+
+
+class NativeVisit:
+    """Implements `containerizer.Visit`."""
+
+    def __init__(self, control: socket.socket, descriptors: dict[int, int]) -> None:
+        """Take the visitor's socket, and our ends of the streams by number."""
+        self.terminal: int | None = None
+        self.input = descriptors.get(0)
+        self.outputs = {number: each for number, each in descriptors.items() if number}
+        self._loop = asyncio.get_running_loop()
+        self.ended: asyncio.Future[int] = self._loop.create_future()
+        self.begun: asyncio.Future[LaunchFailed | None] = self._loop.create_future()
+        self.missed_bytes = 0
+        self._control = control
+        self._is_attached = False  # to the task itself
+        self._loop.add_reader(control, self._hear)
+
+    def signal(self, number: int) -> None:
+        with contextlib.suppress(OSError):
+            self._control.send(str(number).encode())
+
+    def close_input(self) -> None:
+        if self.input is None:
+            return
+        if self.terminal is not None:
+            with contextlib.suppress(OSError):
+                os.write(self.terminal, END_KEY)
+            return
+        if self._is_attached:
+            with contextlib.suppress(OSError):
+                self._control.send(INPUT_ENDED)
+        self._drop_input()
+
+    def close(self) -> None:
+        if self._control.fileno() < 0:
+            return
+        self._loop.remove_reader(self._control)
+        self._control.close()
+        for descriptor in {self.input, self.terminal, *self.outputs.values()} - {None}:
+            assert descriptor is not None
+            self._drop(descriptor)
+        self.outputs.clear()
+        self.input = self.terminal = None
+
+    def _take_console(self, kind: str, handles: bytes) -> None:
+        self.input, *outputs = struct.unpack(f"{len(handles) // 4}i", handles)
+        self.outputs = dict(enumerate(outputs, start=1))
+        for descriptor in (self.input, *outputs):
+            os.set_blocking(descriptor, False)
+        if kind == CONSOLE_TERMINAL:
+            self.terminal = self.input
+
+    def _drop_input(self) -> None:
+        if self.input is not None:
+            self._drop(self.input)
+            self.input = None
+
+    def _drop(self, descriptor: int) -> None:
+        self._loop.remove_reader(descriptor)
+        self._loop.remove_writer(descriptor)
+        os.close(descriptor)
+
+    def _hear(self) -> None:
+        """Take the terminal, a failure, or the end."""
+        try:
+            content, ancillary, _, _ = self._control.recvmsg(
+                MESSAGE_BYTES_MAX, socket.CMSG_SPACE(HANDLES_BYTES_MAX), socket.MSG_CMSG_CLOEXEC
+            )
+        except BlockingIOError:
+            return
+        except OSError:
+            content, ancillary = b"", []
+        message: Any = (
+            json.loads(content) if content else ["enter", "the command could not be begun"]
+        )
+        if "input" in message:
+            self._drop_input()
+        elif "attached" in message:
+            self._is_attached = True
+            self._take_console(message["attached"], ancillary[0][2])
+            _settle(self.begun, None)
+        elif ancillary:
+            (self.terminal,) = TERMINAL.unpack(ancillary[0][2])
+            assert self.terminal is not None
+            os.set_blocking(self.terminal, False)
+            self.input, self.outputs = self.terminal, {1: self.terminal}
+        elif isinstance(message, list):
+            self._loop.remove_reader(self._control)
+            _settle(self.begun, LaunchFailed(*message))
+            _settle(self.ended, 127 << 8)
+        elif "exited" in message:
+            self.missed_bytes = int(message.get("missed", 0))
+            _settle(self.begun, None)
+            _settle(self.ended, int(message["exited"]))
+        else:
+            _settle(self.begun, None)
+
+
+async def begin_attachment(directory: str) -> NativeVisit | LaunchFailed:
+    """Return the streams of the task itself, or why there are none."""
+    control = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+    control.setblocking(False)
+    try:
+        place = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+        try:
+            control.connect(f"/proc/self/fd/{place}/{SOCKET}")
+        finally:
+            os.close(place)
+    except FileNotFoundError:
+        control.close()
+        return LaunchFailed("attach", "it was launched with neither a terminal nor input")
+    except OSError as error:
+        control.close()
+        return LaunchFailed("attach", error.strerror or str(error))
+    return await _await_begin(NativeVisit(control, {}))
+
+
+async def begin_visit(
+    connection: LauncherConnection, container: str, entry: Entry
+) -> NativeVisit | LaunchFailed:
+    """Return a command that runs in a container, or why it does not.
+
+    Raises: OSError for want of something that is not the task's.
+    """
+    request = json.dumps(entry._asdict()).encode()
+    if len(request) > REQUEST_BYTES_MAX:
+        text = f"command and environment take {len(request)} bytes, more than {REQUEST_BYTES_MAX}"
+        return LaunchFailed("enter", text)
+    control, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+    control.setblocking(False)
+    given: list[int] = []
+    kept: dict[int, int] = {}
+    try:
+        if not entry.has_terminal:
+            for number in range(3):
+                reading, writing = open_pipe() if number else os.pipe()
+                kept[number] = reading if number else writing
+                given.append(writing if number else reading)
+                os.set_blocking(kept[number], False)
+        rights = [(socket.SOL_SOCKET, socket.SCM_RIGHTS, STREAMS.pack(*given))] if given else []
+        control.sendmsg([request], rights)
+        connection.ask_entry(container, theirs)
+    except OSError:
+        control.close()
+        for descriptor in kept.values():
+            os.close(descriptor)
+        raise
+    finally:
+        theirs.close()
+        for descriptor in given:
+            os.close(descriptor)
+    return await _await_begin(NativeVisit(control, kept))
+
+
+async def _await_begin(visit: NativeVisit) -> NativeVisit | LaunchFailed:
+    try:
+        failure = await visit.begun
+    except asyncio.CancelledError:
+        visit.close()
+        raise
+    if failure is None:
+        return visit
+    visit.close()
+    return failure
+
+
+def _settle(future: asyncio.Future[T], result: T) -> None:
+    if not future.done():
+        future.set_result(result)

@@ -1,0 +1,90 @@
+"""Mounts as descriptors: taken from one mount namespace, changed, and put up in another."""
+
+import ctypes
+import os
+import struct
+
+from agent.containerizer.linux.namespaces import check, libc
+from agent.containerizer.runtime_dir import StepError
+
+SYS_OPEN_TREE, SYS_MOVE_MOUNT, SYS_MOUNT_SETATTR = 428, 429, 442  # the same on every architecture
+OPEN_TREE_CLONE, AT_RECURSIVE, AT_EMPTY_PATH, AT_FDCWD = 1, 0x8000, 0x1000, -100
+MOVE_MOUNT_F_EMPTY_PATH, MOVE_MOUNT_T_SYMLINKS, MOVE_MOUNT_T_EMPTY_PATH = 0x4, 0x10, 0x40
+READ_ONLY, NO_SETUID, NO_DEVICES, NO_PROGRAMS, MAPPED = 1, 2, 4, 8, 0x100000  # MOUNT_ATTR_…
+MS_REMOUNT, MS_BIND, MS_REC, MS_PRIVATE, MNT_DETACH = 32, 4096, 16384, 1 << 18, 2
+MOUNT_ATTR = struct.Struct("4Q")  # struct mount_attr: set, clear, propagation, user namespace
+
+
+def mount(source: str, target: str, kind: str, flags: int, options: str = "") -> None:
+    """Mount by path, as mount(2) does; `flags` are READ_ONLY and so on, or MS_…."""
+    result = libc.mount(
+        source.encode(),
+        target.encode(),
+        kind.encode(),
+        ctypes.c_ulong(flags),
+        options.encode() or None,
+    )
+    check(int(result), f"mount {target}")
+
+
+def open_named_tree(path: str) -> int:
+    """Return a copy of what is at a path that was allowed by its name.
+
+    Who may write there may have made a link of it, at any time. Raises: StepError, OSError.
+    """
+    flags = os.O_CLOEXEC  # no copy yet; as O_PATH, but what is mounted on demand is
+    place = check(libc.syscall(SYS_OPEN_TREE, AT_FDCWD, path.encode(), flags), f"open {path}")
+    try:
+        found = f"/proc/self/fd/{place}"
+        if (real := os.readlink(found)) != path:
+            raise StepError("root", f"{path} is a link to {real}; ask for that itself")
+        return open_tree(found)
+    finally:
+        os.close(place)
+
+
+def open_tree(path: str, *, is_recursive: bool = False) -> int:
+    """Return a copy of what is mounted at a path, which nobody sees yet."""
+    flags = OPEN_TREE_CLONE | os.O_CLOEXEC | (AT_RECURSIVE if is_recursive else 0)
+    return check(libc.syscall(SYS_OPEN_TREE, AT_FDCWD, path.encode(), flags), f"open_tree {path}")
+
+
+def open_device(path: str) -> int:
+    """Return the node of a device, to be used and not changed: the machine has no other."""
+    node = open_tree(path)
+    restrict(node, READ_ONLY)
+    return node
+
+
+def restrict(tree: int, attributes: int, users: int = -1, *, is_recursive: bool = False) -> None:
+    """Add attributes to a tree; with a user namespace its ids are the owners that disks have.
+
+    What is mounted on it from now on appears nowhere else: most machines share their mounts.
+    """
+    attributes |= MAPPED if users >= 0 else 0
+    values = MOUNT_ATTR.pack(attributes, 0, MS_PRIVATE, max(users, 0))
+    flags = AT_EMPTY_PATH | (AT_RECURSIVE if is_recursive else 0)
+    result = libc.syscall(SYS_MOUNT_SETATTR, tree, b"", flags, values, MOUNT_ATTR.size)
+    check(int(result), "mount_setattr")
+
+
+def put_up(tree: int, target: str) -> None:
+    """Mount a tree at a path of our namespace."""
+    flags = MOVE_MOUNT_F_EMPTY_PATH | MOVE_MOUNT_T_SYMLINKS
+    result = libc.syscall(SYS_MOVE_MOUNT, tree, b"", AT_FDCWD, target.encode(), flags)
+    check(int(result), f"move_mount {target}")
+
+
+def put_up_in(tree: int, directory: int) -> None:
+    """Mount a tree over the directory behind a descriptor."""
+    flags = MOVE_MOUNT_F_EMPTY_PATH | MOVE_MOUNT_T_EMPTY_PATH
+    check(int(libc.syscall(SYS_MOVE_MOUNT, tree, b"", directory, b"", flags)), "move_mount")
+
+
+def pivot_root() -> None:
+    """Make the working directory the root; what was the root stays mounted over it."""
+    check(int(libc.pivot_root(b".", b".")), "pivot_root")
+
+
+def unmount(target: str, flags: int) -> None:
+    check(int(libc.umount2(target.encode(), flags)), f"umount {target}")

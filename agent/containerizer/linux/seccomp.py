@@ -1,0 +1,237 @@
+"""The filter of system calls: what a task may not ask of the kernel, whoever it is.
+
+Denied is what only administrators need, what has let containers out before (keys, eBPF, io_uring),
+and what is newer than this list. A capability that a task was given brings its calls back.
+"""
+
+import ctypes
+import errno
+import os
+import struct
+from collections.abc import Collection, Mapping, Sequence
+
+from agent.containerizer.linux.namespaces import check, libc
+
+PR_SET_SECCOMP, SECCOMP_MODE_FILTER = 22, 2
+ALLOW, KILL, ERRNO = 0x7FFF0000, 0x80000000, 0x00050000
+LOAD, AND, JUMP_EQUAL, JUMP_AT_LEAST, RETURN = 0x20, 0x54, 0x15, 0x35, 0x06  # BPF_LD | BPF_W | …
+NUMBER, ARCHITECTURE, FIRST, SECOND = 0, 4, 16, 24  # offsets in struct seccomp_data
+ARCHITECTURES = {"x86_64": (0, 0xC000003E), "aarch64": (1, 0xC00000B7)}  # column, AUDIT_ARCH_…
+NEWEST = 462  # mseal; what came later is said not to exist
+NAMESPACE_FLAGS = 0x7E020000  # CLONE_NEW…
+CLONE, CLONE3, SOCKET, IOCTL = (56, 220), (435, 435), (41, 198), (16, 29)
+FAMILIES = (38, 40)  # AF_ALG, the kernel's ciphers, and AF_VSOCK, which leads to the hypervisor
+TERMINAL_TRICKS = (0x5412, 0x541C)  # TIOCSTI, TIOCLINUX: typing on the terminal of who looks on
+# Numbers of capabilities, and none.
+DAC_READ_SEARCH, SYS_MODULE, SYS_RAWIO, SYS_PTRACE, SYS_PACCT, SYS_ADMIN = 2, 16, 17, 19, 20, 21
+SYS_BOOT, SYS_TIME, SYS_TTY_CONFIG, SYSLOG, NOBODY = 22, 25, 26, 34, -1
+# By the capability that allows them; numbers on x86_64 and aarch64, -1: there is none.
+DENIED: dict[int, dict[str, tuple[int, int]]] = {
+    SYS_ADMIN: {
+        "mount": (165, 40),
+        "umount2": (166, 39),
+        "pivot_root": (155, 41),
+        "open_tree": (428, 428),
+        "move_mount": (429, 429),
+        "fsopen": (430, 430),
+        "fsconfig": (431, 431),
+        "fsmount": (432, 432),
+        "fspick": (433, 433),
+        "mount_setattr": (442, 442),
+        "unshare": (272, 97),
+        "setns": (308, 268),
+        "swapon": (167, 224),
+        "swapoff": (168, 225),
+        "quotactl": (179, 60),
+        "quotactl_fd": (443, 443),
+        "fanotify_init": (300, 262),
+        "perf_event_open": (298, 241),
+        "bpf": (321, 280),
+        "lookup_dcookie": (212, 18),
+    },
+    SYS_MODULE: {
+        "create_module": (174, -1),
+        "init_module": (175, 105),
+        "delete_module": (176, 106),
+        "finit_module": (313, 273),
+    },
+    SYS_BOOT: {"reboot": (169, 142), "kexec_load": (246, 104), "kexec_file_load": (320, 294)},
+    SYS_TIME: {"settimeofday": (164, 170), "clock_settime": (227, 112)},
+    SYS_RAWIO: {"iopl": (172, -1), "ioperm": (173, -1)},
+    SYS_PACCT: {"acct": (163, 89)},
+    SYSLOG: {"syslog": (103, 116)},
+    DAC_READ_SEARCH: {"name_to_handle_at": (303, 264), "open_by_handle_at": (304, 265)},
+    SYS_PTRACE: {"kcmp": (312, 272), "userfaultfd": (323, 282), "pidfd_getfd": (438, 438)},
+    SYS_TTY_CONFIG: {"vhangup": (153, 58)},
+    NOBODY: {
+        "add_key": (248, 217),
+        "request_key": (249, 218),
+        "keyctl": (250, 219),
+        "io_uring_setup": (425, 425),
+        "io_uring_enter": (426, 426),
+        "io_uring_register": (427, 427),
+        "uselib": (134, -1),
+        "ustat": (136, -1),
+        "sysfs": (139, -1),
+        "_sysctl": (156, -1),
+        "get_kernel_syms": (177, -1),
+        "query_module": (178, -1),
+        "nfsservctl": (180, 42),
+    },
+}
+
+# What gives a file its mode, and in which argument; calls that open have their flags before it.
+MODES: dict[str, tuple[tuple[int, int], int]] = {
+    "chmod": ((90, -1), 1),
+    "fchmod": ((91, 52), 1),
+    "fchmodat": ((268, 53), 2),
+    "fchmodat2": ((452, 452), 2),
+    "mkdir": ((83, -1), 1),
+    "mkdirat": ((258, 34), 2),
+    "mknod": ((133, -1), 1),
+    "mknodat": ((259, 33), 2),
+    "creat": ((85, -1), 1),
+}
+OPENING: dict[str, tuple[tuple[int, int], int]] = {"open": ((2, -1), 2), "openat": ((257, 56), 3)}
+OPENAT2 = (437, 437)
+SET_ID = 0o6000  # S_ISUID | S_ISGID
+MAKES_FILES = 0x400040  # __O_TMPFILE | O_CREAT; without them the mode is no argument
+
+Instruction = tuple[int, int, int, int]  # code, jump if true, jump if false, value
+Block = tuple[Instruction, ...]
+ALLOWED: Block = ((RETURN, 0, 0, ALLOW),)
+
+
+def make_filter(machine: str, capabilities: Collection[int] = ()) -> bytes:
+    """Return the program for the kernel; empty for a machine whose calls are not known here."""
+    if machine not in ARCHITECTURES:
+        return b""
+    column, architecture = ARCHITECTURES[machine]
+    answers = {
+        SOCKET[column]: _refuse_argument(FIRST, FAMILIES),
+        IOCTL[column]: _refuse_argument(SECOND, TERMINAL_TRICKS),
+    }
+    if SYS_ADMIN not in capabilities:
+        answers[CLONE3[column]] = _refuse(errno.ENOSYS)  # flags out of reach: clone
+        answers[CLONE[column]] = (
+            (LOAD, 0, 0, FIRST),
+            (AND, 0, 0, NAMESPACE_FLAGS),
+            (JUMP_EQUAL, 1, 0, 0),
+            *_refuse(errno.EPERM),
+            *ALLOWED,
+        )
+    for capability, calls in DENIED.items():
+        if capability not in capabilities:
+            answers |= {numbers[column]: _refuse(errno.EPERM) for numbers in calls.values()}
+    return _assemble(answers, architecture)
+
+
+def make_mode_filter(machine: str) -> bytes:
+    """Return a program that lets nobody make a file set-uid or set-gid; empty as `make_filter`."""
+    if machine not in ARCHITECTURES:
+        return b""
+    column, architecture = ARCHITECTURES[machine]
+    answers = {OPENAT2[column]: _refuse(errno.ENOSYS)}  # its mode is out of reach: openat
+    for numbers, place in MODES.values():
+        answers[numbers[column]] = _refuse_set_id(place)
+    for numbers, place in OPENING.values():
+        refusal = _refuse_set_id(place)
+        answers[numbers[column]] = (
+            (LOAD, 0, 0, FIRST + 8 * (place - 1)),
+            (AND, 0, 0, MAKES_FILES),
+            (JUMP_EQUAL, len(refusal) - 1, 0, 0),
+            *refusal,
+        )
+    return _assemble(answers, architecture)
+
+
+def _refuse_set_id(place: int) -> Block:
+    """Refuse a call whose mode, the argument at a place, has one of these bits."""
+    return (
+        (LOAD, 0, 0, FIRST + 8 * place),
+        (AND, 0, 0, SET_ID),
+        (JUMP_EQUAL, 1, 0, 0),
+        *_refuse(errno.EPERM),
+        *ALLOWED,
+    )
+
+
+def _assemble(answers: Mapping[int, Block], architecture: int) -> bytes:
+    program = (
+        (LOAD, 0, 0, ARCHITECTURE),
+        (JUMP_EQUAL, 1, 0, architecture),
+        (RETURN, 0, 0, KILL),  # calls of 32-bit programs have other numbers
+        (LOAD, 0, 0, NUMBER),
+        *_search(_find_ranges(answers)),
+    )
+    return b"".join(struct.pack("HBBI", *instruction) for instruction in program)
+
+
+def _find_ranges(answers: Mapping[int, Block]) -> list[tuple[int, Block]]:
+    """Return from which number on each answer holds, up to the next."""
+    ranges: list[tuple[int, Block]] = []
+    for number in range(NEWEST + 2):
+        answer = answers.get(number, ALLOWED) if number <= NEWEST else _refuse(errno.ENOSYS)
+        if not ranges or ranges[-1][1] != answer:
+            ranges.append((number, answer))
+    return ranges
+
+
+def _search(ranges: Sequence[tuple[int, Block]]) -> Block:
+    """Return what finds a number's answer in few steps.
+
+    The kernel tries each number when a filter is set, which is a part of every launch.
+    """
+    if len(ranges) == 1:
+        return ranges[0][1]
+    middle = len(ranges) // 2
+    below = _search(ranges[:middle])
+    return ((JUMP_AT_LEAST, len(below), 0, ranges[middle][0]), *below, *_search(ranges[middle:]))
+
+
+def _refuse(reason: int) -> Block:
+    return ((RETURN, 0, 0, ERRNO | reason),)
+
+
+def _refuse_argument(offset: int, values: tuple[int, int]) -> Block:
+    """Refuse a call with one of two arguments, and allow it with all others."""
+    return (
+        (LOAD, 0, 0, offset),
+        (JUMP_EQUAL, 1, 0, values[0]),
+        (JUMP_EQUAL, 0, 1, values[1]),
+        *_refuse(errno.EPERM),
+        *ALLOWED,
+    )
+
+
+def _describe(program: bytes) -> bytes:
+    """Return a struct sock_fprog, which is good as long as the program is there."""
+    place = ctypes.cast(ctypes.c_char_p(program), ctypes.c_void_p).value
+    return struct.pack("HxxxxxxP", len(program) // 8, place) if program else b""
+
+
+USUAL = make_filter(os.uname().machine)  # once, for all that a launcher forks
+USUAL_DESCRIPTION = _describe(USUAL)
+
+
+def filter_calls(capabilities: Collection[int]) -> None:
+    """Have the kernel filter our calls from now on; needs no_new_privs. Raises: OSError."""
+    if capabilities:
+        program = make_filter(os.uname().machine, capabilities)
+        _set(_describe(program))
+    else:
+        _set(USUAL_DESCRIPTION)
+
+
+def keep_modes() -> None:
+    """Have the kernel refuse to make any file set-uid or set-gid; needs what `filter_calls` does.
+
+    Source: RestrictSUIDSGID of systemd.
+    """
+    program = make_mode_filter(os.uname().machine)
+    _set(_describe(program))
+
+
+def _set(description: bytes) -> None:
+    if description:
+        check(int(libc.prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, description, 0, 0)), "seccomp")

@@ -1,0 +1,189 @@
+"""Devices: the bridge of an agent, and a cable from it into the namespace of each container."""
+
+import os
+import socket
+from collections.abc import Collection, Iterator
+from contextlib import contextmanager, suppress
+from ipaddress import IPv4Network
+from typing import Any
+
+from pyroute2 import IPRoute
+from pyroute2.netlink.exceptions import NetlinkError
+
+from agent.containerizer.linux.namespaces import CLONE_NEWNET, check, join_namespaces, libc
+from agent.containerizer.network.container_interface import INSIDE, furnish
+from agent.containerizer.network.endpoints import Membership, gateway_of, name_device, name_hardware
+
+ROOT = 0x10000  # a queue discipline's handle 1:
+BURST_BYTES_MIN = 32768
+BURST_SHARE = 100  # of a second's bytes: what passes at once after a pause
+# What waits for longer is dropped. Connections send up to 64 KiB at once: with room for less than
+# four of these they lose so much that they stay below their limit.
+QUEUE_BYTES = 250_000
+LATENCY_MS_MIN, LATENCY_MS_MAX = 20, 200
+# Who has a network of its own cannot take a port from anybody, whatever its number and user.
+OPENED = {"ip_unprivileged_port_start": "0", "ping_group_range": "0 2147483647"}
+
+
+class Links:
+    """The devices of one agent; for one thread, which must not change its namespace otherwise."""
+
+    def __init__(self, bridge: str) -> None:
+        """Open a socket in the network namespace of the calling thread. Raises OSError."""
+        self._bridge = bridge
+        self._subnet: IPv4Network
+        self._home = os.open("/proc/thread-self/ns/net", os.O_RDONLY | os.O_CLOEXEC)
+        self._route = IPRoute()
+        self._index = 0
+
+    def build(self, subnet: IPv4Network) -> None:
+        """Have the bridge with its address, whatever was there. Raises OSError."""
+        self._subnet = subnet
+        gateway = gateway_of(subnet)
+        with suppress(FileExistsError), _told():
+            self._route.link(
+                "add", ifname=self._bridge, kind="bridge", address=name_hardware(gateway)
+            )
+        with _told():
+            (self._index,) = self._route.link_lookup(ifname=self._bridge)
+            addresses = self._route.get_addr(index=self._index, family=2)
+            wanted = (gateway, subnet.prefixlen)
+            found = {(each.get("address"), each["prefixlen"]) for each in addresses}
+            for address, length in found - {wanted}:
+                self._route.addr("del", index=self._index, address=address, prefixlen=length)
+            if wanted not in found:
+                self._route.addr("add", index=self._index, address=gateway, prefixlen=wanted[1])
+            self._route.link("set", index=self._index, state="up")
+        write_setting(f"conf/{self._bridge}/route_localnet", "1")  # of the machine's own calls
+
+    def connect(self, member: Membership) -> int:
+        """Return a new namespace with a cable to the bridge; it lives as long as somebody has it.
+
+        Raises: OSError.
+        """
+        namespace = self._make_namespace()
+        try:
+            self.attach(member, namespace)
+        except BaseException:
+            os.close(namespace)
+            raise
+        return namespace
+
+    def attach(self, member: Membership, namespace: int) -> None:
+        """Lay the cable into a namespace that has none; one of that name elsewhere is removed.
+
+        Raises: OSError.
+        """
+        device = name_device(self._bridge, self._subnet, member.address)
+        try:
+            self._lay(device, member, namespace)
+        except FileExistsError:  # of an attempt that was cut short, or the kernel is slow
+            self.remove(device)
+            self._lay(device, member, namespace)
+        index = socket.if_nametoindex(device)
+        with _told():
+            # Who calls a port that it published itself is answered by the way it came.
+            self._route.brport("set", index=index, mode=1)
+            if member.receive_bits_max:
+                _limit(self._route, index, member.receive_bits_max)
+        with self._entered(namespace):
+            furnish(member.address, self._subnet)
+            if member.send_bits_max:
+                with _told(), IPRoute() as route:
+                    _limit(route, socket.if_nametoindex(INSIDE), member.send_bits_max)
+
+    def keep_only(self, wanted: Collection[str]) -> set[str]:
+        """Return which of these cables are at the bridge; all others of ours are removed.
+
+        Raises: OSError.
+        """
+        found = set()
+        with _told():
+            for link in self._route.get_links():
+                device = str(link.get("ifname"))
+                if device in wanted and link.get("master") == self._index:
+                    found.add(device)
+                elif device.startswith(f"{self._bridge}-"):
+                    self.remove(device)
+        return found
+
+    def remove(self, device: str) -> None:
+        """Remove a device; harmless when it is not there. Raises OSError."""
+        with _told():
+            for index in self._route.link_lookup(ifname=device):
+                with suppress(NetlinkError):  # the kernel removes it with its namespace, maybe now
+                    self._route.link("del", index=index)
+
+    def networks(self) -> list[IPv4Network]:
+        """Return where this machine has a route to, but for its own bridge and the default one.
+
+        Raises: OSError.
+        """
+        with _told():
+            own = self._route.link_lookup(ifname=self._bridge)
+            return [
+                IPv4Network((route.get("dst"), route["dst_len"]))
+                for route in self._route.get_routes(family=2)
+                if route.get("dst") and route.get("oif") not in own
+            ]
+
+    def close(self) -> None:
+        self._route.close()
+        os.close(self._home)
+
+    def _make_namespace(self) -> int:
+        check(int(libc.unshare(CLONE_NEWNET)), "unshare")
+        try:
+            for name, value in OPENED.items():
+                write_setting(name, value)
+            return os.open("/proc/thread-self/ns/net", os.O_RDONLY | os.O_CLOEXEC)
+        finally:
+            self._return_home()
+
+    @contextmanager
+    def _entered(self, namespace: int) -> Iterator[None]:
+        join_namespaces(namespace, CLONE_NEWNET)
+        try:
+            yield
+        finally:
+            self._return_home()
+
+    def _return_home(self) -> None:
+        join_namespaces(self._home, CLONE_NEWNET)
+
+    def _lay(self, device: str, member: Membership, namespace: int) -> None:
+        inside = {
+            "ifname": INSIDE,
+            "net_ns_fd": namespace,
+            "address": name_hardware(member.address),
+        }
+        with _told():
+            self._route.link(
+                "add", ifname=device, kind="veth", master=self._index, state="up", peer=inside
+            )
+
+
+def write_setting(name: str, value: str) -> None:
+    """Change an IPv4 setting of the calling thread's network namespace. Raises OSError."""
+    handle = os.open(f"/proc/sys/net/ipv4/{name}", os.O_WRONLY | os.O_CLOEXEC)
+    try:
+        os.write(handle, value.encode())
+    finally:
+        os.close(handle)
+
+
+def _limit(route: Any, index: int, bits_max: int) -> None:
+    """Hold what leaves by a device to a rate."""
+    rate = max(bits_max // 8, 1)
+    burst = max(rate // BURST_SHARE, BURST_BYTES_MIN)
+    latency_ms = min(max(QUEUE_BYTES * 1000 // rate, LATENCY_MS_MIN), LATENCY_MS_MAX)
+    route.tc("replace", "tbf", index, ROOT, rate=rate, burst=burst, latency=f"{latency_ms}ms")
+
+
+@contextmanager
+def _told() -> Iterator[None]:
+    """Let the kernel's refusals come as any other call's."""
+    try:
+        yield
+    except NetlinkError as error:
+        raise OSError(error.code, f"{os.strerror(error.code)} ({error.args[-1]})") from None

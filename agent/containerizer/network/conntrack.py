@@ -1,0 +1,46 @@
+"""Connections that the kernel keeps in mind, and where their packets go.
+
+It decides that once for each. Those of UDP have no end: who keeps sending to a port would reach
+whoever had it first, or nobody, for ever.
+"""
+
+import errno
+import os
+import socket
+from collections.abc import Collection, Iterable
+from typing import Any
+
+from pyroute2.conntrack import Conntrack, NFCTAttrTuple
+from pyroute2.netlink.exceptions import NetlinkError
+
+from agent.containerizer.network.endpoints import Publication
+
+FILTERS_MAX = 8  # ports asked for one by one; of more, all of UDP is looked through
+
+
+def forget_connections(published: Iterable[Publication]) -> None:
+    """Have it decided anew where packets to these ports of the machine go. Raises OSError."""
+    ports = {port.host_port for port in published if port.protocol == "udp"}
+    if not ports:
+        return
+    tracker = Conntrack()
+    try:
+        for entry in _find(tracker, ports):
+            try:
+                tracker.entry("del", tuple_orig=entry.tuple_orig)
+            except NetlinkError as error:
+                if error.code != errno.ENOENT:  # it has just run out
+                    raise
+    except NetlinkError as error:
+        raise OSError(error.code, f"{os.strerror(error.code)} (conntrack)") from None
+    finally:
+        tracker.close()
+
+
+def _find(tracker: Any, ports: Collection[int]) -> list[Any]:
+    if len(ports) > FILTERS_MAX:
+        every = NFCTAttrTuple(proto=socket.IPPROTO_UDP)
+        found = tracker.dump_entries(tuple_orig=every)
+        return [entry for entry in found if entry.tuple_orig.dport in ports]
+    filters = (NFCTAttrTuple(proto=socket.IPPROTO_UDP, dport=port) for port in ports)
+    return [entry for each in filters for entry in tracker.dump_entries(tuple_orig=each)]

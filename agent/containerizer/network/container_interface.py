@@ -1,0 +1,39 @@
+"""The container's end of its cable: address and way out, by the calls that ifconfig(8) makes.
+
+They take a tenth of what it takes to open a netlink socket in each namespace.
+"""
+
+import fcntl
+import socket
+import struct
+from ipaddress import IPv4Network
+
+from agent.containerizer.network.endpoints import gateway_of
+
+INSIDE = "eth0"
+SET_FLAGS, SET_ADDRESS, SET_MASK, ADD_ROUTE = 0x8914, 0x8916, 0x891C, 0x890B
+UP_AND_RUNNING = 0x41
+ROUTE_IS_UP, ROUTE_BY_GATEWAY = 0x1, 0x2
+REQUEST = struct.Struct("=16s16s8x")  # struct ifreq: a name, and what it is about
+ADDRESS = struct.Struct("=HH4s8x")  # struct sockaddr_in
+ROUTE = struct.Struct("@L16s16s16sH62x")  # struct rtentry, of which the rest is nothing
+
+
+def furnish(address: str, subnet: IPv4Network) -> None:
+    """Bring up the devices of the calling thread's namespace. Raises OSError."""
+    anywhere, up = _pack("0.0.0.0"), struct.pack("=H14x", UP_AND_RUNNING)  # noqa: S104
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as link:
+        for device, call, value in (
+            ("lo", SET_FLAGS, up),
+            (INSIDE, SET_ADDRESS, _pack(address)),
+            (INSIDE, SET_MASK, _pack(str(subnet.netmask))),
+            (INSIDE, SET_FLAGS, up),
+        ):
+            fcntl.ioctl(link, call, REQUEST.pack(device.encode(), value))
+        flags = ROUTE_IS_UP | ROUTE_BY_GATEWAY
+        route = (anywhere, _pack(gateway_of(subnet)), anywhere, flags)
+        fcntl.ioctl(link, ADD_ROUTE, ROUTE.pack(0, *route))
+
+
+def _pack(address: str) -> bytes:
+    return ADDRESS.pack(socket.AF_INET, 0, socket.inet_aton(address))

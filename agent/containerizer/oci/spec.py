@@ -1,0 +1,173 @@
+"""The configuration of a container, in the words of the OCI runtime specification.
+
+Made of the order from which we isolate containers ourselves. Nothing here touches the machine.
+"""
+
+from typing import NamedTuple
+
+from agent.containerizer.linux.passwd import Account
+from agent.containerizer.linux.privileges import UNLIMITED, choose_capabilities
+from agent.containerizer.linux.rootfs import GUARDED, HIDDEN_FILES, TERMINALS_MAX, find_hidden
+from agent.containerizer.linux.userns import IDS, find_first_id
+from agent.containerizer.oci.seccomp import describe_filter
+from agent.containerizer.runtime_dir import Order
+from agent.containerizer.supervisor.child_exec import PATH_DEFAULT
+from protocol.model.capabilities import CAPABILITIES
+
+VERSION = "1.0.2"
+UMASK = 0o022
+ALL_ONES = (1 << 64) - 1  # no limit, as the kernel writes it
+SETS = ("bounding", "effective", "permitted")
+KEPT_SETS = ("inheritable", "ambient")  # what others than root need to keep it when they start
+ACCESS = "rwm"
+
+Configuration = dict[str, object]
+
+
+class Shown(NamedTuple):
+    """A file or directory under the path where a container sees it, and what is forbidden there.
+
+    Without a source it is an empty directory that is gone with the container.
+    """
+
+    path: str
+    source: str = ""
+    options: tuple[str, ...] = ("nosuid", "nodev")
+
+
+class Room(NamedTuple):
+    """What was made ready for a container before its runtime is asked.
+
+    `shown`: in the order in which it is mounted. `namespaces`: those that there are already.
+    """
+
+    root: str
+    shown: tuple[Shown, ...]
+    namespaces: dict[str, str]
+    account: Account
+    users: int  # a namespace of its own for them, or -1
+    devices: tuple[tuple[str, int, int, int], ...] = ()  # path, kind as in `cgroups.devices`, …
+
+
+def configure(order: Order, room: Room, groups: str, oom: int) -> Configuration:
+    """Return what is in config.json; `groups`: the path of its control groups."""
+    linux: Configuration = {
+        "namespaces": _name_namespaces(room),
+        "cgroupsPath": groups,
+        "resources": {"devices": _allow_devices(room)},
+        "devices": [_describe_device(*device) for device in room.devices],
+        "maskedPaths": [
+            *(f"/proc/{name}" for name in HIDDEN_FILES),
+            "/sys/firmware",
+            *find_hidden(order),
+        ],
+        "readonlyPaths": [f"/proc/{name}" for name in GUARDED],
+    }
+    if room.users >= 0:
+        ids = [{"containerID": 0, "hostID": find_first_id(room.users), "size": IDS}]
+        linux |= {"uidMappings": ids, "gidMappings": ids}
+    if order.is_filtered:
+        linux["seccomp"] = describe_filter(order.capabilities)
+    configuration: Configuration = {
+        "ociVersion": VERSION,
+        "process": _describe_process(order, room, oom),
+        "root": {"path": room.root, "readonly": is_root_fixed(order)},
+        "mounts": _list_mounts(room),
+        "linux": linux,
+    }
+    if order.hostname:
+        configuration["hostname"] = order.hostname
+    changed = amend(configuration, order.runtime_changes or {})
+    assert isinstance(changed, dict)
+    return changed
+
+
+def is_root_fixed(order: Order) -> bool:
+    """Whether nothing of the root file system can be changed."""
+    return not (order.changes if order.layers else order.is_root_writable)
+
+
+def amend(value: object, changes: object) -> object:
+    """Return a JSON value with changes: objects are joined, null removes, all else replaces.
+
+    Source: RFC 7396.
+    """
+    if not isinstance(changes, dict):
+        return changes
+    kept = value if isinstance(value, dict) else {}
+    amended = {name: amend(kept.get(name), each) for name, each in changes.items()}
+    return {name: each for name, each in (kept | amended).items() if each is not None}
+
+
+def describe_command(argv: list[str], environment: dict[str, str]) -> Configuration:
+    """Return the part of a process that is another for each command in a container."""
+    variables = {"PATH": PATH_DEFAULT} | environment
+    return {"args": argv, "env": [f"{name}={value}" for name, value in variables.items()]}
+
+
+def _describe_process(order: Order, room: Room, oom: int) -> Configuration:
+    account = room.account
+    numbers = choose_capabilities(order, account, has_users=room.users >= 0)
+    names = [f"CAP_{CAPABILITIES[number]}" for number in numbers]
+    sets = SETS if not account.uid else (*SETS, *KEPT_SETS)
+    user: Configuration = {"uid": account.uid, "gid": account.gid, "umask": UMASK}
+    if account.groups:
+        user["additionalGids"] = list(account.groups)
+    return {
+        **describe_command(order.argv, order.environment),
+        "terminal": order.console == "terminal",
+        "user": user,
+        "cwd": order.working_directory or order.sandbox,
+        "capabilities": dict.fromkeys(sets, names),
+        "rlimits": [_limit(*limit) for limit in order.process_limits],
+        "noNewPrivileges": True,
+        "oomScoreAdj": oom,
+    }
+
+
+def _limit(name: str, soft: int, hard: int) -> Configuration:
+    amounts = [ALL_ONES if amount >= UNLIMITED else amount for amount in (soft, hard)]
+    return {"type": f"RLIMIT_{name}", "soft": amounts[0], "hard": amounts[1]}
+
+
+def _name_namespaces(room: Room) -> list[Configuration]:
+    kinds = ["pid", "mount", "uts", "ipc", "cgroup", *(["user"] if room.users >= 0 else [])]
+    found: list[Configuration] = [
+        {"type": kind, "path": path} for kind, path in room.namespaces.items()
+    ]
+    return found + [{"type": kind} for kind in kinds if kind not in room.namespaces]
+
+
+def _list_mounts(room: Room) -> list[Configuration]:
+    """Return the mounts in their order: what comes later may be inside of what was before."""
+    terminals = ["nosuid", "noexec", "newinstance", "ptmxmode=0666", "mode=0620"]
+    terminals.append(f"max={TERMINALS_MAX}")
+    mounts = [
+        _mount("proc", "/proc", "nosuid", "noexec", "nodev"),
+        _mount("tmpfs", "/dev", "nosuid", "noexec", "mode=755", "size=1m"),
+        _mount("devpts", "/dev/pts", *terminals),
+        _mount("tmpfs", "/dev/shm", "nosuid", "noexec", "nodev", "mode=1777"),  # noqa: S108
+    ]
+    for path, source, options in room.shown:
+        if source:
+            mounts.append(_mount("bind", path, "bind", *options) | {"source": source})
+        else:
+            mounts.append(_mount("tmpfs", path, *options, "mode=755", "size=1m"))
+    return mounts
+
+
+def _mount(kind: str, path: str, *options: str) -> Configuration:
+    return {"destination": path, "type": kind, "source": kind, "options": list(options)}
+
+
+def _allow_devices(room: Room) -> list[Configuration]:
+    rules: list[Configuration] = [{"allow": False, "access": ACCESS}]
+    for _, kind, major, minor in room.devices:
+        numbers = {"type": "cb"[kind == 1], "major": major, "minor": minor}
+        rules.append({"allow": True, **numbers, "access": ACCESS})
+    return rules
+
+
+def _describe_device(path: str, kind: int, major: int, minor: int) -> Configuration:
+    numbers = {"type": "cb"[kind == 1], "major": major, "minor": minor}
+    return {"path": path, **numbers, "fileMode": 0o666, "uid": 0, "gid": 0}

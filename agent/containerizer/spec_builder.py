@@ -1,0 +1,49 @@
+"""Orders: what the agent wants of a container, in the words of the supervisor that makes it."""
+
+from agent.containerizer.host_features import Isolation
+from agent.containerizer.interface import ContainerSpec
+from agent.containerizer.runtime_dir import Order
+from protocol.model.capabilities import CAPABILITIES
+
+
+def order_of(spec: ContainerSpec, chosen: Isolation, cpus: str) -> Order:
+    """Return the order for a container with the fences that there are."""
+    wanted, hierarchy = spec.isolation, chosen.hierarchy
+    return Order(
+        container=spec.container,
+        argv=list(spec.argv),
+        environment=dict(spec.environment),
+        sandbox=spec.sandbox,
+        cpus_milli=spec.cpus_milli,
+        memory_bytes=spec.memory_bytes,
+        pids_max=spec.pids_max,
+        user=spec.user,
+        hostname=spec.hostname,
+        has_namespaces=chosen.has_namespaces and not chosen.runtime.program,
+        hierarchy=hierarchy.describe() if hierarchy else {},
+        binds=tuple((each.directory, each.path, each.is_read_only) for each in spec.volumes),
+        cpus_limit_milli=spec.cpus_limit_milli,
+        memory_limit_bytes=spec.memory_limit_bytes,
+        is_revocable=spec.is_revocable,
+        output_bytes_max=spec.output_bytes_max,
+        console=spec.console,
+        files=spec.files,
+        ports=spec.ports if hierarchy and hierarchy.port_groups else (),
+        has_network=spec.network >= 0,
+        layers=spec.layers,
+        changes=spec.changes,
+        working_directory=spec.working_directory,
+        is_filtered=chosen.is_filtered and not wanted.is_unfiltered,
+        capabilities=tuple(map(CAPABILITIES.index, wanted.capabilities)),
+        is_root_writable=wanted.is_root_writable,
+        paths=tuple((p.source, p.path or p.source, p.is_read_only) for p in wanted.host_paths),
+        devices=wanted.devices,
+        cpus=cpus,
+        io=(wanted.io_weight, wanted.read_bytes_max, wanted.write_bytes_max),
+        huge_bytes=spec.huge_bytes,
+        process_limits=tuple((each.name, each.soft, each.hard) for each in wanted.process_limits),
+        groups=spec.groups,
+        hidden=spec.hidden,
+        runtime=chosen.runtime.program,
+        runtime_changes=chosen.runtime.changes,
+    )

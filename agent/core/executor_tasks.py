@@ -1,0 +1,69 @@
+"""Executed: which tasks run in an executor, and what binds them to it."""
+
+from dataclasses import replace
+
+from agent.core.effects import Effect, SendStatuses
+from agent.core.events import CheckpointEvent, StateChanged
+from agent.core.kills import destroy
+from agent.core.records import TaskRecord
+from agent.core.state import State
+from agent.core.status_updates import next_status
+from protocol.messages.agent import Launch
+from protocol.messages.values import TaskReason, TaskState, TaskStatus
+from protocol.model.ids import task_key
+from protocol.resources import Resources, sum_resources
+
+
+def executor_of(state: State, launch: Launch) -> TaskRecord | None:
+    """Return the executor of a task that has one here."""
+    name = launch.description.execution.executor
+    found = state.live.get(task_key(launch.framework_id, name)) if name else None
+    return None if found is None else state.tasks[found]
+
+
+def tasks_of(state: State, executor: TaskRecord) -> list[TaskRecord]:
+    """Return the tasks of an executor that have not ended."""
+    if not executor.description.execution.is_executor:
+        return []
+    name = executor.description.task_id
+    live = (state.tasks[launch] for launch in state.live.values())
+    return [
+        each
+        for each in live
+        if each.description.execution.executor == name
+        and each.framework_id == executor.framework_id
+    ]
+
+
+def fault_of(state: State, launch: Launch) -> str:
+    """Why a task cannot be given to its executor, or nothing."""
+    name = launch.description.execution.executor
+    if not name:
+        return ""
+    executor = executor_of(state, launch)
+    if executor is None or not executor.description.execution.is_executor:
+        return f"its executor {name} is not on this agent"
+    return f"its executor {name} is to end" if executor.kill else ""
+
+
+def needs_of(state: State, executor: TaskRecord) -> Resources:
+    """Return what an executor's container is to have: for itself and for its tasks."""
+    tasks = (executor, *tasks_of(state, executor))
+    return sum_resources(each.description.resources for each in tasks)
+
+
+def orphan(
+    state: State, executor: TaskRecord, ended: TaskStatus, now_ns: int
+) -> tuple[list[CheckpointEvent], list[Effect]]:
+    """End the tasks of an executor that has ended like this."""
+    events: list[CheckpointEvent] = []
+    effects: list[Effect] = []
+    text = f"its executor has ended: {ended.message or ended.state.name.lower()}"
+    for record in tasks_of(state, executor):
+        kill = record.kill or executor.kill
+        kind = TaskState.KILLED if kill else TaskState.FAILED
+        reason = kill.reason if kill else TaskReason.EXECUTOR_ENDED
+        status = replace(next_status(record, kind, reason, text, now_ns), exit_code=0, signal=0)
+        events.append(StateChanged(status, record.start_ticks))
+        effects += (SendStatuses((status,)), destroy(record))
+    return events, effects

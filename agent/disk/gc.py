@@ -1,0 +1,202 @@
+"""Housekeeper: what an agent does from time to time so that its disk lasts."""
+
+import asyncio
+import os
+from collections.abc import Callable, Collection
+from pathlib import Path
+from typing import NamedTuple, NoReturn
+
+import structlog
+
+from agent.checkpoint import CheckpointLoop
+from agent.config import AgentConfig
+from agent.core.limits import LimitExceeded
+from agent.core.state import State
+from agent.disk.checkpoint_reserve import Reserve
+from agent.disk.enforcer import DiskKeeper, Excess
+from agent.metrics_hooks import AgentProbe
+from agent.paths import Paths
+from agent.tasks.provisioner import Provisioner
+from agent.tasks.sandbox import collect_sandboxes, empty_sandboxes, free_sandboxes
+from protocol.messages.values import TaskReason
+
+log = structlog.get_logger()
+
+COLLECT_S = 60.0
+RELIEVE_S = 2.0  # between looks whether the disk is full: two system calls
+ENDING_S, ENDING_LOOKS_MAX = 0.1, 100  # between looks whether a task that filled it has ended
+CLOCK_NS = 1_000_000_000  # by which the times of files may be behind
+YOUNG_NS = 300 * 1_000_000_000  # what is so new stays: somebody may just be about to use or read it
+BUSY_FACTOR = 20  # looking at files takes no more than a twentieth of the time
+
+
+class Removed(NamedTuple):
+    """What one round of collecting has removed."""
+
+    sandboxes: int = 0
+    layers: int = 0
+    cached_bytes: int = 0
+
+
+class Housekeeper:
+    """Removes what is old, more of it while the disk is nearly full, and looks at who fills it."""
+
+    def __init__(
+        self,
+        config: AgentConfig,
+        paths: Paths,
+        provisioner: Provisioner,
+        disk: DiskKeeper,
+        clock_ns: Callable[[], int],
+    ) -> None:
+        self._config = config
+        self._paths = paths
+        self._provisioner = provisioner
+        self._disk = disk
+        self._clock_ns = clock_ns
+
+    async def collect(self, loop: CheckpointLoop, probe: AgentProbe) -> NoReturn:
+        """Remove what nobody needs, for ever."""
+        running = asyncio.get_running_loop()
+        while True:
+            await asyncio.sleep(COLLECT_S)
+            live = frozenset(loop.state.live.values())
+            try:
+                removed = await running.run_in_executor(None, self.collect_once, live)
+            except Exception:
+                log.exception("removing what is old failed")
+                continue
+            if any(removed):
+                log.info("old files removed", **removed._asdict())
+                probe.sandboxes_removed(removed.sandboxes)
+
+    def collect_once(self, live: Collection[int]) -> Removed:
+        """Remove what is too old; then, as long as the disk is short, what was used longest ago."""
+        now_ns = self._clock_ns()
+        age_ns = int(self._config.sandbox_age_s * 1e9)
+        image_age_ns = int(self._config.image_age_s * 1e9)
+        young_ns = now_ns - YOUNG_NS
+        sandboxes = len(collect_sandboxes(self._paths, live, now_ns, age_ns))
+        images = self._provisioner.images
+        layers = images.collect(live, min(now_ns - image_age_ns, young_ns), young_ns)
+        cache = self._provisioner.cache
+        cached_bytes = cache.shrink(cache.bytes_max, now_ns - image_age_ns)
+        if not self._is_short():
+            return Removed(sandboxes, layers, cached_bytes)
+        cached_bytes += cache.shrink(0)  # soonest had again, then images
+        if self._is_short():
+            layers += images.collect(live, young_ns, young_ns)
+        sandboxes += len(free_sandboxes(self._paths, live, young_ns, self._is_short))
+        if self._is_short():
+            log.warning("the disk is nearly full, and nothing is left to remove", **self._room())
+        return Removed(sandboxes, layers, cached_bytes)
+
+    async def watch_disk(self, loop: CheckpointLoop) -> None:
+        """End tasks that have more on disk than they may, for ever, where the kernel does not."""
+        running = asyncio.get_running_loop()
+        pause_s = self._config.disk_interval_s
+        while not self._disk.is_enforced:
+            await asyncio.sleep(pause_s)
+            started_s = running.time()
+            launches = tuple(loop.state.live.values())
+            try:
+                found = await running.run_in_executor(None, self._look, loop, launches)
+            except Exception:
+                log.exception("looking at the disk failed")
+                found = ()
+            for excess in found:
+                _end(loop, excess)
+            elapsed_s = running.time() - started_s
+            pause_s = max(self._config.disk_interval_s, BUSY_FACTOR * elapsed_s)
+
+    async def relieve(self, loop: CheckpointLoop) -> NoReturn:
+        """Keep room for the checkpoint, and make some for all on a disk that is full, for ever."""
+        running = asyncio.get_running_loop()
+        while True:
+            started_s = running.time()
+            ended_until_ns = self._clock_ns() - CLOCK_NS  # younger ones may be just beginning
+            launches = tuple(loop.state.live.values())
+            try:
+                excess = await running.run_in_executor(
+                    None, self.relieve_once, loop.state, launches, ended_until_ns
+                )
+            except Exception:
+                log.exception("making room on a full disk failed")
+                excess = None
+            pause_s = choose_pause_s(running.time() - started_s, has_ended=excess is not None)
+            if excess is not None:
+                _end(loop, excess)
+                await _await_end(loop, excess.launch)
+            await asyncio.sleep(pause_s)
+
+    def relieve_once(
+        self, state: State, launches: tuple[int, ...], ended_until_ns: int
+    ) -> Excess | None:
+        """Take what nobody needs from a full disk, then what ended tasks left; return who must end
+        if that is not enough."""
+        reserve = Reserve(self._paths)
+        reserve.renew()
+        if not reserve.is_short():
+            return None
+        if self._provisioner.free():
+            log.warning("the disk was full, images and files that no task uses were removed")
+        if not reserve.is_short():
+            return None
+        emptied = empty_sandboxes(self._paths, launches, ended_until_ns, reserve.is_short)
+        if emptied:
+            log.warning("the disk was full, ended tasks keep only outputs", tasks=len(emptied))
+        if not reserve.is_short():
+            return None
+        layers = self._find_own_layers(state, launches)
+        return self._disk.find_greediest(state, launches, reserve.find_short(), layers)
+
+    def _find_own_layers(self, state: State, launches: tuple[int, ...]) -> dict[int, list[Path]]:
+        """Return the layers of each task that are there for its framework alone."""
+        used = {launch: self._provisioner.images.layers_of(launch) for launch in launches}
+        users: dict[Path, set[str]] = {}
+        for launch, layers in used.items():
+            for layer in layers if launch in state.tasks else ():
+                users.setdefault(layer, set()).add(state.tasks[launch].framework_id)
+        return {
+            launch: [layer for layer in layers if len(users.get(layer, ())) == 1]
+            for launch, layers in used.items()
+        }
+
+    def _look(self, loop: CheckpointLoop, launches: tuple[int, ...]) -> tuple[Excess, ...]:
+        return tuple(self._disk.find_excess(loop.state, launches))
+
+    def _is_short(self) -> bool:
+        room, headroom = self._room(), self._config.disk_headroom
+        return (
+            room["free_bytes"] < headroom * room["total_bytes"]
+            or room["free_files"] < headroom * room["total_files"]  # some disks count none
+        )
+
+    def _room(self) -> dict[str, int]:
+        found = os.statvfs(self._paths.work_dir)
+        return {
+            "free_bytes": found.f_bavail * found.f_frsize,
+            "total_bytes": found.f_blocks * found.f_frsize,
+            "free_files": found.f_favail,
+            "total_files": found.f_files,
+        }
+
+
+def choose_pause_s(elapsed_s: float, *, has_ended: bool) -> float:
+    """Return how long to wait after a look at a full disk, which may take minutes: others need the
+    room that a task leaves which was ended for it, and nobody else is to be ended meanwhile."""
+    return RELIEVE_S if has_ended else max(RELIEVE_S, BUSY_FACTOR * elapsed_s)
+
+
+async def _await_end(loop: CheckpointLoop, launch: int) -> None:
+    """Return when a task has ended, or after ten seconds: the next look ends it again."""
+    for _ in range(ENDING_LOOKS_MAX):
+        if launch not in loop.state.live.values():
+            return
+        await asyncio.sleep(ENDING_S)
+
+
+def _end(loop: CheckpointLoop, excess: Excess) -> None:
+    log.warning("a task has too much on disk", launch=excess.launch, text=excess.text)
+    command = LimitExceeded(excess.launch, TaskReason.DISK_LIMIT, excess.text)
+    loop.submit(command, lambda reply: None)  # the next look repeats it

@@ -1,0 +1,201 @@
+"""Fetcher: brings what a task's URIs name into its sandbox before its command starts."""
+
+import http.client
+import os
+import urllib.parse
+from contextlib import ExitStack
+from dataclasses import dataclass
+from typing import IO
+
+from agent.fetcher.cache import Cache, Damaged, Kept, Page
+from agent.fetcher.cancellation import Unwanted
+from agent.fetcher.extract.archive import Owner, is_archive, is_zip
+from agent.fetcher.extract.client import Kind, unpack_apart
+from agent.fetcher.extract.tar import BadArchive
+from agent.fetcher.fsspec_source import LibraryFile
+from agent.fetcher.http import SCHEMES, PageError, Web, WebPolicy
+from agent.fetcher.resume import Download, open_download
+from agent.fetcher.sources import check_scheme, local_path, open_file
+from agent.fetcher.transfer import Transfer, check_digest, length_of, text_of
+from agent.paths import split_inside
+from protocol.errors import Fault
+from protocol.messages.values import Uri
+from protocol.model.digests import parse_digest
+from protocol.model.uris import conceal_secrets
+
+CACHE_TRIES = 3  # what is damaged is fetched anew
+NOT_MODIFIED = 304
+
+
+class FetchFailed(Fault):
+    """A URI could not be brought in; the text names it and says why, to more than who gave it."""
+
+    def __init__(self, text: str) -> None:
+        super().__init__(conceal_secrets(text))
+
+
+@dataclass(frozen=True, slots=True)
+class FetchRules:
+    """What holds for every fetch of an agent.
+
+    `schemes` are those left to libraries; nothing local comes from below `hidden`.
+    """
+
+    cache: Cache
+    web: WebPolicy
+    schemes: tuple[str, ...] = ()
+    hidden: str = ""
+
+
+class Fetcher:
+    """Fetches for one launch; runs in a thread beside the loop."""
+
+    def __init__(
+        self,
+        sandbox: str,
+        owner: Owner,
+        rules: FetchRules,
+        transfer: Transfer,
+        reader: Owner,
+    ) -> None:
+        """Files are given to `owner`; local ones must be readable for `reader`."""
+        self._sandbox = sandbox
+        self._reader = reader
+        self._owner = owner
+        self._rules = rules
+        self._transfer = transfer
+
+    def fetch(self, uris: tuple[Uri, ...]) -> None:
+        """Bring every URI in, in order, also once more after it has failed.
+
+        Raises: FetchFailed, NoRoom.
+        """
+        self._transfer.allowance.taken_bytes = 0
+        for uri in uris:
+            try:
+                self._fetch_one(uri)
+            except (BadArchive, Unwanted) as error:
+                raise FetchFailed(f"{uri.value}: {error}") from error
+            except (OSError, ValueError, http.client.HTTPException) as error:
+                raise FetchFailed(f"{uri.value}: {text_of(error)}") from error
+            finally:
+                self._transfer.cancellation.release()
+
+    def _fetch_one(self, uri: Uri) -> None:
+        name = file_name(uri)
+        self._transfer.progress.begin(f"fetching {name}")
+        if uri.extract and is_archive(name):
+            self._fetch_archive(uri, name)
+            return
+        path = os.path.join(self._sandbox, name)
+        mode = 0o755 if uri.executable else 0o644
+        flags = os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_NOFOLLOW | os.O_CLOEXEC
+        with open(os.open(path, flags, mode), "wb") as out:
+            self._write(uri, out)
+            self._transfer.allowance.take(out.tell())
+            if self._owner is not None:
+                os.fchown(out.fileno(), *self._owner)
+            os.fchmod(out.fileno(), mode)
+
+    def _fetch_archive(self, uri: Uri, name: str) -> None:
+        """Bring in what an archive holds; it is itself never in the sandbox."""
+        cache, transfer = self._rules.cache, self._transfer
+        archive = cache.receive()
+        try:
+            self._write(uri, archive)
+            archive.flush()
+            transfer.progress.begin(f"unpacking {name}")
+            kind = Kind.ZIP if is_zip(name) else Kind.TAR
+            unpack_apart(kind, archive.name, self._sandbox, transfer, self._owner)
+        finally:
+            cache.drop(archive)
+
+    def _write(self, uri: Uri, out: IO[bytes]) -> None:
+        """Write what a URI names, if it is what was wanted."""
+        wanted = parse_digest(uri.checksum) if uri.checksum else ""
+        if local := local_path(uri.value):
+            with open_file(local, self._reader, self._rules.hidden) as source:
+                check_digest(self._transfer.pour(source, out), wanted)
+        else:
+            self._write_far(uri.value, wanted, out)
+
+    def _write_far(self, value: str, wanted: str, out: IO[bytes]) -> None:
+        """Write what is far away to `out`, by way of the cache when it has room for it."""
+        cache = self._rules.cache
+        for _ in range(CACHE_TRIES):
+            with ExitStack() as held:
+                with cache.turns.take(value, self._transfer):
+                    kept = self._bring(value, wanted, out, held)
+                if kept is None:
+                    return
+                try:
+                    cache.copy(kept, out, self._transfer)
+                except Damaged:
+                    out.seek(0)
+                    out.truncate()
+                else:
+                    return
+        raise ValueError("what the cache keeps is damaged again and again: is its disk?")
+
+    def _bring(self, value: str, wanted: str, out: IO[bytes], held: ExitStack) -> Kept | None:
+        """Have it in the cache, and open as long as `held`; None when it went to `out` instead."""
+        cache = self._rules.cache
+        known = cache.find(value)
+        if known is not None:
+            held.enter_context(known.content)
+            if wanted and known.page.digest == wanted:
+                return known
+            known = None if wanted else known
+        try:
+            source = self._open(value, known and known.page, is_checked=bool(wanted))
+        except PageError as refused:
+            if known is None or refused.status != NOT_MODIFIED:
+                raise
+            return known
+        with source:
+            promised = length_of(source)
+            # Once kept, it would be on the disk twice.
+            if promised >= cache.bytes_max or self._transfer.explain_lack(2 * promised):
+                check_digest(self._transfer.pour(source, out), wanted)
+                return None
+            received = cache.receive()
+            held.callback(cache.drop, received)
+            digest = self._transfer.pour(source, received)
+            check_digest(digest, wanted)
+            if received.tell() > cache.bytes_max:  # nobody had said how long it is
+                received.seek(0)
+                self._transfer.pour(received, out)
+                return None
+            page = _page_of(source, digest)
+            cache.keep(value, received, page)
+        return Kept(page, received)
+
+    def _open(self, value: str, known: Page | None, *, is_checked: bool) -> IO[bytes]:
+        if urllib.parse.urlsplit(value).scheme not in SCHEMES:
+            check_scheme(value, self._rules.schemes)
+            return LibraryFile(value, self._transfer.cancellation)
+        headers = {}
+        if known is not None and known.tag:
+            headers["If-None-Match"] = known.tag
+        elif known is not None and known.date:
+            headers["If-Modified-Since"] = known.date
+        web = Web(self._rules.web, self._transfer.cancellation)
+        return open_download(value, web, headers, is_checked=is_checked)
+
+
+def file_name(uri: Uri) -> str:
+    """The name of the file in the sandbox: the one asked for, else the last of the path.
+
+    Raises: ValueError when there is none that stays in the sandbox.
+    """
+    name = uri.filename or os.path.basename(urllib.parse.urlsplit(uri.value).path)
+    parts = split_inside(urllib.parse.unquote(name) if not uri.filename else name)
+    if len(parts) != 1 or parts[0] in ("stdout", "stderr"):
+        raise ValueError(f"{name!r} cannot be a file name in the sandbox")
+    return parts[0]
+
+
+def _page_of(source: IO[bytes], digest: str) -> Page:
+    if not isinstance(source, Download):
+        return Page(digest)
+    return Page(digest, source.headers["ETag"] or "", source.headers["Last-Modified"] or "")

@@ -1,1 +1,0 @@
-"""What tasks need from elsewhere: opened, brought here within limits, unpacked, kept."""

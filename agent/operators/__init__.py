@@ -1,1 +1,0 @@
-"""Operators at an agent: their links, what they may read, and commands they join."""

@@ -1,0 +1,145 @@
+"""Onlookers: operators whose terminals and streams are joined to commands in containers."""
+
+import asyncio
+import fcntl
+import os
+import struct
+import termios
+from collections import deque
+from collections.abc import Callable
+
+from agent.containerizer.interface import Visit
+from protocol.codecs.operator import encode_operator_message
+from protocol.messages.operator import StreamEnded, StreamInput, StreamOutput
+from protocol.transport.connection import Peer
+
+CREDIT_BYTES = 256 << 10  # on their way in one direction; protocol/operator.capnp promises it
+CHUNK_BYTES = 64 << 10
+WINDOW_SIZE = struct.Struct("4H")  # struct winsize: rows, columns, and pixels that nobody knows
+
+
+class Onlooker:
+    """Moves bytes between a command's streams and the link of who looks on, as fast as both can."""
+
+    def __init__(
+        self, peer: Peer, call: int, visit: Visit, on_end: Callable[["Onlooker"], None]
+    ) -> None:
+        """Take over an open visit; `on_end` is called once, when it is closed."""
+        self.peer = peer
+        self.call = call
+        self._visit = visit
+        self._on_end = on_end
+        self._loop = asyncio.get_running_loop()
+        self._unread = dict(visit.outputs)  # outputs that may bring more
+        self._sent_bytes = self._taken_bytes = 0  # of output: by us, by the other side
+        self._input: deque[bytes] = deque()
+        self._input_bytes = self._written_bytes = 0  # waiting here; passed on to the command
+        self._is_input_over = False
+        self._is_closed = False
+        self._send(StreamOutput(call))  # from now on there is somebody to take input
+        visit.ended.add_done_callback(lambda ended: self._read_rest())
+        self._listen()
+
+    def take(self, message: StreamInput) -> None:
+        """Pass on what the other side typed, take its credit, and fit the terminal to its."""
+        self._taken_bytes = max(self._taken_bytes, min(message.taken, self._sent_bytes))
+        terminal = self._visit.terminal
+        if terminal is not None and message.rows and message.columns:
+            size = WINDOW_SIZE.pack(message.rows, message.columns, 0, 0)
+            fcntl.ioctl(terminal, termios.TIOCSWINSZ, size)
+        self._is_input_over = self._is_input_over or message.is_end
+        self._input_bytes += len(message.content)
+        if self._input_bytes > CREDIT_BYTES:
+            self.peer.refuse("TOO_MUCH", f"over {CREDIT_BYTES} bytes of input are on their way")
+            return
+        if message.content:
+            self._input.append(message.content)
+        self._write()
+        if self._visit.ended.done():
+            self._read_rest()
+        else:
+            self._listen()
+
+    def close(self) -> None:
+        """End the command if it still runs; idempotent."""
+        if self._is_closed:
+            return
+        self._is_closed = True
+        self._unread.clear()
+        self._visit.close()
+        self._on_end(self)
+
+    def _listen(self) -> None:
+        """Read outputs for as long as there is credit."""
+        has_credit = self._sent_bytes - self._taken_bytes < CREDIT_BYTES
+        for number, descriptor in self._unread.items():
+            if has_credit:
+                self._loop.add_reader(descriptor, self._read, number)
+            else:
+                self._loop.remove_reader(descriptor)
+
+    def _read(self, number: int) -> bool:
+        """Send a piece of an output; False when there is none now, or for ever."""
+        credit = CREDIT_BYTES - (self._sent_bytes - self._taken_bytes)
+        if credit <= 0 or number not in self._unread:
+            self._listen()
+            return False
+        try:
+            content = os.read(self._unread[number], min(CHUNK_BYTES, credit))
+        except BlockingIOError:
+            return False
+        except OSError:  # how a terminal says that nobody has it open any more
+            content = b""
+        if not content:
+            self._loop.remove_reader(self._unread.pop(number))
+            return False
+        self._sent_bytes += len(content)
+        self._send(StreamOutput(self.call, number, content))
+        return True
+
+    def _read_rest(self) -> None:
+        """The command has ended: send what it left, and not what others may still write."""
+        if self._is_closed:
+            return
+        for number in tuple(self._unread):
+            while self._read(number):
+                pass
+        if self._unread and self._sent_bytes - self._taken_bytes >= CREDIT_BYTES:
+            return  # goes on with the next credit
+        status = os.waitstatus_to_exitcode(self._visit.ended.result())
+        missed = self._visit.missed_bytes
+        text = f"{missed:,} bytes were written too fast to be shown" if missed else ""
+        self._send(StreamEnded(self.call, max(status, 0), max(-status, 0), text))
+        self.close()
+
+    def _write(self) -> None:
+        """Pass input on; what the command does not read is dropped when it cannot any more."""
+        written = 0
+        descriptor = self._visit.input
+        while self._input:
+            piece = self._input.popleft()
+            try:
+                count = len(piece) if descriptor is None else os.write(descriptor, piece)
+            except BlockingIOError:
+                count = 0
+            except OSError:
+                count = len(piece)
+            written += count
+            if count < len(piece):
+                self._input.appendleft(piece[count:])
+                break
+        if descriptor is not None:
+            if self._input:
+                self._loop.add_writer(descriptor, self._write)
+            else:
+                self._loop.remove_writer(descriptor)
+        if self._is_input_over and not self._input:
+            self._is_input_over = False  # is said once
+            self._visit.close_input()
+        if written:
+            self._input_bytes -= written
+            self._written_bytes += written
+            self._send(StreamOutput(self.call, taken=self._written_bytes))
+
+    def _send(self, message: StreamOutput | StreamEnded) -> None:
+        self.peer.send(encode_operator_message(message))

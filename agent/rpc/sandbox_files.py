@@ -1,0 +1,230 @@
+"""Files: lets operators see and read what is in the sandboxes of tasks, and nothing else."""
+
+import asyncio
+import errno
+import heapq
+import os
+import stat
+from collections.abc import Callable, Mapping
+from functools import partial
+from types import MappingProxyType
+from typing import TypeAlias
+
+import structlog
+
+from agent.containerizer.supervisor.log_trim import OUTPUTS
+from agent.core.state import State
+from agent.paths import Paths, Sandbox, open_inside, split_inside
+from protocol.codecs.operator import encode_operator_message
+from protocol.errors import Fault
+from protocol.messages.operator import (
+    Failed,
+    FileChunk,
+    FileList,
+    FileView,
+    ListFiles,
+    OperatorMessage,
+    ReadFile,
+)
+from protocol.messages.values import Volume
+from protocol.model.ids import task_key
+from protocol.transport.connection import Peer
+
+log = structlog.get_logger()
+
+LENGTH_MAX = 256 << 10
+READS_MAX = 64  # on their way at once; each holds a thread's time and a chunk
+FILES_MAX = 1000  # in one answer
+KINDS = {stat.S_IFREG: "file", stat.S_IFDIR: "directory", stat.S_IFLNK: "link"}
+
+Places: TypeAlias = Mapping[tuple[str, ...], Volume]  # path in a sandbox → what is mounted there
+Reading: TypeAlias = "asyncio.Future[FileChunk] | asyncio.Future[FileList]"
+
+
+class Unreadable(Fault):
+    """The file cannot be had: a reason's name and a text."""
+
+    def __init__(self, reason: str, text: str) -> None:
+        super().__init__(text)
+        self.reason = reason
+
+
+class Files:
+    """Reads for operators, in threads: disks may take their time."""
+
+    def __init__(self, paths: Paths, state: Callable[[], State]) -> None:
+        self._paths = paths
+        self._state = state
+        self._reads: set[Reading] = set()
+
+    def read(self, peer: Peer, request: ReadFile | ListFiles) -> None:
+        """Answer with a piece of a file or of a directory's list, or why there is none."""
+        if len(self._reads) >= READS_MAX:
+            text = f"{READS_MAX} reads are on their way"
+            self._answer(peer, Failed(request.call, "OVERLOADED", text))
+            return
+        state = self._state()
+        live = state.live.get(task_key(request.framework_id, request.task_id), 0)
+        places = find_volumes(state, live)
+        running = asyncio.get_running_loop()
+        reading: Reading
+        if isinstance(request, ListFiles):
+            reading = running.run_in_executor(None, list_files, self._paths, request, places)
+        else:
+            reading = running.run_in_executor(None, read_chunk, self._paths, request, live, places)
+        self._reads.add(reading)
+        reading.add_done_callback(partial(self._finish, peer, request.call))
+
+    def _finish(self, peer: Peer, call: int, reading: "Reading") -> None:
+        self._reads.discard(reading)
+        if reading.cancelled():
+            return
+        error = reading.exception()
+        if error is None:
+            self._answer(peer, reading.result())
+        elif isinstance(error, Unreadable):
+            self._answer(peer, Failed(call, error.reason, str(error)))
+        else:
+            log.error("reading a file failed", exc_info=error)
+            self._answer(peer, Failed(call, "INTERNAL", "the agent failed to read the file"))
+
+    def _answer(self, peer: Peer, message: OperatorMessage) -> None:
+        peer.send(encode_operator_message(message))
+
+
+def find_volumes(state: State, live: int) -> Places:
+    """Return what a running task has mounted where in its sandbox: the machine does not see it."""
+    mounts = state.tasks[live].description.volumes if live else ()
+    return {
+        split_inside(mount.path): volume
+        for mount in mounts
+        if (volume := state.volumes.get(mount.volume))
+    }
+
+
+def read_chunk(
+    paths: Paths, request: ReadFile, live: int, places: Places = MappingProxyType({})
+) -> FileChunk:
+    """A piece of a file in the sandbox of a task's newest launch.
+
+    `live` is that launch while it has not ended, else 0. Output that is not there yet is empty.
+    Raises: Unreadable.
+    """
+    sandbox = paths.newest_sandbox(request.framework_id, request.task_id)
+    is_output = request.file in OUTPUTS
+    if is_output and live and (sandbox is None or sandbox.launch < live):
+        return FileChunk(call=request.call)
+    if sandbox is None:
+        raise _no_sandbox(request)
+    try:
+        descriptor = _open(paths, sandbox, request.file, os.O_RDONLY, places)
+    except Unreadable as error:
+        if is_output and error.reason == "UNKNOWN_FILE":
+            return FileChunk(call=request.call, is_final=not live)
+        raise
+    try:
+        return _read_open(descriptor, request, is_ended=not live, is_output=is_output)
+    finally:
+        os.close(descriptor)
+
+
+def list_files(paths: Paths, request: ListFiles, places: Places = MappingProxyType({})) -> FileList:
+    """What is in a directory of the sandbox of a task's newest launch, by name, from `after` on.
+
+    Raises: Unreadable.
+    """
+    sandbox = paths.newest_sandbox(request.framework_id, request.task_id)
+    if sandbox is None:
+        raise _no_sandbox(request)
+    directory = _open(paths, sandbox, request.path, os.O_RDONLY | os.O_DIRECTORY, places)
+    try:
+        with os.scandir(directory) as found:  # there may be millions
+            names = (each.name for each in found if each.name > request.after)
+            chosen = heapq.nsmallest(FILES_MAX + 1, names)
+        views = tuple(_view(directory, name) for name in chosen[:FILES_MAX])
+    finally:
+        os.close(directory)
+    return FileList(request.call, views, is_more=len(chosen) > FILES_MAX)
+
+
+def _no_sandbox(request: ReadFile | ListFiles) -> Unreadable:
+    text = f"no sandbox of task {request.task_id} of {request.framework_id} is here"
+    return Unreadable("UNKNOWN_TASK", text)
+
+
+def _open(paths: Paths, sandbox: Sandbox, path: str, flags: int, places: Places) -> int:
+    """A descriptor of something in a sandbox, that itself for no path. Raises: Unreadable."""
+    try:
+        is_inside = any(part not in ("", ".") for part in path.split("/"))
+        parts = split_inside(path) if is_inside else ()
+        mounted = max((place for place in places if parts[: len(place)] == place), default=())
+        top = sandbox.path
+        if mounted:
+            volume = places[mounted]
+            top = paths.volume(volume.id, volume.number, volume.disk)
+        root = os.open(top, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW)
+        parts = parts[len(mounted) :]
+        if not parts:
+            return root
+        try:
+            descriptor = open_inside(root, parts, flags)
+            if _is_smuggled(os.fstat(descriptor), os.fstat(root)):
+                os.close(descriptor)
+                raise Unreadable("BAD_FILE", f"{path} is another user's, linked into the sandbox")
+            return descriptor
+        finally:
+            os.close(root)
+    except FileNotFoundError:
+        raise Unreadable("UNKNOWN_FILE", f"the sandbox has no {path}") from None
+    except (ValueError, OSError) as error:
+        text = error.strerror if isinstance(error, OSError) and error.strerror else str(error)
+        if isinstance(error, OSError) and error.errno == errno.ELOOP:
+            text = "symbolic links are not followed"
+        raise Unreadable("BAD_FILE", f"{path}: {text}") from error
+
+
+def _is_smuggled(found: os.stat_result, root: os.stat_result) -> bool:
+    """Whether a file has another name elsewhere and was never the task's to show."""
+    is_linked = stat.S_ISREG(found.st_mode) and found.st_nlink > 1
+    return is_linked and found.st_uid != root.st_uid
+
+
+def _view(directory: int, name: str) -> FileView:
+    """What is known of an entry; nothing but its name when it has just gone."""
+    shown = name.encode(errors="surrogateescape").decode(errors="replace")
+    try:
+        found = os.stat(name, dir_fd=directory, follow_symlinks=False)
+    except OSError:
+        return FileView(shown, "other")
+    return FileView(
+        name=shown,
+        kind=KINDS.get(stat.S_IFMT(found.st_mode), "other"),
+        size_bytes=found.st_size,
+        modified_ns=found.st_mtime_ns,
+        mode=stat.S_IMODE(found.st_mode),
+    )
+
+
+def _read_open(descriptor: int, request: ReadFile, *, is_ended: bool, is_output: bool) -> FileChunk:
+    found = os.fstat(descriptor)
+    if not stat.S_ISREG(found.st_mode):
+        raise Unreadable("BAD_FILE", f"{request.file} is not a regular file")
+    offset = min(request.offset, found.st_size)
+    length = min(request.length or LENGTH_MAX, LENGTH_MAX)
+    content = os.pread(descriptor, length, offset)
+    while is_output and (kept := _find_kept(descriptor, offset, found.st_size)) > offset:
+        offset = kept  # zeros, which the task did not write
+        content = os.pread(descriptor, length, offset)
+    end = offset + len(content)
+    size = max(found.st_size, end)
+    if is_output and offset > request.offset:  # what is kept begins within a line
+        content = content[content.find(b"\n") + 1 :]
+    return FileChunk(request.call, content, size, is_final=is_ended and end >= size, next=end)
+
+
+def _find_kept(descriptor: int, offset: int, size: int) -> int:
+    """The first offset from this one on that has not been given back to the disk."""
+    try:
+        return os.lseek(descriptor, offset, os.SEEK_DATA)
+    except OSError as error:
+        return size if error.errno == errno.ENXIO else offset

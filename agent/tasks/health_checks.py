@@ -1,0 +1,218 @@
+"""Prober: asks running tasks what their checks ask, from inside their containers."""
+
+import asyncio
+import errno
+import os
+import socket
+import ssl
+from concurrent.futures import ThreadPoolExecutor
+from weakref import WeakValueDictionary
+
+import structlog
+
+from agent.containerizer.exec_helper import LAUNCHER, Entry
+from agent.containerizer.interface import Containerizer, LaunchFailed, Visit
+from agent.containerizer.linux.namespaces import join_namespaces
+from agent.core.records import TaskRecord
+from agent.core.tallies import timeout_of
+from agent.metrics_hooks import AgentProbe
+from protocol.errors import Unavailable
+from protocol.messages.values import Check, CheckKind
+from protocol.model.port_mappings import find_published
+
+log = structlog.get_logger()
+
+ASKED_MAX, OF_FRAMEWORK_MAX = 256, 64  # at once: questions may take a day, and others wait
+# Between two questions: what each costs is the agent's, whatever its task may have of the machine.
+PORT_PAUSE_S, COMMAND_PAUSE_S = 0.005, 0.05
+BEGIN_S_MAX = 60.0  # for a command to begin, which is not the task's doing
+# What this agent or its machine lacks, whoever used it up, says nothing of the task that is asked.
+LACKS = (errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ENOBUFS, errno.EADDRNOTAVAIL)
+LINE_BYTES_MAX = 4096  # of an answer's first line
+READ_BYTES_MAX = 65536
+WORDS_BYTES_MAX = 200  # of what a command says
+LOOPBACK = "127.0.0.1"
+CLONE_NEWNET = 0x40000000
+
+
+class Prober:
+    """Asks one question at a time; an answer is empty, or says what is wrong.
+
+    None is asked before the owner calls `open`: while an agent still looks for the containers of
+    the one before it, whoever runs well seems not to.
+    """
+
+    def __init__(self, containerizer: Containerizer, probe: AgentProbe) -> None:
+        self._containerizer = containerizer
+        self._probe = probe
+        self._opened = asyncio.Event()
+        self._asked: set[tuple[int, int]] = set()
+        self._free = asyncio.Semaphore(ASKED_MAX)
+        self._frameworks: WeakValueDictionary[str, asyncio.Semaphore] = WeakValueDictionary()
+        self._next = asyncio.Lock()
+        self._thread = ThreadPoolExecutor(1, "ask")  # of its own: others may be busy with files
+        self._tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        self._tls.check_hostname = False  # a task's own certificate is for its clients to trust
+        self._tls.verify_mode = ssl.CERT_NONE
+
+    def open(self) -> None:
+        """Containers that run are known from now on."""
+        self._opened.set()
+
+    async def ask(self, record: TaskRecord, place: int) -> str | None:
+        """Return why a running task does not pass one of its checks, or nothing when it does.
+
+        None: it could not be asked, which is no fault of the task; or it is being asked.
+        """
+        key = (record.launch, place)
+        if key in self._asked:
+            return None
+        self._asked.add(key)
+        turns = self._frameworks.setdefault(
+            record.framework_id, asyncio.Semaphore(OF_FRAMEWORK_MAX)
+        )
+        try:
+            await self._opened.wait()
+            async with turns, self._free:
+                check = record.description.checks[place]
+                await self._keep_pace(check)
+                return await self._ask(record, check)
+        except Unavailable as error:
+            log.warning("a task could not be asked how it is", launch=key[0], reason=str(error))
+            self._probe.check_lost()
+            return None
+        finally:
+            self._asked.remove(key)
+
+    async def _keep_pace(self, check: Check) -> None:
+        """Wait for our turn; the next one's comes a moment later."""
+        pause_s = COMMAND_PAUSE_S if check.kind is CheckKind.COMMAND else PORT_PAUSE_S
+        await self._next.acquire()
+        asyncio.get_running_loop().call_later(pause_s, self._next.release)
+
+    async def _ask(self, record: TaskRecord, check: Check) -> str:
+        """Raises: Unavailable when that is not the task's fault."""
+        timeout_s = timeout_of(check) / 1e9
+        try:
+            if check.kind is CheckKind.COMMAND:
+                return await self._ask_command(record, check, timeout_s)
+            return await self._ask_port(record, check, timeout_s)
+        except TimeoutError:
+            return f"no answer within {timeout_s:g} s"
+        except (OSError, asyncio.LimitOverrunError, ValueError) as error:
+            text = getattr(error, "strerror", None) or str(error) or type(error).__name__
+            if isinstance(error, OSError) and error.errno in LACKS:
+                raise Unavailable(text) from None
+            return text
+
+    async def _ask_port(self, record: TaskRecord, check: Check, timeout_s: float) -> str:
+        port = check.port or _first_port(record)
+        if not port:
+            return "the task has no port"
+        loop = asyncio.get_running_loop()
+        link = await loop.run_in_executor(self._thread, open_socket, record.newest.pid)
+        async with asyncio.timeout(timeout_s):
+            try:
+                await loop.sock_connect(link, (LOOPBACK, port))
+            except BaseException:
+                link.close()
+                raise
+            if check.kind is not CheckKind.TCP:
+                return await self._ask_http(link, check, port)
+        link.close()
+        return ""
+
+    async def _ask_command(self, record: TaskRecord, check: Check, timeout_s: float) -> str:
+        """Have a command answer, whose time begins when it does."""
+        try:
+            async with asyncio.timeout(BEGIN_S_MAX):
+                entry = Entry([*check.command], {})
+                visit = await self._containerizer.enter(str(record.launch), entry)
+        except TimeoutError:
+            raise Unavailable(f"no command began within {BEGIN_S_MAX:g} s") from None
+        if isinstance(visit, LaunchFailed):
+            if visit.step == LAUNCHER:
+                raise Unavailable(visit.text)
+            return visit.text
+        try:
+            visit.close_input()
+            last = LastWords(visit)
+            async with asyncio.timeout(timeout_s):
+                code = os.waitstatus_to_exitcode(await visit.ended)
+            return "" if code == 0 else last.describe(code)
+        finally:
+            visit.close()
+
+    async def _ask_http(self, link: socket.socket, check: Check, port: int) -> str:
+        """Ask over a connected socket, which is closed."""
+        tls = self._tls if check.kind is CheckKind.HTTPS else None
+        reader, writer = await asyncio.open_connection(
+            sock=link, limit=LINE_BYTES_MAX, ssl=tls, server_hostname="localhost" if tls else None
+        )
+        try:
+            writer.write(
+                f"GET {check.path or '/'} HTTP/1.1\r\nHost: localhost:{port}\r\n"
+                "User-Agent: quorate\r\nAccept: */*\r\nConnection: close\r\n\r\n".encode()
+            )
+            line = await reader.readline()
+        finally:
+            writer.transport.abort()  # TLS would wait half a minute for the other side to agree
+        words = line.decode("latin-1").split()
+        if len(words) < 2 or not words[0].startswith("HTTP/") or not words[1].isdecimal():
+            return "the answer is not HTTP"
+        return "" if 200 <= int(words[1]) < 400 else f"HTTP status {words[1]}"
+
+
+class LastWords:
+    """Reads what a command writes, so that it never waits for that, and keeps the end of it."""
+
+    def __init__(self, visit: Visit) -> None:
+        self._visit = visit
+        self._words = b""
+        for output in visit.outputs.values():
+            asyncio.get_running_loop().add_reader(output, self._read, output)
+
+    def describe(self, code: int) -> str:
+        """Return how a command ended, with what it said last."""
+        for output in self._visit.outputs.values():
+            self._read(output)
+        text = f"exit status {code}" if code > 0 else f"ended by signal {-code}"
+        words = self._words.decode(errors="replace").split()
+        return f"{text}: {' '.join(words)}" if words else text
+
+    def _read(self, output: int) -> None:
+        try:
+            content = os.read(output, READ_BYTES_MAX)
+        except OSError:
+            return
+        self._words = (self._words + content)[-WORDS_BYTES_MAX:]
+        if not content:
+            asyncio.get_running_loop().remove_reader(output)
+
+
+def open_socket(pid: int) -> socket.socket:
+    """Return a socket that lives in the network of a process, whichever thread uses it.
+
+    Raises: OSError.
+    """
+    ours, theirs = (os.stat(f"/proc/{each}/ns/net").st_ino for each in ("self", pid))
+    if ours == theirs:
+        return _make_socket()
+    with open("/proc/thread-self/ns/net") as back, open(f"/proc/{pid}/ns/net") as inside:
+        join_namespaces(inside.fileno(), CLONE_NEWNET)  # this thread alone
+        try:
+            return _make_socket()
+        finally:
+            join_namespaces(back.fileno(), CLONE_NEWNET)
+
+
+def _make_socket() -> socket.socket:
+    link = socket.socket(socket.AF_INET, socket.SOCK_STREAM | socket.SOCK_CLOEXEC)
+    link.setblocking(False)
+    return link
+
+
+def _first_port(record: TaskRecord) -> int:
+    description = record.description
+    ports = find_published(description.container.network, description.resources, 1)
+    return ports[0].number if ports else 0

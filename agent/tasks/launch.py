@@ -1,0 +1,328 @@
+"""Starter: brings an accepted launch to a running container, or says why not."""
+
+import asyncio
+import errno
+import os
+from dataclasses import replace
+from typing import TypeAlias
+
+import structlog
+
+from agent.cgroups.stats import number_after
+from agent.config import AgentConfig
+from agent.containerizer.interface import Amounts, Containerizer, ContainerSpec, Exited, Started
+from agent.containerizer.interface import LaunchFailed as NotLaunched
+from agent.containerizer.network.endpoints import Publication
+from agent.containerizer.network.network import Network, Wish
+from agent.containerizer.outcome import EXITS_OF_STEPS, describe_unrunnable
+from agent.containerizer.supervisor.console import INPUT, TERMINAL
+from agent.containerizer.supervisor.log_trim import HOLE_BYTES
+from agent.core.state import State
+from agent.core.tasks import ContainerEnded, ContainerStarted, LaunchFailed
+from agent.disk.enforcer import DiskKeeper
+from agent.executors.server import Switchboard
+from agent.fetcher.fetcher import FetchFailed
+from agent.images.runtime_config import move_in
+from agent.metrics_hooks import AgentProbe
+from agent.paths import Paths, Sandbox
+from agent.tasks.environment import TOKEN, environment_of
+from agent.tasks.group_barrier import Gathering
+from agent.tasks.mounts import Mounts
+from agent.tasks.provisioner import Provisioner, Start
+from agent.tasks.sandbox import (
+    Account,
+    NoSuchUser,
+    account_of,
+    list_permissions,
+    make_sandbox,
+    stranger_of,
+)
+from protocol.errors import Unavailable
+from protocol.groups import members_of
+from protocol.messages.agent import Launch
+from protocol.messages.values import TaskDescription, TaskReason
+from protocol.model.port_mappings import settle_published
+from protocol.model.ranges import Ranges
+from protocol.model.task_permissions import find_forbidden
+from protocol.resources import Resources
+
+log = structlog.get_logger()
+
+LAUNCHER_RETRY_S = 1.0
+HOSTNAME_CHARS_MAX = 63
+EVERY_PORT, NO_PORT = ((1, 65_535),), (0, 0)
+
+Outcome: TypeAlias = ContainerStarted | ContainerEnded | LaunchFailed
+
+
+class Starter:
+    """Prepares the sandbox, fetches, and launches; one attempt per launch."""
+
+    def __init__(
+        self,
+        config: AgentConfig,
+        paths: Paths,
+        containerizer: Containerizer,
+        network: Network,
+        probe: AgentProbe,
+    ) -> None:
+        self._config = config
+        self._allowed = list_permissions(config.allow, config.user)
+        self._network = network
+        self._gathering = Gathering()
+        self.switchboard = Switchboard(paths)
+        self._paths = paths
+        self._containerizer = containerizer
+        self._probe = probe
+        self.disk = DiskKeeper(paths)
+        self.mounts = Mounts(config, paths, self.disk)
+        self.provisioner = Provisioner(config, paths, self.disk, probe)
+
+    async def run(self, start: Start, state: State) -> Outcome:
+        """Return what became of a launch; never raises but when cancelled.
+
+        `state` says who the agent is, and which volumes the launch may have.
+        """
+        started_s = asyncio.get_running_loop().time()
+        try:
+            outcome = await self._prepare_and_launch(start, state)
+        except Exception as error:
+            log.exception("starting a container failed", launch=start.launch.launch)
+            outcome = self._failed(start, "agent", f"the agent failed: {error!r}")
+        finally:
+            if start.launch.description.group.size:
+                self._gathering.leave(start, state)
+        if isinstance(outcome, ContainerStarted):
+            self._probe.container_started(asyncio.get_running_loop().time() - started_s)
+        return outcome
+
+    def open(self) -> None:
+        """Make ready what is kept on disk, and find out what holds there. Raises: OSError."""
+        self.provisioner.open()
+        self.disk.open()
+        self.mounts.sweep()
+
+    def stop(self) -> None:
+        """Fetch nothing more."""
+        self.provisioner.stop()
+
+    async def _prepare_and_launch(self, start: Start, state: State) -> Outcome:
+        launch, description = start.launch, start.launch.description
+        path = self._paths.sandbox(launch.framework_id, description.task_id, launch.launch)
+        sandbox = Sandbox(launch.framework_id, description.task_id, launch.launch, path)
+        if not start.is_wanted:
+            return self._failed(start, "cancelled", "")
+        user = description.user or launch.user
+        if forbidden := find_forbidden(description.container, self._allowed, user):
+            text = f"it asks for {forbidden}, which this agent does not allow (its setting `allow`)"
+            return self._failed(start, "isolation", text)
+        try:
+            spec = await self._prepare(start, state, sandbox)
+        except NoSuchUser as error:
+            return self._failed(start, "user", str(error))
+        except FetchFailed as error:
+            return self._failed(start, "fetch", str(error), TaskReason.FETCH_FAILED)
+        except OSError as error:
+            return self._failed(start, "sandbox", f"the sandbox cannot be made: {error}")
+        except ValueError as error:
+            return self._failed(start, "refused", str(error))
+        try:
+            spec = await self._connect(start, state, spec)
+        except OSError as error:
+            text = f"it cannot have a network of its own: {error.strerror or error}"
+            return self._failed(start, "network", text)
+        try:
+            if description.group.size:
+                await self._gathering.wait(start, state)
+            found = await self._launch(start, spec)
+        finally:
+            if spec.network >= 0:  # it lives on with the container
+                os.close(spec.network)
+        if found is None:
+            return self._failed(start, "cancelled", "")
+        if isinstance(found, NotLaunched):
+            is_command = found.step in EXITS_OF_STEPS  # what was to be run is wrong, not this agent
+            self._probe.launch_failed("command" if is_command else "launcher")
+        return outcome_of(launch.launch, found)
+
+    async def _prepare(self, start: Start, state: State, sandbox: Sandbox) -> ContainerSpec:
+        """Have on disk all that the container needs.
+
+        Raises: NoSuchUser, FetchFailed, OSError, ValueError.
+        """
+        launch, description = start.launch, start.launch.description
+        loop = asyncio.get_running_loop()
+        is_in_image = bool(description.container.image.name)
+        users = (description.user, launch.user, self._config.user)
+        account = stranger_of(*users, self._allowed) if is_in_image else account_of(*users)
+        owner = account.owner
+        disk_bytes = description.resources.scalars.get("disk", 0)
+        await loop.run_in_executor(None, make_sandbox, sandbox, owner, self.disk, disk_bytes)
+        spec = self._spec_of(start, state.agent_id, sandbox, account)
+        if is_in_image:
+            if not any("mnt" in each for each in self._containerizer.isolation):
+                raise ValueError("images need an agent that is run by root and has namespaces")
+            room = await self.provisioner.pull(start, account)
+            spec = move_in(spec, room, description)
+            owner = (room.account.uid, room.account.gid)
+            os.chown(sandbox.path, *owner)
+        mounted = await loop.run_in_executor(None, self.mounts.make_ready, launch, state, owner)
+        await self.provisioner.fetch(start, sandbox, owner, account.reader)
+        if description.execution.is_executor:
+            token = self.switchboard.open(launch.launch, str(sandbox.path))
+            spec = replace(spec, environment=(*spec.environment, (TOKEN, token)))
+        return replace(spec, volumes=mounted.volumes, groups=mounted.groups)
+
+    async def _connect(self, start: Start, state: State, spec: ContainerSpec) -> ContainerSpec:
+        """Return the spec with a network of its own if that is wanted; the caller closes it.
+
+        Raises: OSError.
+        """
+        description = start.launch.description
+        if not description.container.network.is_own:
+            return spec
+        if not any(each.startswith("namespaces:") for each in self._containerizer.isolation):
+            raise OSError(errno.EPERM, "containers have no namespaces on this machine")
+        wish = wish_of(start.launch, state)
+        joined = await self._network.join(spec.container, wish)
+        return replace(spec, hostname=wish.hostname, network=joined.namespace, files=joined.files)
+
+    async def _launch(
+        self, start: Start, spec: ContainerSpec
+    ) -> Started | Exited | NotLaunched | None:
+        """Launch, and find out what happened when the launcher went away meanwhile.
+
+        None: nothing runs, and nobody wants it any more.
+        """
+        is_first = True
+        while True:
+            try:
+                if not is_first:
+                    await self._containerizer.start()
+                    found = await self._containerizer.adopt(spec.container)
+                    if found is not None or not start.is_wanted:
+                        return found
+                elif not start.is_wanted:
+                    return None
+                return await self._containerizer.launch(spec)
+            except Unavailable as error:
+                log.warning("no launcher; trying on", launch=spec.container, reason=str(error))
+                is_first = False
+                await asyncio.sleep(LAUNCHER_RETRY_S)
+
+    def _spec_of(
+        self, start: Start, agent_id: str, sandbox: Sandbox, account: Account
+    ) -> ContainerSpec:
+        launch = start.launch
+        amounts = amounts_of(launch.description.resources, launch.description.limits)
+        return ContainerSpec(
+            container=str(launch.launch),
+            argv=launch.description.command,
+            environment=environment_of(launch, agent_id, str(sandbox.path)),
+            sandbox=str(sandbox.path),
+            directory=str(self._paths.container(launch.launch)),
+            cpus_milli=amounts.cpus_milli,
+            memory_bytes=amounts.memory_bytes,
+            pids_max=self._config.pids_max,
+            user=account.user,
+            hostname=self._config.hostname,
+            ports=self.ports_of(launch.description, launch.description.resources),
+            cpus_limit_milli=amounts.cpus_limit_milli,
+            memory_limit_bytes=amounts.memory_limit_bytes,
+            is_revocable=launch.description.is_revocable,
+            output_bytes_max=limit_outputs(launch.description, self._config.output_bytes_max),
+            console=console_of(launch.description),
+            isolation=launch.description.container.isolation,
+            huge_bytes=huge_bytes_of(launch.description.resources),
+            hidden=self._config.secrets,
+        )
+
+    def ports_of(self, description: TaskDescription, resources: Resources) -> Ranges:
+        """Return which ports of the machine a task may listen on.
+
+        An executor has one in any case, which says nothing: it gets those of its tasks later.
+        """
+        if self._config.host_ports == "any":
+            return EVERY_PORT
+        if description.container.network.is_own:
+            return ()
+        ports = resources.ranges.get("ports", ())
+        return (NO_PORT, *ports) if description.execution.is_executor else ports
+
+    def _failed(
+        self, start: Start, step: str, text: str, reason: TaskReason = TaskReason.LAUNCH_FAILED
+    ) -> LaunchFailed:
+        if start.is_wanted:
+            self._probe.launch_failed(step)
+        return LaunchFailed(start.launch.launch, reason, text)
+
+
+def wish_of(launch: Launch, state: State) -> Wish:
+    """Return what a task wants of the network; those of a group have one, as fast as any wants."""
+    description = launch.description
+    members = members_of(launch.launch, description.group)
+    descriptions = [state.tasks[each].description for each in members if each in state.tasks]
+    networks = [each.container.network for each in (*descriptions, description)]
+    limits = [
+        [getattr(each, name) for each in networks if each.is_own]
+        for name in ("receive_bits_max", "send_bits_max")
+    ]
+    receive_bits_max, send_bits_max = (max(each) if all(each) else 0 for each in limits)
+    published = settle_published(description.container.network, description.resources)
+    return Wish(
+        hostname=description.task_id[:HOSTNAME_CHARS_MAX],
+        published=tuple(Publication(p.protocol, p.host_port, p.number) for p in published),
+        receive_bits_max=receive_bits_max,
+        send_bits_max=send_bits_max,
+        shared=str(members[0]) if description.group.size else "",
+    )
+
+
+def huge_bytes_of(resources: Resources) -> int:
+    """Return how much memory in huge pages a task has, of the size that the machine prefers."""
+    pages_milli = resources.scalars.get("hugepages", 0)
+    if not pages_milli:
+        return 0
+    with open("/proc/meminfo", "rb") as file:
+        size_kib = number_after(file.read().replace(b" ", b""), b"Hugepagesize:")
+    return pages_milli // 1000 * size_kib * 1024
+
+
+def console_of(description: TaskDescription) -> str:
+    """Return what operators may attach to, in the words of containers."""
+    console = description.container.console
+    return TERMINAL if console.has_terminal else INPUT if console.has_input else ""
+
+
+def amounts_of(resources: Resources, limits: Resources) -> Amounts:
+    """Return what a task has and may use, in the words of containers."""
+    return Amounts(
+        cpus_milli=resources.scalars.get("cpus", 0),
+        memory_bytes=resources.scalars.get("mem", 0),
+        cpus_limit_milli=limits.scalars.get("cpus", 0),
+        memory_limit_bytes=limits.scalars.get("mem", 0),
+    )
+
+
+def limit_outputs(description: TaskDescription, bytes_max: int) -> int:
+    """Return how much stays of each output: of a small disk a part, so that talk never fills it."""
+    disk_bytes = description.resources.scalars.get("disk", 0)
+    return min(bytes_max, max(HOLE_BYTES, disk_bytes // 8)) if disk_bytes else bytes_max
+
+
+def outcome_of(launch: int, found: Started | Exited | NotLaunched) -> Outcome:
+    """What the containerizer says, in the words of the core."""
+    if isinstance(found, Started):
+        return ContainerStarted(launch, found.pid, found.start_ticks)
+    if isinstance(found, NotLaunched) and found.step in EXITS_OF_STEPS:
+        found = describe_unrunnable(found.step, found.text)
+    if isinstance(found, NotLaunched):
+        return LaunchFailed(launch, TaskReason.LAUNCH_FAILED, f"{found.step}: {found.text}")
+    return ContainerEnded(
+        launch=launch,
+        exit_code=found.exit_code,
+        signal=found.signal,
+        is_out_of_memory=found.is_out_of_memory,
+        is_lost=found.was_lost,
+        message=found.message,
+    )

@@ -1,0 +1,152 @@
+"""Mounts: what of the machine a task finds in its sandbox: volumes and secrets.
+
+Secrets are copied into memory for the task, `<memory>/quorate-<uid>/<agent>/<launch>/`, so that no
+disk holds more of them than the operator's own.
+"""
+
+import contextlib
+import errno
+import os
+import stat
+from pathlib import Path
+from typing import NamedTuple
+
+from agent.config import AgentConfig
+from agent.containerizer.host_features import name_tree
+from agent.containerizer.interface import MountedVolume
+from agent.core.state import State
+from agent.core.volumes import is_unmade
+from agent.disk.enforcer import DiskKeeper
+from agent.disk.volumes import group_of, is_open_to_group, make_volume
+from agent.disk.walk import remove_tree
+from agent.fetcher.extract.archive import Owner
+from agent.paths import Paths
+from agent.tasks.group_barrier import DIRECTORY, share_directory
+from protocol.groups import members_of
+from protocol.messages.agent import Launch
+from protocol.model.container_validation import SECRETS
+
+SECRET_BYTES_MAX = 1 << 20
+OWNER = "work_dir"  # a link to that of the agent whose secrets these are
+MEMORY = ("/run", "/dev/shm")  # noqa: S108 – only where a file system in memory is mounted
+
+
+class Mounted(NamedTuple):
+    """What a container gets, and the groups in which it may write to shared volumes."""
+
+    volumes: tuple[MountedVolume, ...] = ()
+    groups: tuple[int, ...] = ()
+
+
+class Mounts:
+    """Makes ready what launches mount; for threads. Raises ValueError for what is not allowed."""
+
+    def __init__(self, config: AgentConfig, paths: Paths, disk: DiskKeeper) -> None:
+        self.mode = 0o700  # of the directory with the secrets of all tasks
+        self._secrets = config.secrets_dir
+        self._paths = paths
+        self._disk = disk
+        owner = str(os.geteuid())  # agents of several users may share a machine
+        self._memory = Path(find_memory(), f"quorate-{owner}", name_tree(str(paths.work_dir)))
+
+    def make_ready(self, launch: Launch, state: State, owner: Owner) -> Mounted:
+        """Return where everything is; volumes for the task alone belong to its user.
+
+        Raises: OSError, ValueError.
+        """
+        ready, groups = [], []
+        group = launch.description.group
+        for mount in launch.description.volumes:
+            volume = state.volumes.get(mount.volume)
+            if volume is None:  # the launch has just been ended, and the volume removed
+                raise FileNotFoundError(errno.ENOENT, "no such volume", mount.volume)
+            path = self._paths.volume(volume.id, volume.number, volume.disk)
+            if is_unmade(volume):
+                make_volume(self._paths, volume, self._disk)
+            if volume.is_shared and is_open_to_group(path):
+                groups.append(group_of(volume.number))
+            elif owner is not None and not volume.is_shared:
+                os.chown(path, *owner)
+            ready.append(MountedVolume(str(path), mount.path, mount.is_read_only))
+        if group.size:
+            first = members_of(launch.launch, group)[0]
+            ready.append(MountedVolume(share_directory(self._paths, first, owner), DIRECTORY))
+        if launch.description.container.secrets:
+            place = self._copy_secrets(launch, owner)
+            ready.append(MountedVolume(str(place), SECRETS))
+        return Mounted(tuple(ready), tuple(groups))
+
+    def clear(self, launch: int) -> None:
+        """Forget the secrets of a launch that has ended."""
+        if self._memory.is_absolute():
+            remove_tree(self._memory / str(launch))
+
+    def sweep(self) -> None:
+        """Forget the secrets of all that ended while no agent was there, and of agents that are
+        gone with their work directory."""
+        for agent in self._memory.parent.glob("*"):
+            if (agent / OWNER).is_symlink() and not (agent / OWNER).exists():
+                remove_tree(agent)
+        for path in self._memory.glob("[1-9]*"):
+            if not self._paths.container(int(path.name)).exists():
+                self.clear(int(path.name))
+
+    def _copy_secrets(self, launch: Launch, owner: Owner) -> Path:
+        contents = {
+            name: self._read_secret(launch.role, name)
+            for name in launch.description.container.secrets
+        }
+        for directory in (self._memory.parent, self._memory):
+            make_trusted(directory)
+        os.chmod(self._memory, self.mode)
+        with contextlib.suppress(FileExistsError):
+            (self._memory / OWNER).symlink_to(self._paths.work_dir)
+        place = self._memory / str(launch.launch)
+        remove_tree(place)
+        place.mkdir(0o700)
+        for name, content in contents.items():
+            flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC
+            with open(os.open(place / name, flags, 0o400), "wb") as file:
+                file.write(content)
+                if owner is not None:
+                    os.fchown(file.fileno(), *owner)
+        if owner is not None:
+            os.chown(place, *owner)
+        return place
+
+    def _read_secret(self, role: str, name: str) -> bytes:
+        """The secret of a role, or of the nearest one above it."""
+        if not self._secrets:
+            raise ValueError("this agent has no secrets (see secrets_dir)")
+        if not self._memory.is_absolute():
+            raise ValueError(f"secrets need a tmpfs at {' or '.join(MEMORY)}, and there is none")
+        parts = role.split("/")
+        for depth in range(len(parts), -1, -1):
+            path = Path(self._secrets, *parts[:depth], name)
+            if path.is_file():
+                with path.open("rb") as file:
+                    content = file.read(SECRET_BYTES_MAX + 1)
+                if len(content) > SECRET_BYTES_MAX:
+                    raise ValueError(f"secret {name} has more than {SECRET_BYTES_MAX} bytes")
+                return content
+        raise ValueError(f"this agent has no secret {name} for role {role}")
+
+
+def find_memory() -> str:
+    """Where files are in memory on this machine; empty when they are nowhere."""
+    with open("/proc/self/mounts", encoding="utf-8") as file:
+        mounted = {fields[1]: fields[2] for fields in map(str.split, file)}
+    usable = (path for path in MEMORY if mounted.get(path) == "tmpfs" and os.access(path, os.W_OK))
+    return next(usable, "")
+
+
+def make_trusted(directory: Path) -> None:
+    """Make a directory where everybody may make some; another one's is not taken for ours.
+
+    Raises: ValueError, OSError.
+    """
+    with contextlib.suppress(FileExistsError):
+        directory.mkdir(0o711)
+    found = directory.lstat()
+    if not stat.S_ISDIR(found.st_mode) or found.st_uid != os.geteuid() or found.st_mode & 0o022:
+        raise ValueError(f"{directory} is not the agent's own; remove it")

@@ -1,0 +1,240 @@
+"""Provisioner: has what a launch needs from elsewhere brought here, while others start."""
+
+import asyncio
+import http.client
+import ipaddress
+import os
+import urllib.parse
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from functools import partial
+from pathlib import Path
+from typing import TypeVar
+
+from agent.config import MACHINE, AgentConfig
+from agent.disk.enforcer import DiskKeeper
+from agent.disk.headroom import explain_lack
+from agent.fetcher.cache import Cache
+from agent.fetcher.cancellation import Cancellation, Unwanted
+from agent.fetcher.disk_budget import Allowance
+from agent.fetcher.extract.archive import Owner
+from agent.fetcher.extract.tar import BadArchive
+from agent.fetcher.fair_semaphore import ThreadPlaces
+from agent.fetcher.fetcher import Fetcher, FetchFailed, FetchRules
+from agent.fetcher.http import WebPolicy
+from agent.fetcher.sources import local_path
+from agent.fetcher.transfer import NoRoom, Transfer, text_of
+from agent.fetcher.workers import Workers
+from agent.images.puller import ImageRules, Puller
+from agent.images.references import name_in_full
+from agent.images.runtime_config import Room, make_room
+from agent.images.store import Image, ImageGoneError, ImageStore
+from agent.metrics_hooks import AgentProbe
+from agent.paths import Paths, Sandbox
+from agent.tasks.fetch_progress import Progress
+from agent.tasks.sandbox import Account
+from protocol.messages.agent import Launch
+
+# Threads of their own, for neither the log nor who copies what is here waits for a server.
+FETCHING_MAX, COPYING_MAX = 64, 16
+UNPACKING_MAX = 4  # a processor each, which tasks want, too
+TELL_S_MIN, TELL_S_MAX = 1.0, 30.0  # between two words on progress: each is kept by all masters
+PULL_TRIES = 3  # its layers may be collected before they are used
+
+T = TypeVar("T")
+
+
+@dataclass(slots=True)
+class Start:
+    """One launch on its way; nobody wants it any more once it is to be killed."""
+
+    launch: Launch
+    unwanted: asyncio.Event = field(default_factory=asyncio.Event)
+
+    @property
+    def is_wanted(self) -> bool:
+        """Whether nobody has asked for the end yet."""
+        return not self.unwanted.is_set()
+
+
+class Provisioner:
+    """Fetches in threads; whoever waits is told by `on_progress` how far that is."""
+
+    def __init__(
+        self, config: AgentConfig, paths: Paths, disk: DiskKeeper, probe: AgentProbe
+    ) -> None:
+        self.on_progress: Callable[[int, str], None] = lambda launch, text: None
+        self.cache = Cache(paths.cache, config.fetch_cache_bytes)
+        self.images = ImageStore(paths.images, paths.roots)
+        self._explain_lack = partial(explain_lack, paths.work_dir, config.fetch_free_bytes_min)
+        self._timeout_s = config.fetch_timeout_s
+        self._bytes_max = config.fetch_bytes_max
+        self._disk = disk
+        self._probe = probe
+        work_dir = os.path.realpath(paths.work_dir)
+        self._rules = FetchRules(self.cache, web_policy_of(config), config.fetch_schemes, work_dir)
+        self._image_rules = ImageRules(
+            fetch=self._rules,
+            registry=config.image_registry,
+            logins=config.image_logins,
+            plain_registries=config.image_plain_registries,
+        )
+        self._robbed: set[int] = set()  # launches that lost layers to others, and bring them again
+        self._fetching = Workers(FETCHING_MAX, "fetch")
+        self._copying = Workers(COPYING_MAX, "copy")
+        self._unpacking = ThreadPlaces(UNPACKING_MAX)
+
+    def open(self) -> None:
+        """Make ready what is kept on disk. Raises: OSError."""
+        self.cache.open()
+        self.images.open()
+
+    def stop(self) -> None:
+        """Fetch nothing more; what is on its way ends with those who wait for it."""
+        self._fetching.stop()
+        self._copying.stop()
+
+    async def fetch(self, start: Start, sandbox: Sandbox, owner: Owner, reader: Owner) -> None:
+        """Bring the task's URIs into its sandbox, for `owner`; `reader` may read local ones.
+
+        Raises: FetchFailed.
+        """
+        uris = start.launch.description.uris
+        if not uris:
+            return
+        started_s = asyncio.get_running_loop().time()
+        disk_bytes = start.launch.description.resources.scalars.get("disk", 0)
+
+        def work(transfer: Transfer) -> None:
+            fetcher = Fetcher(str(sandbox.path), owner, self._rules, transfer, reader)
+            self._find_room(lambda: fetcher.fetch(uris))
+
+        try:
+            await self._wait(start, [uri.value for uri in uris], work, Allowance(disk_bytes))
+        except NoRoom as error:
+            raise FetchFailed(str(error)) from error
+        self._probe.fetched(len(uris), asyncio.get_running_loop().time() - started_s)
+
+    async def pull(self, start: Start, account: Account) -> Room:
+        """Bring the task's image, in which it runs as `account` where nobody says otherwise.
+
+        Raises: FetchFailed.
+        """
+        name = start.launch.description.container.image.name
+        full_name = name_in_full(name, self._image_rules.registry)
+
+        def work(transfer: Transfer) -> Room:
+            puller = Puller(self.images, self._image_rules, account.reader, transfer)
+            try:
+                for _ in range(PULL_TRIES):
+                    image = self._find_room(lambda: puller.pull(name))
+                    with suppress(ImageGoneError):
+                        directory = self._make_root(start.launch, image)
+                        user = start.launch.description.user
+                        return make_room(self.images, image, directory, user, account.owner)
+                    self._robbed.add(start.launch.launch)
+            finally:
+                self._robbed.discard(start.launch.launch)
+            raise ValueError("it is removed again and again; is the disk too full for it?")
+
+        try:
+            return await self._wait(start, [full_name], work)
+        except (BadArchive, Unwanted, NoRoom, FetchFailed) as error:
+            raise FetchFailed(f"image {full_name}: {error}") from error
+        except (OSError, ValueError, RecursionError, http.client.HTTPException) as error:
+            raise FetchFailed(f"image {full_name}: {text_of(error)}") from error
+
+    def free(self) -> int:
+        """Remove what was brought and no container has; return how many files and layers."""
+        return self.cache.shrink(0) + self.images.free()
+
+    def _find_room(self, bring: Callable[[], T]) -> T:
+        """Bring something, at the cost of what nobody needs. Raises: NoRoom, and what it raises."""
+        try:
+            return bring()
+        except NoRoom:
+            self.cache.shrink(0)
+            if not self._robbed:
+                self.images.free()
+            return bring()
+
+    def _make_root(self, launch: Launch, image: Image) -> Path:
+        """Where the container writes counts as much as its sandbox, and with it."""
+        root = self.images.make_root(launch.launch, image, self._disk.make_directory)
+        disk_bytes = launch.description.resources.scalars.get("disk", 0)
+        self._disk.limit_sandbox(str(root), launch.launch, disk_bytes)
+        return root
+
+    async def _wait(
+        self,
+        start: Start,
+        names: Sequence[str],
+        work: Callable[[Transfer], T],
+        allowance: Allowance | None = None,
+    ) -> T:
+        """Return what the work does in a thread with what has these names; end it when it is late
+        or unwanted.
+
+        Raises: FetchFailed, and what the work raises.
+        """
+        loop = asyncio.get_running_loop()
+        deadline_s = loop.time() + self._timeout_s
+        far = [name for name in names if not is_here(name)]
+        workers = self._fetching if far else self._copying
+        launch, told, pause_s = start.launch, "", TELL_S_MIN
+        owner = (launch.principal, launch.framework_id, server_of(far[0]) if far else "")
+        transfer = self._begin(owner, allowance or Allowance())
+        progress = transfer.progress
+        working = loop.create_task(workers.run(owner, work, transfer))
+        unwanted = loop.create_task(start.unwanted.wait())
+        try:
+            while start.is_wanted and not working.done() and loop.time() < deadline_s:
+                timeout_s = min(pause_s, deadline_s - loop.time())
+                both = (working, unwanted)
+                await asyncio.wait(both, timeout=timeout_s, return_when=asyncio.FIRST_COMPLETED)
+                text = progress.describe()
+                if text != told and start.is_wanted and not working.done():
+                    self.on_progress(launch.launch, text)
+                    told, pause_s = text, min(2 * pause_s, TELL_S_MAX)
+        finally:
+            unwanted.cancel()
+            transfer.cancellation.cancel()
+            working.cancel()
+        if not working.done():
+            text = f"not there within {self._timeout_s:g} s" if start.is_wanted else "unwanted"
+            raise FetchFailed(f"{text}; {progress.describe()}")
+        return working.result()
+
+    def _begin(self, owner: tuple[str, ...], allowance: Allowance) -> Transfer:
+        cancellation = Cancellation()
+        return Transfer(
+            self._bytes_max,
+            cancellation,
+            Progress("waiting for its turn to fetch"),
+            self._explain_lack,
+            allowance,
+            partial(self._unpacking.hold, owner, cancellation.check),
+        )
+
+
+def is_here(name: str) -> bool:
+    """Whether a URI or an image is on this machine."""
+    return name.startswith("dir:") or bool(local_path(name.removeprefix("oci:")))
+
+
+def server_of(name: str) -> str:
+    """Return whom a URI or an image comes from."""
+    return urllib.parse.urlsplit(name.removeprefix("oci:")).netloc or name.partition("/")[0]
+
+
+def web_policy_of(config: AgentConfig) -> WebPolicy:
+    """What the operator allows of the web."""
+    return WebPolicy(
+        blocked=tuple(
+            ipaddress.ip_network(each) for each in config.fetch_blocked if each != MACHINE
+        ),
+        blocks_machine=MACHINE in config.fetch_blocked,
+        redirects_max=config.fetch_redirects_max,
+        proxy=config.fetch_proxy,
+    )
