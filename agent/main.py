@@ -39,9 +39,9 @@ from agent.host_resources import (
     settle_disk,
 )
 from agent.paths import Paths
-from observability.agent_metrics import AgentMetrics
-from observability.exporter import Exporter, serve
 from observability.logs import configure
+from observability.metrics.agent import AgentMetrics
+from observability.metrics.exporter import Exporter, serve
 from protocol.credentials import CredentialsError
 from protocol.errors import Broken, Fault, StorageLost
 from protocol.resources import format_resources, parse_resources

@@ -13,8 +13,8 @@ from master.core.views.listings import view_frameworks
 from master.core.views.totals import totals
 from master.master import Master
 from observability.logs import configure
-from observability.master_metrics import MasterMetrics
-from observability.projections import ClusterTotals, Holding, Share
+from observability.metrics.cluster import ClusterTotals, Holding, Share
+from observability.metrics.master import MasterMetrics
 from protocol.model.ids import FrameworkId
 from protocol.model.quantities import amounts_of
 from protocol.support import flags
@@ -108,7 +108,7 @@ async def _serve(config: MasterConfig) -> None:
         raise ConfigError(str(error)) from None
 
     async def export() -> Exporter:
-        from observability.exporter import serve  # heavy, and often not needed
+        from observability.metrics.exporter import serve  # heavy, and often not needed
 
         return await serve(*parse_address(config.metrics), registry)
 

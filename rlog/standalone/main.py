@@ -8,8 +8,8 @@ from typing import Annotated
 import typer
 from prometheus_client import CollectorRegistry
 
-from observability.log_metrics import LogMetrics
 from observability.logs import configure
+from observability.metrics.rlog import LogMetrics
 from protocol.support import flags
 from protocol.support.fd_limit import raise_descriptor_limit
 from protocol.support.settings import ConfigError
@@ -101,7 +101,7 @@ async def _serve(config: LoneConfig) -> None:
         raise ConfigError(str(error)) from None
 
     async def export() -> Exporter:
-        from observability.exporter import serve  # heavy, and often not needed
+        from observability.metrics.exporter import serve  # heavy, and often not needed
 
         return await serve(*parse_address(config.metrics), registry)
 

@@ -12,11 +12,11 @@ from protocol.errors import Fault
 from protocol.messages.framework import Revocable
 from schedulers.framework import DEFAULT_MASTERS, Framework, load_secrets
 from schedulers.run.errors import JobError
-from schedulers.run.group import GroupFile
+from schedulers.run.group_file import GroupFile
 from schedulers.run.job import make_job
 from schedulers.run.options import collect_job, find_given
+from schedulers.run.progress import Screen
 from schedulers.run.runner import DETACHED_FAILOVER_S, FAILOVER_S, RunOptions
-from schedulers.run.screen import Screen
 from schedulers.run.ways import keep_job, run_job
 
 app = typer.Typer(

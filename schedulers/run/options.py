@@ -6,10 +6,10 @@ from typing import Any
 
 import typer
 
-from schedulers.run.checks import Pace
 from schedulers.run.errors import JobError
 from schedulers.run.isolation import collect_options
 from schedulers.run.job import JobOptions
+from schedulers.run.task_flags import Pace
 
 OF_THE_RUN = (
     *(

@@ -18,19 +18,13 @@ from schedulers.driver import Driver
 from schedulers.framework import Framework
 from schedulers.run.errors import NotKept, TakenOver
 from schedulers.run.job import Job
-from schedulers.run.launcher import Launcher
-from schedulers.run.output import (
-    AgentOutput,
-    Source,
-    follow,
-    write_stderr,
-    write_stdout,
-)
-from schedulers.run.questions import find_absent_volume, find_agent, find_shortage
-from schedulers.run.screen import Screen
+from schedulers.run.log_follower import AgentOutput, Source, follow, write_stderr, write_stdout
+from schedulers.run.operator_queries import find_absent_volume, find_agent, find_shortage
+from schedulers.run.progress import Screen
+from schedulers.run.scheduler import Launcher
 
 if TYPE_CHECKING:  # it loads what only kept runs need
-    from schedulers.run.logbook import Logbook
+    from schedulers.run.run_journal import Logbook
 
 FAILOVER_S = 60.0  # what runs on when this process is killed is ended after so long
 DETACHED_FAILOVER_S = 7 * 86_400.0

@@ -8,8 +8,8 @@ from protocol.messages.link import LinkRole
 from protocol.security.handshake import LinkIdentity
 from schedulers.framework import Framework
 from schedulers.run.job import Job
+from schedulers.run.progress import Screen
 from schedulers.run.runner import DETACHED_FAILOVER_S, Runner, RunOptions
-from schedulers.run.screen import Screen
 
 
 async def run_job(job: Job, framework: Framework, screen: Screen, options: RunOptions) -> int:
@@ -36,8 +36,8 @@ async def keep_job(
     name: str, job: Job | None, framework: Framework, screen: Screen, options: RunOptions
 ) -> int:
     """Run the job as one of its replicas, and return the exit status. Raises: as `run_job`."""
-    from schedulers.run.kept import Replica  # loads what only kept runs need
-    from schedulers.run.logbook import Logbook
+    from schedulers.run.replicated import Replica  # loads what only kept runs need
+    from schedulers.run.run_journal import Logbook
 
     async def play(job: Job, framework: Framework, logbook: Logbook) -> int:
         return await run_job(job, framework, screen, replace(options, logbook=logbook))

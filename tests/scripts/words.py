@@ -9,7 +9,7 @@ from protocol.messages.framework import OfferFilter, Placement, Revocable, Want
 from protocol.messages.values import Attribute, Execution, Group, TaskDescription
 from protocol.model.quantities import listed_quantities, parse_quantities
 from protocol.resources import Resources, parse_resources
-from schedulers.run.checks import AS_AGENTS_DO, parse_checks
+from schedulers.run.task_flags import AS_AGENTS_DO, parse_checks
 
 UNITS_NS = {"ns": 1, "ms": 10**6, "s": SECOND_NS, "m": 60 * SECOND_NS, "h": 3600 * SECOND_NS}
 Options = dict[str, str]

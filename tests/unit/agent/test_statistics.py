@@ -10,7 +10,7 @@ from agent.metrics_hooks import SilentProbe
 from agent.paths import Paths
 from agent.usage.series import SECOND_NS, Series
 from agent.usage.statistics import USAGES_MAX, Statistics, answer_usage, sum_usages
-from observability.usage import Sample, UsageLedger
+from observability.metrics.usage import Sample, UsageLedger
 from protocol.messages.agent import AgentUsage, FrameworkUsage
 from protocol.messages.operator import ListUsage
 from protocol.messages.values import ContainerUsage, TaskDescription, TaskState, TaskStatus

@@ -2,7 +2,7 @@
 
 from prometheus_client import CollectorRegistry
 
-from observability.agent_metrics import AgentMetrics
+from observability.metrics.agent import AgentMetrics
 from protocol.messages.agent import FrameworkUsage
 from protocol.messages.values import ContainerUsage
 

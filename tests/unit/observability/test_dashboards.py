@@ -7,10 +7,10 @@ from pathlib import Path
 import pytest
 from prometheus_client import CollectorRegistry
 
-from observability.agent_metrics import AgentMetrics
 from observability.dashboards.cluster import cluster_dashboard, expressions
-from observability.master_metrics import MasterMetrics
-from observability.projections import ClusterTotals, Holding, Share
+from observability.metrics.agent import AgentMetrics
+from observability.metrics.cluster import ClusterTotals, Holding, Share
+from observability.metrics.master import MasterMetrics
 from protocol.messages.agent import FrameworkUsage
 
 ROOT = Path(__file__).parents[3]

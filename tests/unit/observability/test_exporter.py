@@ -7,7 +7,7 @@ import urllib.request
 import pytest
 from prometheus_client import CollectorRegistry, Counter
 
-from observability.exporter import OF_CALLER_MAX, Exporter, serve
+from observability.metrics.exporter import OF_CALLER_MAX, Exporter, serve
 
 
 def fetch(url: str) -> str:
@@ -64,7 +64,7 @@ def test_exporter_holds_few_who_say_nothing() -> None:
 
 
 def test_exporter_waits_for_nobody(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("observability.exporter.CONNECTION_S_MAX", 0.05)
+    monkeypatch.setattr("observability.metrics.exporter.CONNECTION_S_MAX", 0.05)
 
     async def run() -> int:
         exporter = await serve("127.0.0.1", 0, CollectorRegistry())

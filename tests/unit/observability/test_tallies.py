@@ -3,7 +3,7 @@
 import pytest
 from prometheus_client import CollectorRegistry, Counter, Histogram, generate_latest
 
-from observability.tallies import Spread, Tally
+from observability.metrics.counters import Spread, Tally
 
 
 @pytest.fixture(autouse=True)

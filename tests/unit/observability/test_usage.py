@@ -2,9 +2,9 @@
 
 from prometheus_client import CollectorRegistry
 
-from observability.labels import OTHER, LabelSet
-from observability.projections import FRAMEWORKS_MAX
-from observability.usage import Sample, UsageLedger
+from observability.metrics.cluster import FRAMEWORKS_MAX
+from observability.metrics.labels import OTHER, LabelSet
+from observability.metrics.usage import Sample, UsageLedger
 
 
 def value(registry: CollectorRegistry, name: str, **labels: str) -> float | None:

@@ -10,7 +10,7 @@ from protocol.messages.values import Group, Variable
 from protocol.resources import parse_resources
 from schedulers.matching import Placement
 from schedulers.run.errors import JobError
-from schedulers.run.group import GroupFile
+from schedulers.run.group_file import GroupFile
 from schedulers.run.job import Job
 from schedulers.run.main import app
 

@@ -6,9 +6,9 @@ from protocol.checks import describe_check
 from protocol.messages.values import Uri, Variable
 from protocol.resources import parse_resources
 from schedulers.matching import Placement
-from schedulers.run.checks import Pace
 from schedulers.run.errors import JobError
 from schedulers.run.job import JobOptions, make_job, make_member
+from schedulers.run.task_flags import Pace
 
 
 def test_job_describes_each_instance_with_its_placement() -> None:

@@ -24,8 +24,8 @@ from rlog.kv.messages import RemoveSpace
 from schedulers import Framework
 from schedulers.run.errors import JobError
 from schedulers.run.job import Job, JobOptions, make_job, make_member
+from schedulers.run.progress import Screen
 from schedulers.run.runner import RunOptions
-from schedulers.run.screen import Screen
 from schedulers.run.ways import keep_job
 from tests.unit.schedulers.fake_master import FakeMaster
 

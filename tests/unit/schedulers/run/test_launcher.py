@@ -10,7 +10,7 @@ from protocol.messages.values import TaskDescription, TaskReason, TaskState, Tas
 from protocol.resources import parse_resources
 from schedulers.driver import Driver
 from schedulers.run.job import JobOptions, make_job
-from schedulers.run.launcher import Launcher, exit_status_of
+from schedulers.run.scheduler import Launcher, exit_status_of
 
 
 class PaperDriver:

@@ -15,8 +15,8 @@ from protocol.messages.link import LinkRole
 from protocol.security.handshake import LinkIdentity
 from schedulers import Framework
 from schedulers.run.job import JobOptions, make_job
+from schedulers.run.progress import Screen
 from schedulers.run.runner import Runner, RunOptions
-from schedulers.run.screen import Screen
 from tests.unit.schedulers.fake_master import FakeMaster
 
 

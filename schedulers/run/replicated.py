@@ -20,9 +20,9 @@ from schedulers.framework import Framework, Scheduler
 from schedulers.keeper import Keeper
 from schedulers.run.errors import JobError, TakenOver
 from schedulers.run.job import Job
-from schedulers.run.logbook import JOURNAL, Logbook, Order, Story, read_story
+from schedulers.run.progress import Screen
+from schedulers.run.run_journal import JOURNAL, Logbook, Order, Story, read_story
 from schedulers.run.runner import DETACHED_FAILOVER_S
-from schedulers.run.screen import Screen
 
 SPACE = "run/"  # before the name of a run
 LEASE = "leader"

@@ -15,7 +15,7 @@ from schedulers.matching import Demand, explain_shortage, match_offers, want_all
 from schedulers.run.job import Job
 
 if TYPE_CHECKING:  # it loads what only kept runs need
-    from schedulers.run.logbook import Logbook
+    from schedulers.run.run_journal import Logbook
 
 REFUSE_S = 5.0  # resources that are too small now may have grown by then
 REFUSE_LEFT_S = 3600.0  # nothing is wanted any more

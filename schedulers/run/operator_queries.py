@@ -14,7 +14,7 @@ from protocol.messages.operator import (
 )
 from protocol.security.handshake import LinkIdentity
 from protocol.transport.operator_client import OperatorClient
-from schedulers.run.output import Source
+from schedulers.run.log_follower import Source
 
 ANSWER_S = 3.0  # for the masters to say it
 SHORTAGE = "SHORTAGE"

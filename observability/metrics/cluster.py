@@ -9,7 +9,7 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
 from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
-from observability.labels import LabelSet
+from observability.metrics.labels import LabelSet
 
 BYTE_SCALARS = ("mem", "disk")  # whole bytes; every other scalar counts thousandths
 ROLES_MAX = 100

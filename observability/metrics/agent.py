@@ -6,8 +6,8 @@ from collections.abc import Sequence
 
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram
 
-from observability.log_metrics import LATENCY_BUCKETS_S, LoopMetrics
-from observability.usage import COUNTERS, GAUGES
+from observability.metrics.rlog import LATENCY_BUCKETS_S, LoopMetrics
+from observability.metrics.usage import COUNTERS, GAUGES
 from protocol.messages.agent import FrameworkUsage
 from protocol.messages.values import ContainerUsage
 

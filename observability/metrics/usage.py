@@ -9,8 +9,8 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
 from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
-from observability.labels import LabelSet
-from observability.projections import FRAMEWORKS_MAX, ROLES_MAX
+from observability.metrics.cluster import FRAMEWORKS_MAX, ROLES_MAX
+from observability.metrics.labels import LabelSet
 from protocol.messages.values import ContainerUsage
 
 NS_PER_S = 1_000_000_000

@@ -6,10 +6,10 @@ from collections.abc import Callable
 
 from prometheus_client import CollectorRegistry, Counter, Gauge
 
-from observability.log_metrics import LogMetrics
-from observability.projections import ClusterCollector, ClusterTotals
-from observability.tallies import Tally
-from observability.usage import Sample, UsageLedger
+from observability.metrics.cluster import ClusterCollector, ClusterTotals
+from observability.metrics.counters import Tally
+from observability.metrics.rlog import LogMetrics
+from observability.metrics.usage import Sample, UsageLedger
 from protocol.messages.agent import FrameworkUsage
 
 OFFER_OUTCOMES = ("made", "accepted", "declined", "rescinded")
