@@ -77,7 +77,7 @@ $(addprefix $(VENV)/debian/,sbin/mkfs.btrfs sbin/mkfs.xfs usr/bin/promtool usr/b
 	  || echo "$(@F) is missing and could not be fetched (Debian package $(PACKAGE), needs root once for 'apt-get update'); what needs it will say so"
 
 # etcd's own client, by which its users reach it; built from Debian's sources alone.
-$(VENV)/debian/usr/bin/clientv3: tests/bench/clientv3.go | $(VENV)/debian/usr/lib/go-1.19/bin/go
+$(VENV)/debian/usr/bin/clientv3: tests/bench/etcd/clientv3.go | $(VENV)/debian/usr/lib/go-1.19/bin/go
 	@echo "building etcd's own client (a minute)"
 	@debian=$(abspath $(VENV))/debian; GOROOT=$$debian/usr/lib/go-1.19 GOPATH=$$debian/usr/share/gocode GOCACHE=$$debian/var/cache/go GO111MODULE=off GOFLAGS= CGO_ENABLED=0 \
 	  $$debian/usr/lib/go-1.19/bin/go build -o $@ $< || echo "$(@F) could not be built; what needs it will say so"

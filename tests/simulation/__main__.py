@@ -14,9 +14,9 @@ import signal
 import sys
 import zlib
 
-from tests.simulation.campaign import WORLDS, Campaign, deal
-from tests.simulation.loop import collect_seldom, quiet_leftovers
-from tests.simulation.mutations import MUTATIONS
+from tests.simulation.cluster.mutations import MUTATIONS
+from tests.simulation.engine.campaign import WORLDS, Campaign, deal
+from tests.simulation.engine.loop import collect_seldom, quiet_leftovers
 
 
 def main() -> int:

@@ -5,7 +5,7 @@
 
 import sys
 
-from tests.simulation.raft.mutants import Mutant, mutants
+from tests.simulation.raft.faults.mutants import Mutant, mutants
 from tests.simulation.raft.plan import Plan
 from tests.simulation.raft.world import World
 

@@ -8,7 +8,12 @@ from rlog.log import Committed
 from rlog.raft.cluster_id import is_other
 from rlog.raft.membership import CONFIGURATION, Configuration, kind_of
 from rlog.raft.node import Raft
-from tests.simulation.linearity import Operation, find_disorder, is_linearizable, step_queue
+from tests.simulation.engine.linearizability import (
+    Operation,
+    find_disorder,
+    is_linearizable,
+    step_queue,
+)
 
 Item = tuple[int, int]  # a client and its operation
 

@@ -6,8 +6,8 @@ import sys
 
 import pytest
 
+from tests.simulation.raft.faults.mutants import Mutant, mutants
 from tests.simulation.raft.hunt import first_noticing
-from tests.simulation.raft.mutants import Mutant, mutants
 from tests.simulation.raft.plan import LOAD_S, Plan
 from tests.simulation.raft.world import World
 

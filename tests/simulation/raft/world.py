@@ -7,11 +7,11 @@ from contextlib import ExitStack
 from protocol.errors import Fault, NotLeader, Overloaded
 from rlog.config import LogConfig
 from rlog.raft.base import Role
-from tests.simulation.cluster import listen_to_logs
-from tests.simulation.disks import make_disks
-from tests.simulation.outcome import Outcome
+from tests.simulation.cluster.cluster import listen_to_logs
+from tests.simulation.engine.disks import make_disks
+from tests.simulation.engine.outcome import Outcome
 from tests.simulation.raft.agenda import Agenda
-from tests.simulation.raft.faults import QUICK_S, SLOW_S, Storm
+from tests.simulation.raft.faults.faults import QUICK_S, SLOW_S, Storm
 from tests.simulation.raft.ledger import Ledger, Violation
 from tests.simulation.raft.member import Member
 from tests.simulation.raft.plan import Plan

@@ -14,7 +14,7 @@ WAIT_S_MAX = 60.0
 SCRIPT = """
 import signal, sys
 from pathlib import Path
-from tests.bench.members import members
+from tests.bench.rlog.members import members
 from tests.bench.places import bench_directory
 if __name__ == "__main__":
     with bench_directory(sys.argv[1]) as directory, members(Path(directory)) as cluster:

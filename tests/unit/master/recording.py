@@ -15,7 +15,7 @@ from master.core.machine import Machine
 from master.core.snapshot import dump
 from master.core.state import State
 from protocol.codegen.reflection import Noun, reflect
-from tests.unit.master.test_machine import restored_leader
+from tests.unit.master.core.test_machine import restored_leader
 
 RELEASED = 0  # the newest version that others may have in their logs
 SCHEMA = "master/events.capnp"

@@ -14,7 +14,7 @@ from protocol.errors import Denied, Malformed
 from protocol.messages.link import Challenge, Hello, LinkRefused, LinkRole, Proof, Welcome
 from protocol.security import scram
 from protocol.security.handshake import ClientHandshake, LinkIdentity, ServerHandshake, ServerTerms
-from tests.unit.protocol.loopback import CREDENTIALS, credentials_of, make_identity
+from tests.unit.protocol.transport.loopback import CREDENTIALS, credentials_of, make_identity
 
 TOKENS = random.Random(11).randbytes
 VERIFIERS = scram.Verifiers(CREDENTIALS, TOKENS, scram.ITERATIONS)

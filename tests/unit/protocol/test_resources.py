@@ -20,7 +20,7 @@ from protocol.resources import (
     sum_resources,
     validate,
 )
-from tests.unit.protocol.strategies import resources
+from tests.unit.protocol.codecs.strategies import resources
 
 OPERATIONS = 1_000_000
 

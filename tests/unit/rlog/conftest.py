@@ -7,9 +7,9 @@ import pytest
 from structlog.testing import capture_logs
 
 from rlog.storage.lmdb_store import Store
-from tests.unit.rlog.house import House
+from tests.unit.rlog.apply.harness import House
 from tests.unit.rlog.sites import NAMES, Cluster
-from tests.unit.rlog.store_bench import open_store
+from tests.unit.rlog.storage.harness import open_store
 
 
 @pytest.fixture

@@ -16,8 +16,8 @@ from rlog.config import LogConfig
 from rlog.log import Committed
 from rlog.replicated_log import ReplicatedLog
 from rlog.storage.writer import Pen
-from tests.simulation.loop import Process, VirtualLoop
-from tests.unit.rlog.raft_bench import RecordingReader
+from tests.simulation.engine.loop import Process, VirtualLoop
+from tests.unit.rlog.raft.harness import RecordingReader
 
 NAMES = ("m1:7000", "m2:7000", "m3:7000")
 

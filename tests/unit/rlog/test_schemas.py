@@ -13,7 +13,7 @@ from rlog.messages import Entry
 from rlog.storage.integrity.verify import examine
 from rlog.storage.rows import Position, pack_entry, pack_position, pack_words, pack_written
 from rlog.storage.wal import BEGIN, NOTES, PAGE_BYTES, Margins, Note
-from tests.unit.rlog.store_bench import fill, open_store, write
+from tests.unit.rlog.storage.harness import fill, open_store, write
 
 ROW = (b"key", b"value")
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.simulation.campaign import COSTS_S, deal
+from tests.simulation.engine.campaign import COSTS_S, deal
 
 
 @pytest.mark.parametrize("count", [0, 1, 50, 10_000])

@@ -3,7 +3,7 @@
 import pytest
 
 from master.core.state import State
-from tests.simulation.checkers import BrokenPromiseError, States
+from tests.simulation.cluster.checkers import BrokenPromiseError, States
 
 
 def test_other_state_at_an_index_is_found() -> None:

@@ -3,8 +3,8 @@
 import pytest
 
 from rlog.kv.messages import Change, Revision
-from tests.simulation.checkers import BrokenPromiseError
-from tests.simulation.keeping.ledger import Appended, Fenced, Found, Ledger, Transaction
+from tests.simulation.cluster.checkers import BrokenPromiseError
+from tests.simulation.kv.checker import Appended, Fenced, Found, Ledger, Transaction
 
 
 def transact(ledger: Ledger, conditions: Found, changes: Found, *, is_done: bool) -> None:

@@ -6,7 +6,7 @@ from collections.abc import Hashable, Sequence
 
 import pytest
 
-from tests.simulation.linearity import (
+from tests.simulation.engine.linearizability import (
     Operation,
     Step,
     find_disorder,

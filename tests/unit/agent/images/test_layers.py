@@ -19,8 +19,8 @@ from agent.fetcher.extract.tar import BadArchive
 from agent.fetcher.transfer import NoRoom, Transfer
 from agent.images.layers import unpack_layer
 from agent.images.runtime_config import read_in
-from tests.faults.disks import small_disk
-from tests.images import Files, member, pack
+from tests.faults.harness.disks import small_disk
+from tests.support.images import Files, member, pack
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="images need root")
 MIB = 1 << 20

@@ -18,9 +18,9 @@ from agent.fetcher.extract.tar import BadArchive
 from agent.fetcher.transfer import Transfer
 from agent.images.puller import ImageRules, Puller
 from agent.images.store import Image, ImageGoneError, ImageStore
-from tests.images import LOGIN, build, pack, registry_of
-from tests.unit.agent.test_fetcher import rules_of
-from tests.web import QuietHandler, answering, web
+from tests.support.http_servers import QuietHandler, answering, web
+from tests.support.images import LOGIN, build, pack, registry_of
+from tests.unit.agent.fetcher.test_fetcher import rules_of
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="images need root")
 END_S_MAX = 60.0

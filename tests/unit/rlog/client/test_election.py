@@ -11,7 +11,7 @@ import pytest
 
 from rlog.client.election import REIGN_S_MIN, Election
 from rlog.client.keeper import Held, Keeper
-from tests.simulation.loop import VirtualLoop
+from tests.simulation.engine.loop import VirtualLoop
 
 TTL_S = 1.5
 

@@ -1,0 +1,109 @@
+"""How long one container takes with all isolation there is, beside runc, crun and bubblewrap.
+
+Arguments: count, gap in ms. Where others use the machine: `setsid -w nice -n -20`.
+"""
+
+import asyncio
+import os
+import sys
+import time
+from collections.abc import Awaitable, Callable, Sequence
+from pathlib import Path
+
+from tests.bench.containers.runtimes import WALLS, find_program, prepare_bundle, run
+from tests.bench.measure import describe_place, pass_niceness_on, percentile
+from tests.bench.places import bench_directory
+from tests.support.containers import Containers
+
+THROUGHPUT_COUNT = 200
+IN_FLIGHT = 16
+TRUE = "/bin/true"
+
+
+class Contestant:
+    """Somebody who runs `true`, and how long that took each time."""
+
+    def __init__(self, name: str, start: Callable[[int], Awaitable[None]]) -> None:
+        self.name = name
+        self.start = start
+        self.samples_s: list[float] = []
+
+    def __str__(self) -> str:
+        return describe(self.name, self.samples_s)
+
+
+def describe(name: str, samples_s: Sequence[float]) -> str:
+    """Return one line of the table."""
+    times = "".join(f"{percentile(samples_s, share) * 1e3:9.2f}" for share in (0.1, 0.5, 0.9))
+    return f"{name:<36}{times}"
+
+
+async def invite_others(directory: Path) -> list[Contestant]:
+    """Return those that are here."""
+    found = []
+    for name in ("runc", "crun"):
+        if program := find_program(name):
+            place = directory / name
+            place.mkdir()
+            base = await prepare_bundle(place, program, [TRUE])
+
+            async def start(number: int, base: list[str] = base, place: Path = place) -> None:
+                await run([*base, "run", f"bench-{place.name}-{number}"], place / "bundle")
+
+            found.append(Contestant(f"{name} run, to its end", start))
+    if program := find_program("bwrap"):
+        command = [program, *WALLS, TRUE]
+        found.append(Contestant("bubblewrap, to its end", lambda _: run(command, directory)))
+    return found
+
+
+async def measure(count: int, gap_s: float) -> None:
+    """Print the table; everybody has a turn in each round."""
+    with bench_directory() as work_dir:
+        (work_dir / "ours").mkdir()
+        async with Containers(str(work_dir / "ours")) as containers:
+            for pid in (os.getpid(), containers.containerizer.launcher_pid):
+                pass_niceness_on(pid)
+            print(", ".join(containers.containerizer.isolation))
+            started = Contestant("quorate, request to started", lambda _: asyncio.sleep(0))
+
+            async def start(number: int) -> None:
+                begin = time.perf_counter()
+                await containers.launch(f"c{number}", TRUE)
+                started.samples_s.append(time.perf_counter() - begin)
+                await containers.end_of(f"c{number}")
+
+            ours = Contestant("quorate, request to end seen", start)
+            others = await invite_others(work_dir)
+            for number in range(count):
+                for each in (ours, *others):
+                    await asyncio.sleep(gap_s)
+                    begin = time.perf_counter()
+                    await each.start(number)
+                    each.samples_s.append(time.perf_counter() - begin)
+                await containers.containerizer.destroy(f"c{number}")
+            print(f"{'ms':<36}{'p10':>9}{'p50':>9}{'p90':>9}")
+            print(*(started, ours, *others), sep="\n")
+            rate = await rush(containers)
+            print(f"{THROUGHPUT_COUNT} launches, {IN_FLIGHT} in flight: {rate:.0f}/s")
+    print(describe_place())
+
+
+async def rush(containers: Containers) -> float:
+    """Return how many containers a second are started, ended and cleared away."""
+    gate = asyncio.Semaphore(IN_FLIGHT)
+
+    async def take(name: str) -> None:
+        async with gate:
+            await containers.launch(name, TRUE)
+            await containers.end_of(name)
+            await containers.containerizer.destroy(name)
+
+    begin = time.perf_counter()
+    await asyncio.gather(*(take(f"rush-{n}") for n in range(THROUGHPUT_COUNT)))
+    return THROUGHPUT_COUNT / (time.perf_counter() - begin)
+
+
+if __name__ == "__main__":
+    count, gap_ms = [int(text) for text in sys.argv[1:]] or (60, 40)
+    asyncio.run(measure(count, gap_ms / 1e3))

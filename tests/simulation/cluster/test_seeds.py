@@ -1,0 +1,90 @@
+"""Seeds of the whole cluster, and the proof that broken code does not survive them."""
+
+from __future__ import annotations
+
+import signal
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from tests.simulation.cluster.mutations import MUTATIONS
+from tests.simulation.engine.disks import MEMORY
+
+ROOT = Path(__file__).parents[2]
+SEEDS = {"cluster": 60, "keeping": 12}
+SEEN = {  # that the seeds must have brought about, at least once
+    "cluster": (
+        *("done KillTaskByOperator", "done SetWeight", "done SetQuota", "done SetPolicy"),
+        *("done SetBooking", "done RemoveBooking", "done DeactivateAgent", "done ActivateAgent"),
+        *("done DrainAgent", "done DeclareGone", "done LiftGuard", "done ScheduleWindow"),
+        *("done EndWindow", "done ReserveByOperator", "done UnreserveByOperator"),
+        *("done ChangeVolume", "done ResizeTaskByOperator", "frameworks that left"),
+        *("inverse offers", "machines replaced", "roles revived"),
+        *("roles suppressed", "roles and filters set", "tasks in groups"),
+        *("tasks that replace others", "placements made", "placements lost"),
+    ),
+    "keeping": (),
+}
+HALVES = 2  # processes side by side
+MUTATION_SEEDS_MAX = 48
+FOUND = [
+    line.split(maxsplit=2)
+    for line in (Path(__file__).parent / "found.txt").read_text().splitlines()
+    if line and not line.startswith("#")
+]
+
+
+def start(*arguments: str) -> subprocess.Popen[str]:
+    # Who is started in a shell's background would not hear of SIGINT.
+    heeding = ["env", "--default-signal=INT"]
+    command = [*heeding, sys.executable, "-m", "tests.simulation", *arguments]
+    return subprocess.Popen(
+        command, cwd=ROOT, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
+    )
+
+
+@pytest.mark.parametrize("world", SEEDS)
+def test_world_keeps_its_promises_under_seeded_faults(world: str) -> None:
+    share = SEEDS[world] // HALVES
+    of_world = ("--world", world, "--seeds", str(share))
+    running = [start("--first", str(1 + half * share), *of_world) for half in range(HALVES)]
+    told = [process.communicate()[0] for process in running]
+    text = "\n".join(told)
+    assert [process.returncode for process in running] == [0] * HALVES, text
+    assert [each for each in SEEN[world] if f"{each} " not in text] == []
+
+
+@pytest.mark.parametrize(("world", "seed", "mistake"), FOUND)
+def test_what_a_seed_once_found_stays_mended(world: str, seed: str, mistake: str) -> None:
+    process = start("--world", world, "--seed", seed)
+    told, _ = process.communicate()
+    assert process.returncode == 0, f"{mistake}:\n{told}"
+
+
+@pytest.mark.parametrize("world", SEEDS)
+def test_a_seed_replays_exactly(world: str) -> None:
+    replay = ("--world", world, "--seed", "7", "--fingerprint")
+    first, second = (start(*replay).communicate()[0] for _ in range(2))
+    assert "fingerprint" in first
+    assert first == second
+
+
+@pytest.mark.parametrize("name", MUTATIONS)
+def test_simulation_finds_a_mistake_put_back(name: str) -> None:
+    process = start("--mutation", name, "--seeds", str(MUTATION_SEEDS_MAX), "--until-broken")
+    told, _ = process.communicate()
+    assert process.returncode == 1, f"{name} survived {MUTATION_SEEDS_MAX} seeds:\n{told}"
+    assert "broken" in told
+
+
+@pytest.mark.parametrize("how", [signal.SIGTERM, signal.SIGINT])
+def test_a_run_that_is_ended_leaves_no_files(how: signal.Signals) -> None:
+    process = start("--seeds", "10000")
+    assert process.stdout and "10000 seeds" in process.stdout.readline()
+    disks = f"quorate-simulation-{process.pid}-*"
+    assert [*Path(MEMORY).glob(disks)]
+    process.send_signal(how)
+    process.communicate()
+    assert [*Path(MEMORY).glob(disks)] == []

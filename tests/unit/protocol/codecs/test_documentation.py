@@ -1,0 +1,17 @@
+"""The protocol page speaks of every message that links carry."""
+
+import pytest
+
+from protocol.codecs import loader
+from protocol.codegen.reflection import Noun
+from tests.unit.protocol.codecs.strategies import ROOTS
+
+PAGE = (loader.ROOT / "docs" / "protocol.md").read_text()
+DOCUMENTED = {"AgentMessage", "FrameworkMessage", "OperatorMessage", "RaftMessage"}
+
+
+@pytest.mark.parametrize(
+    "root", [noun for noun in ROOTS if noun.name in DOCUMENTED], ids=lambda noun: noun.name
+)
+def test_page_names_every_message(root: Noun) -> None:
+    assert [arm.wire_name for arm in root.arms if f"`{arm.wire_name}`" not in PAGE] == []

@@ -1,0 +1,11 @@
+"""What the tests of spaces share."""
+
+import pytest
+
+from tests.unit.rlog.kv.house import House
+
+
+@pytest.fixture
+def house() -> House:
+    """No spaces yet."""
+    return House()
