@@ -4,7 +4,7 @@ SHELL := /bin/bash
 PYTHON ?= python3.11
 VENV := .venv
 BIN := $(VENV)/bin
-CODE := protocol rlog master agent schedulers observability tests
+CODE := quorate protocol rlog master agent schedulers observability tests
 # Each of our programs starts a quarter sooner when Python may keep what it compiled.
 export PYTHONDONTWRITEBYTECODE :=
 # Three files of tests at a time keep two processors busy; the long ones come first. A test that hangs ends the run.

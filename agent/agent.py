@@ -22,11 +22,10 @@ from agent.containerizer.linux.processes import read_start_ticks
 from agent.containerizer.network.network import Network
 from agent.containerizer.supervisor.log_trim import PAUSE_S_MAX, Trimmer
 from agent.core.kills import ShareFates
-from agent.core.recovery import NameAgent, Recover
+from agent.core.recovery import MakeRoom, NameAgent, Recover, describe_misfits, find_misfits
 from agent.core.state import State
 from agent.core.tasks import ContainerEnded, ContainerStarted
 from agent.disk.gc import Housekeeper
-from agent.fitting import fit_tasks
 from agent.host_resources import new_agent_id
 from agent.metrics_hooks import AgentProbe
 from agent.paths import Paths
@@ -42,11 +41,11 @@ from agent.usage.oversubscription import Lending, choose_estimator
 from agent.usage.series import Series
 from agent.usage.statistics import Statistics
 from protocol.credentials import Credentials, load_credentials
-from protocol.errors import Broken
+from protocol.errors import Broken, Fault
 from protocol.messages.agent import RegisterAgent
 from protocol.messages.link import LinkRole
 from protocol.model.task_permissions import ALLOWS
-from protocol.resources import parse_resources
+from protocol.resources import Resources, parse_resources
 from protocol.security.handshake import LinkIdentity
 from protocol.support.decision import Refused
 from protocol.support.fd_limit import bound_connections
@@ -56,6 +55,28 @@ from rlog.apply.loop import Loop
 from rlog.log import Log
 
 log = structlog.get_logger()
+
+POLL_S = 0.05
+
+
+class TooLittle(Fault):
+    """The agent is to lend less than its tasks hold; the text names them."""
+
+
+async def fit_tasks(loop: CheckpointLoop, resources: Resources, *, is_draining: bool) -> None:
+    """Return once all tasks fit; masters would not take the agent in before.
+
+    Raises: TooLittle when tasks are in the way and shall not be ended.
+    """
+    misfits = find_misfits(loop.state, resources)
+    if not misfits:
+        return
+    if not is_draining:
+        raise TooLittle(describe_misfits(loop.state, resources, misfits))
+    log.warning("tasks are ended that do not fit any more", tasks=len(misfits))
+    await submit(loop, MakeRoom(resources))
+    while find_misfits(loop.state, resources):  # noqa: ASYNC110 – they end elsewhere
+        await asyncio.sleep(POLL_S)
 
 
 class Agent:

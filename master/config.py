@@ -5,7 +5,7 @@ from typing import Annotated, ClassVar, Literal
 
 import msgspec
 
-from master.core import versions
+from master.core import snapshot
 from protocol.support.settings import load_settings
 from rlog.server.config import Count, MemberConfig, Seconds
 
@@ -19,7 +19,7 @@ class MasterConfig(MemberConfig, frozen=True, forbid_unknown_fields=True, kw_onl
     """One master's settings. Addresses are `host:port`."""
 
     NOUN: ClassVar[str] = "master"
-    LOG_VERSION: ClassVar[int] = versions.VERSION
+    LOG_VERSION: ClassVar[int] = snapshot.VERSION
     RISK: ClassVar[str] = "start and kill tasks"
 
     data_dir: str = "/var/lib/quorate/master"

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 import msgspec
 
-from master.core import versions
+from master.core import snapshot
 from master.core.decision_builder import Outcome
 from master.core.events import Batch, Event
 from master.core.leadership import TakeOver
@@ -36,19 +36,19 @@ class Registrar(Machine):
     def decide(self, state: State, command: Command, now_ns: int) -> Outcome:
         """Refuses: UPGRADE_UNFINISHED what not all masters would understand; as the core does."""
         outcome = Machine.decide(self, state, command, now_ns)
-        if versions.SINCE and not isinstance(outcome, Refused):
-            needed = needed_by(outcome.events, versions.SINCE)
+        if snapshot.SINCE and not isinstance(outcome, Refused):
+            needed = needed_by(outcome.events, snapshot.SINCE)
             if objection := object_to(needed, state.version, self.slowest()):
                 return Refused(Reason.UPGRADE_UNFINISHED, objection)
         return outcome
 
     def encode(self, stamp_ns: int, events: Sequence[Event]) -> bytes:
         content = encode_entry(Batch(stamp_ns, tuple(events)))
-        return mark(content, needed_by(events, versions.SINCE))
+        return mark(content, needed_by(events, snapshot.SINCE))
 
     def decode(self, content: bytes) -> tuple[int, Sequence[Event]]:
         """Raises: NewerLog, CorruptLog: an event that cannot be read must not be skipped."""
-        content = unmark(content, versions.VERSION)
+        content = unmark(content, snapshot.VERSION)
         try:
             batch = decode_entry(content)
         except Malformed as error:

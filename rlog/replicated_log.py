@@ -20,9 +20,9 @@ from rlog.raft.node import Raft
 from rlog.replica_step import TurningMember
 from rlog.snapshots.dump import Dumper, InlineDumper
 from rlog.snapshots.snapshotter import SnapshotTaking
+from rlog.storage.data_dir import RoomWatch
 from rlog.storage.lmdb_store import Store
 from rlog.storage.writer import Pen
-from rlog.store.room import RoomWatch
 from rlog.transport import Transport
 
 HAND_OVER_S = 0.01  # between looks whether a follower can take over

@@ -25,18 +25,18 @@ PACKAGES = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__fil
 if __name__ == "__main__":
     sys.path.append(PACKAGES)
 
-from agent.cgroups.attach import join_group, leave_group  # noqa: E402 - needs the path above
-from agent.containerizer.exec_helper import run_visitor  # noqa: E402 - now: later it may be another's
-from agent.containerizer.linux.namespaces import close_all_but, restore_signal  # noqa: E402
-from agent.containerizer.linux.processes import read_boot_id  # noqa: E402
-from agent.containerizer.linux.template_namespaces import make_enclosure  # noqa: E402
-from agent.containerizer.monitor import make_monitor  # noqa: E402
+from agent.cgroups.attach import join_group, leave_group
+from agent.containerizer.exec_helper import run_visitor
+from agent.containerizer.linux.namespaces import close_all_but, restore_signal
+from agent.containerizer.linux.processes import read_boot_id
+from agent.containerizer.linux.template_namespaces import make_enclosure
+from agent.containerizer.monitor import make_monitor
 from agent.containerizer.runtime_dir import StepError, drop_claim, read_order, take_claim
-from agent.containerizer.supervisor.child_setup import OURS  # noqa: E402
-from agent.containerizer.supervisor.log_forwarder import make_program  # noqa: E402
-from agent.containerizer.supervisor.log_trim import Trimmer  # noqa: E402
-from agent.containerizer.supervisor.pool import Pool, Wanted  # noqa: E402
-from agent.containerizer.supervisor.supervisor import Known  # noqa: E402
+from agent.containerizer.supervisor.child_setup import OURS
+from agent.containerizer.supervisor.log_forwarder import make_program
+from agent.containerizer.supervisor.log_trim import Trimmer
+from agent.containerizer.supervisor.pool import Pool, Wanted
+from agent.containerizer.supervisor.supervisor import Known
 
 SOCKET, LOCK, LOG = "launcher.sock", "launcher.lock", "launcher.log"
 CONTAINERS = "containers"

@@ -15,7 +15,7 @@ from agent.cgroups.hierarchy import Hierarchy, Limits
 from agent.cgroups.orphans import remove_leftovers
 from agent.containerizer import runtime_dir
 from agent.containerizer.cleanup import PAUSE_S, bury, remove_groups, remove_records, sweep
-from agent.containerizer.container import Watch
+from agent.containerizer.container import Watch, describe_exit, describe_loss, describe_start
 from agent.containerizer.cpu_pinning import choose_cpus
 from agent.containerizer.exec_client import begin_attachment, begin_visit
 from agent.containerizer.exec_helper import Entry
@@ -38,7 +38,6 @@ from agent.containerizer.launcher_client import (
 )
 from agent.containerizer.linux.processes import find_session, kill_all, read_boot_id
 from agent.containerizer.linux.template_namespaces import Obstacles
-from agent.containerizer.outcome import describe_exit, describe_loss, describe_start
 from agent.containerizer.runtime_dir import ExitRecord, PidRecord, StepError
 from agent.containerizer.spec_builder import order_of
 from agent.containerizer.supervisor.log_trim import trim_last

@@ -1,7 +1,16 @@
-"""Deadlines: tasks that may run for so long and no longer, whether or not a master is there."""
+"""Deadlines: tasks that may run for so long and no longer, whether or not a master is there.
 
-from agent.core import executors, fences, health_checks, status_updates
-from agent.core.kills import kill_of, kill_together
+Fences: tasks that end when their agent has heard no leading master for too long.
+
+Masters that hear nothing of an agent may give it up, and have what ran there replaced, though it
+runs on. Of a task of which there must never be two, the agent ends its copy by itself.
+"""
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from agent.core import executors, health_checks, status_updates
+from agent.core.kills import AcceptKill, kill_of, kill_together
 from agent.core.state import State
 from agent.core.status_updates import Outcome
 from protocol.messages.values import TaskReason
@@ -17,7 +26,7 @@ def decide_tick(state: State, now_ns: int) -> Outcome:
     assert isinstance(repeated, Decision)
     over = [launch for launch, deadline_ns in state.timed.items() if deadline_ns <= now_ns]
     late = (state.tasks[launch] for launch in over[:KILLS_MAX])
-    kills = executors.find_failing(state, now_ns) | fences.find_cut_off(state, now_ns)
+    kills = executors.find_failing(state, now_ns) | find_cut_off(state, now_ns)
     for record in late:
         text = f"ran longer than {record.description.completion_ns / SECOND_NS:g} s"
         kills.setdefault(record.launch, kill_of(record, TaskReason.COMPLETION_TIME, text))
@@ -35,8 +44,50 @@ def due(state: State) -> int | None:
     """When a tick has work: nothing outstanding, timed or checked, nothing due."""
     times = list(state.timed.values())
     times += executors.due(state)
-    times += fences.due(state)
+    times += [end_ns for _, end_ns in _ends(state)]
     times += (tally.due_ns for tallies in state.checked.values() for tally in tallies)
     if (retry_ns := status_updates.due(state)) is not None:
         times.append(retry_ns)
     return min(times, default=None)
+
+
+@dataclass(frozen=True, slots=True)
+class NoteMasters:
+    """The agent was taken in by a leading master, or has lost it."""
+
+    is_led: bool
+
+
+@dataclass(frozen=True, slots=True)
+class MastersNoted:
+    """Since when no master leads the agent; 0: one does."""
+
+    since_ns: int
+
+
+def decide_note(state: State, command: NoteMasters, now_ns: int) -> Outcome:
+    """Begin to count, go on counting, or stop."""
+    return Decision(soft=(MastersNoted(0 if command.is_led else state.leaderless_ns or now_ns),))
+
+
+def find_cut_off(state: State, now_ns: int) -> dict[int, AcceptKill]:
+    """Return the kills of those that may not run on."""
+    found = {}
+    for launch, end_ns in _ends(state):
+        if end_ns <= now_ns:
+            text = "its agent heard no leading master for too long"
+            found[launch] = kill_of(state.tasks[launch], TaskReason.CUT_OFF, text)
+    return found
+
+
+def apply_noted(state: State, event: MastersNoted) -> None:
+    state.leaderless_ns = event.since_ns
+
+
+def _ends(state: State) -> Iterator[tuple[int, int]]:
+    if not state.leaderless_ns:
+        return
+    for launch in state.live.values():
+        record = state.tasks[launch]
+        if record.description.cut_off_ns and not record.kill:
+            yield launch, state.leaderless_ns + record.description.cut_off_ns

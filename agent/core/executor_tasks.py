@@ -5,8 +5,7 @@ from dataclasses import replace
 from agent.core.effects import Effect, SendStatuses
 from agent.core.events import CheckpointEvent, StateChanged
 from agent.core.kills import destroy
-from agent.core.records import TaskRecord
-from agent.core.state import State
+from agent.core.state import State, TaskRecord
 from agent.core.status_updates import next_status
 from protocol.messages.agent import Launch
 from protocol.messages.values import TaskReason, TaskState, TaskStatus

@@ -6,9 +6,7 @@ from agent.core.effects import Effect, FitExecutor, KillContainer, SendStatuses,
 from agent.core.events import CheckpointEvent, StateChanged
 from agent.core.executor_tasks import executor_of, orphan, tasks_of
 from agent.core.kills import OWN_FAULTS, AcceptKill, decide_settle, kill_of
-from agent.core.reasons import Reason
-from agent.core.records import TaskRecord
-from agent.core.state import State
+from agent.core.state import Reason, State, TaskRecord
 from agent.core.status_updates import Outcome, next_status, plan_retry
 from agent.core.tasks import end_task
 from protocol.messages.executor import ExecutorAcknowledge, ExecutorStatus, LaunchInExecutor

@@ -3,10 +3,9 @@
 Launches of a group have numbers that follow each other, so each tells who the others are.
 """
 
-from agent.core.records import TaskRecord
-from agent.core.state import State
-from protocol.groups import members_of
+from agent.core.state import State, TaskRecord
 from protocol.messages.agent import Launch
+from protocol.model.task import members_of
 
 
 def siblings_of(state: State, launch: Launch) -> list[TaskRecord]:

@@ -7,11 +7,10 @@ from itertools import islice
 from agent.core.effects import AskTask, SendStatuses
 from agent.core.events import StateChanged
 from agent.core.kills import kill_of, kill_together
-from agent.core.state import State
+from agent.core.state import State, Tally, ask, judge, sum_up
 from agent.core.status_updates import Outcome, next_status, plan_retry
-from agent.core.tallies import Tally, ask, judge, sum_up
-from protocol.checks import describe_check
 from protocol.messages.values import Check, TaskReason, Verdict
+from protocol.model.task import describe_check
 from protocol.support.decision import Decision
 
 ASKED_MAX = 64  # in one decision; the others are due at once again

@@ -6,14 +6,12 @@ from dataclasses import dataclass, replace
 from agent.core import groups
 from agent.core.effects import DestroyContainer, Effect, KillContainer, SendStatuses
 from agent.core.events import CheckpointEvent, KillAccepted, StateChanged
-from agent.core.reasons import Reason
-from agent.core.records import KillIntent, TaskRecord
-from agent.core.state import State
-from agent.core.status_updates import Decided, Outcome, next_status, plan_retry
-from protocol.groups import members_of
+from agent.core.state import KillIntent, Reason, State, TaskRecord
+from agent.core.status_updates import Decided, Outcome, find_live, next_status, plan_retry
 from protocol.messages.agent import Kill, Launch
 from protocol.messages.values import TaskReason, TaskState, TaskStatus, Verdict
 from protocol.model.ids import task_key
+from protocol.model.task import members_of
 from protocol.support.decision import Decision, Refused
 
 GRACE_NS_MAX = 3600 * 1_000_000_000  # an hour: who needs longer should not call it a kill
@@ -180,3 +178,27 @@ def apply_kill(state: State, event: KillAccepted) -> None:
     state.timed.pop(event.launch, None)
     state.checked.pop(event.launch, None)
     state.awaited.pop(event.launch, None)
+
+
+AT_ONCE_NS = 1  # whoever is asked politely goes on writing
+
+
+@dataclass(frozen=True, slots=True)
+class LimitExceeded:
+    """A task was found to use more than it may."""
+
+    launch: int
+    reason: TaskReason
+    message: str
+
+
+def decide_exceeded(state: State, command: LimitExceeded, now_ns: int) -> Outcome:
+    """End the task at once.
+
+    Refuses: UNKNOWN_LAUNCH, ENDED_LAUNCH.
+    """
+    record = find_live(state, command.launch)
+    if isinstance(record, Refused):
+        return record
+    kill = kill_of(record, command.reason, command.message, AT_ONCE_NS)
+    return decide_kill(state, kill, now_ns)

@@ -3,18 +3,15 @@
 from agent.core import (
     deadlines,
     executors,
-    fences,
-    fitting,
     health_checks,
     kills,
-    limits,
     recovery,
     resizes,
-    starting,
     status_updates,
     tasks,
     volumes,
 )
+from agent.core.deadlines import MastersNoted, NoteMasters
 from agent.core.events import (
     AgentNamed,
     BootNoted,
@@ -35,29 +32,27 @@ from agent.core.executors import (
     ExecutorTold,
     ExecutorUnlinked,
 )
-from agent.core.fences import MastersNoted, NoteMasters
-from agent.core.fitting import MakeRoom
 from agent.core.health_checks import CheckAnswered, TalliesNoted
-from agent.core.kills import AcceptKill, EndAll, ShareFates
-from agent.core.limits import LimitExceeded
-from agent.core.recovery import JoinCluster, NameAgent, Recover
+from agent.core.kills import AcceptKill, EndAll, LimitExceeded, ShareFates
+from agent.core.recovery import JoinCluster, MakeRoom, NameAgent, Recover
 from agent.core.resizes import AcceptResize, ContainerResized
-from agent.core.squeezes import TaskSqueezed, decide_squeezed
-from agent.core.starting import Progressed
 from agent.core.state import State
 from agent.core.status_updates import (
     AcknowledgeStatus,
     Outcome,
     RetryPlanned,
     TakeOver,
+    TaskSqueezed,
     TellTasks,
     Tick,
+    decide_squeezed,
 )
 from agent.core.tasks import (
     AcceptLaunch,
     ContainerEnded,
     ContainerStarted,
     LaunchFailed,
+    Progressed,
 )
 from agent.core.volumes import (
     KeepVolume,
@@ -119,19 +114,19 @@ def decide(state: State, command: Command, now_ns: int) -> Outcome:
         case CheckAnswered():
             return health_checks.decide_answered(state, command, now_ns)
         case LimitExceeded():
-            return limits.decide_exceeded(state, command, now_ns)
+            return kills.decide_exceeded(state, command, now_ns)
         case MakeRoom():
-            return fitting.decide_make_room(state, command, now_ns)
+            return recovery.decide_make_room(state, command, now_ns)
         case EndAll():
             return kills.decide_end_all(state, now_ns)
         case NoteMasters():
-            return fences.decide_note(state, command, now_ns)
+            return deadlines.decide_note(state, command, now_ns)
         case ShareFates():
             return executors.decide_share(state, now_ns)
         case ExecutorLinked() | ExecutorTold() | ExecutorUnlinked():
             return executors.decide(state, command, now_ns)
         case Progressed():
-            return starting.decide_progressed(state, command, now_ns)
+            return tasks.decide_progressed(state, command, now_ns)
         case ContainerStarted():
             return tasks.decide_started(state, command, now_ns)
         case LaunchFailed():
@@ -206,7 +201,7 @@ def apply_soft(state: State, event: object) -> None:
         case ExecutorAwaited():
             executors.apply_awaited(state, event)
         case MastersNoted():
-            fences.apply_noted(state, event)
+            deadlines.apply_noted(state, event)
         case TalliesNoted():
             health_checks.apply_noted(state, event)
         case _:

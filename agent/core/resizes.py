@@ -4,8 +4,7 @@ from dataclasses import dataclass, replace
 
 from agent.core.effects import ResizeContainer, SendStatuses
 from agent.core.events import StateChanged
-from agent.core.reasons import Reason
-from agent.core.state import State
+from agent.core.state import Reason, State
 from agent.core.status_updates import Outcome, next_status, plan_retry
 from protocol.messages.agent import Resize
 from protocol.messages.values import TaskReason

@@ -4,10 +4,7 @@ from dataclasses import dataclass, replace
 
 from agent.core.effects import Effect, KillContainer, SendStatuses
 from agent.core.events import CheckpointEvent, StateChanged, StatusAcknowledged, TaskForgotten
-from agent.core.reasons import Reason
-from agent.core.records import TaskRecord
-from agent.core.state import FORGOTTEN_MAX, State
-from agent.core.tallies import begin_tallies
+from agent.core.state import FORGOTTEN_MAX, Reason, State, TaskRecord, begin_tallies
 from protocol.messages.agent import StatusAcknowledgement
 from protocol.messages.values import TaskReason, TaskState, TaskStatus, Volume
 from protocol.support.decision import Decision, Refused
@@ -214,3 +211,29 @@ def apply_forgotten(state: State, event: TaskForgotten) -> None:
 def apply_retry_planned(state: State, event: RetryPlanned) -> None:
     """What has no answer is repeated then."""
     state.retry_ns = event.at_ns
+
+
+PENDING_MAX = 8  # statuses of one launch without acknowledgement; beyond it none tells of this
+
+
+@dataclass(frozen=True, slots=True)
+class TaskSqueezed:
+    """A running task is held back, or is not any more."""
+
+    launch: int
+    text: str
+
+
+def decide_squeezed(state: State, command: TaskSqueezed, now_ns: int) -> Outcome:
+    """Say so in the stream of its statuses, unless too much waits for the master there."""
+    record = state.tasks.get(command.launch)
+    if record is None or record.is_ended or not record.is_started:
+        return Decision()
+    if record.kill or len(record.pending) >= PENDING_MAX:
+        return Decision()
+    status = next_status(record, record.newest.state, TaskReason.THROTTLED, command.text, now_ns)
+    return Decision(
+        events=(StateChanged(status, record.start_ticks),),
+        effects=(SendStatuses((status,)),),
+        soft=plan_retry(state, now_ns),
+    )

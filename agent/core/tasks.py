@@ -17,9 +17,7 @@ from agent.core.events import (
     TaskForgotten,
 )
 from agent.core.kills import OWN_FAULTS, destroy, kill_each, kills_after, kills_of_waiting
-from agent.core.reasons import Reason
-from agent.core.records import TaskRecord
-from agent.core.state import TASKS_MAX, State
+from agent.core.state import TASKS_MAX, Reason, State, TaskRecord
 from agent.core.status_updates import Decided, Outcome, find_live, next_status, plan_retry
 from agent.core.volumes import fault_of_mounts
 from protocol.messages.agent import Launch
@@ -277,3 +275,29 @@ def apply_accepted(state: State, event: TaskAccepted) -> None:
     assert record.key not in state.live
     state.tasks[event.launch] = record
     state.live[record.key] = event.launch
+
+
+@dataclass(frozen=True, slots=True)
+class Progressed:
+    """Something is on its way for a launch."""
+
+    launch: int
+    text: str
+
+
+def decide_progressed(state: State, command: Progressed, now_ns: int) -> Outcome:
+    """Tell whoever waits for the task.
+
+    Refuses: UNKNOWN_LAUNCH, ENDED_LAUNCH, KNOWN_LAUNCH when it runs or is to end: this is old.
+    """
+    record = find_live(state, command.launch)
+    if isinstance(record, Refused):
+        return record
+    if record.is_started or record.kill:
+        return Refused(Reason.KNOWN_LAUNCH, f"launch {command.launch}")
+    status = next_status(record, TaskState.STARTING, TaskReason.NONE, command.text, now_ns)
+    return Decision(
+        events=(StateChanged(status, record.start_ticks),),
+        effects=(SendStatuses((status,)),),
+        soft=plan_retry(state, now_ns),
+    )

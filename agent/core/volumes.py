@@ -10,13 +10,12 @@ from dataclasses import dataclass, replace
 
 from agent.core.effects import MakeVolume, SendReports, WipeVolume
 from agent.core.events import VolumeDropped, VolumeKept, VolumeWiped
-from agent.core.reasons import Reason
-from agent.core.state import VOLUMES_MAX, State
+from agent.core.state import VOLUMES_MAX, Reason, State
 from agent.core.status_updates import Outcome
-from protocol.groups import members_of
 from protocol.messages.agent import Launch, VolumeReport
 from protocol.messages.values import Volume, VolumeState
 from protocol.model.ids import check_id
+from protocol.model.task import members_of
 from protocol.support.decision import Decision, Refused
 
 

@@ -7,9 +7,8 @@ from pathlib import Path
 
 import structlog
 
-from agent.core.limits import AT_ONCE_NS
-from agent.core.records import TaskRecord
-from agent.core.state import State
+from agent.core.kills import AT_ONCE_NS
+from agent.core.state import State, TaskRecord
 from agent.disk.fs_quota import Fence, choose_fence
 from agent.disk.unlinked import UnlinkedFiles
 from agent.disk.usage import Taken, files_of, format_bytes, measure

@@ -10,7 +10,7 @@ import structlog
 
 from agent.checkpoint import CheckpointLoop
 from agent.config import AgentConfig
-from agent.core.limits import LimitExceeded
+from agent.core.kills import LimitExceeded
 from agent.core.state import State
 from agent.disk.checkpoint_reserve import Reserve
 from agent.disk.enforcer import DiskKeeper, Excess

@@ -30,8 +30,7 @@ from agent.core.executor_tasks import executor_of, needs_of
 from agent.core.health_checks import CheckAnswered
 from agent.core.machine import Command
 from agent.core.resizes import ContainerResized
-from agent.core.starting import Progressed
-from agent.core.tasks import ContainerEnded, ContainerStarted, LaunchFailed
+from agent.core.tasks import ContainerEnded, ContainerStarted, LaunchFailed, Progressed
 from agent.core.volumes import VolumeDeleted, VolumeMade, VolumeNotMade
 from agent.disk.volumes import TooMuchInside, make_volume, wipe_volume
 from agent.disk.walk import remove_tree

@@ -6,7 +6,7 @@ from dataclasses import replace
 import structlog
 
 from agent.checkpoint import CheckpointLoop
-from agent.core.fences import NoteMasters
+from agent.core.deadlines import NoteMasters
 from agent.core.kills import AcceptKill, EndAll
 from agent.core.machine import Command
 from agent.core.recovery import JoinCluster

@@ -5,9 +5,9 @@ from collections.abc import Callable
 
 import structlog
 
+from agent.containerizer.container import EXITS_OF_STEPS
 from agent.containerizer.exec_helper import Entry
 from agent.containerizer.interface import Containerizer, LaunchFailed, Visit
-from agent.containerizer.outcome import EXITS_OF_STEPS
 from agent.core.state import State
 from agent.rpc.exec_session import Onlooker
 from agent.rpc.sandbox_files import Files

@@ -6,13 +6,12 @@ import os
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from agent.core.records import TaskRecord
-from agent.core.state import State
+from agent.core.state import State, TaskRecord
 from agent.disk.walk import remove_tree
 from agent.fetcher.extract.archive import Owner
 from agent.paths import Paths
 from agent.tasks.provisioner import Start
-from protocol.groups import members_of
+from protocol.model.task import members_of
 
 DIRECTORY = "group"  # in the sandbox of each task
 OPEN_TO_ALL = 0o1777  # tasks of several users

@@ -13,8 +13,7 @@ import structlog
 from agent.containerizer.exec_helper import LAUNCHER, Entry
 from agent.containerizer.interface import Containerizer, LaunchFailed, Visit
 from agent.containerizer.linux.namespaces import join_namespaces
-from agent.core.records import TaskRecord
-from agent.core.tallies import timeout_of
+from agent.core.state import TaskRecord, timeout_of
 from agent.metrics_hooks import AgentProbe
 from protocol.errors import Unavailable
 from protocol.messages.values import Check, CheckKind

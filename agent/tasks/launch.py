@@ -10,11 +10,11 @@ import structlog
 
 from agent.cgroups.stats import number_after
 from agent.config import AgentConfig
+from agent.containerizer.container import EXITS_OF_STEPS, describe_unrunnable
 from agent.containerizer.interface import Amounts, Containerizer, ContainerSpec, Exited, Started
 from agent.containerizer.interface import LaunchFailed as NotLaunched
 from agent.containerizer.network.endpoints import Publication
 from agent.containerizer.network.network import Network, Wish
-from agent.containerizer.outcome import EXITS_OF_STEPS, describe_unrunnable
 from agent.containerizer.supervisor.console import INPUT, TERMINAL
 from agent.containerizer.supervisor.log_trim import HOLE_BYTES
 from agent.core.state import State
@@ -38,11 +38,11 @@ from agent.tasks.sandbox import (
     stranger_of,
 )
 from protocol.errors import Unavailable
-from protocol.groups import members_of
 from protocol.messages.agent import Launch
 from protocol.messages.values import TaskDescription, TaskReason
 from protocol.model.port_mappings import settle_published
 from protocol.model.ranges import Ranges
+from protocol.model.task import members_of
 from protocol.model.task_permissions import find_forbidden
 from protocol.resources import Resources
 

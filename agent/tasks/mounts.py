@@ -22,9 +22,9 @@ from agent.disk.walk import remove_tree
 from agent.fetcher.extract.archive import Owner
 from agent.paths import Paths
 from agent.tasks.group_barrier import DIRECTORY, share_directory
-from protocol.groups import members_of
 from protocol.messages.agent import Launch
 from protocol.model.container_validation import SECRETS
+from protocol.model.task import members_of
 
 SECRET_BYTES_MAX = 1 << 20
 OWNER = "work_dir"  # a link to that of the agent whose secrets these are

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from itertools import pairwise
 from typing import Protocol
 
-from agent.core.records import TaskRecord
+from agent.core.state import TaskRecord
 from agent.usage.series import Series
 from protocol.messages.values import ContainerUsage
 from protocol.resources import EMPTY, Resources

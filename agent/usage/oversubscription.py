@@ -11,8 +11,8 @@ from agent.checkpoint import CheckpointLoop
 from agent.config import AgentConfig
 from agent.containerizer.interface import Amounts, Containerizer
 from agent.core.kills import AcceptKill
-from agent.core.records import TaskRecord
-from agent.core.squeezes import TaskSqueezed
+from agent.core.state import TaskRecord
+from agent.core.status_updates import TaskSqueezed
 from agent.metrics_hooks import AgentProbe
 from agent.paths import Paths
 from agent.usage.estimator import ByUsage, Estimator, Fixed

@@ -4,10 +4,10 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from typing import Any
 
-from master.core.answers import Answer, remember
 from master.core.decision_builder import Outcome, Said
 from master.core.events import ChangeAnswered
 from master.core.reasons import Reason
+from master.core.records import Answer, remember
 from master.core.state import State
 from master.core.validation import check_texts
 from protocol.model.ids import check_id

@@ -8,7 +8,7 @@ from rlog.kv.commands import ChangeSpace, SpaceEvent
 
 
 def decide_change(state: State, command: ChangeSpace, now_ns: int, settings: Settings) -> Outcome:
-    """Refuses: what `rlog.spaces` says, under the names of its reasons."""
+    """Refuses: what `rlog.kv` says, under the names of its reasons."""
     return commands.decide(state.spaces, command, now_ns, settings.spaces)
 
 

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from typing import Any, TypeAlias
 
 from master.core import events as of
-from master.core import idempotency, kv, leader_state, leadership, versions
+from master.core import idempotency, kv, leader_state, leadership, snapshot
 from master.core.agents import drain, failure_guard, inverse_offers, maintenance, registration
 from master.core.agents.drain import ActivateAgent, DeactivateAgent, DeclareGone, DrainAgent
 from master.core.agents.failure_guard import LiftGuard
@@ -240,8 +240,8 @@ class Machine:
 
     def apply(self, state: State, event: Event) -> None:
         _APPLY[type(event)](state, event)
-        if versions.SINCE:
-            state.version = max(state.version, needed_by((event,), versions.SINCE))
+        if snapshot.SINCE:
+            state.version = max(state.version, needed_by((event,), snapshot.SINCE))
 
     def apply_soft(self, state: State, event: object) -> None:
         leader_state.APPLY[type(event)](state, event)

@@ -1,10 +1,17 @@
-"""Snapshots: the durable part of the state as bytes, and its digest."""
+"""Snapshots: the durable part of the state as bytes, and its digest.
 
+The version of what masters write to their log, and which of their events are not of the first.
+
+An event or a field of one that comes after a release is of the next version: raise `VERSION` and
+say in `SINCE` which version such an event needs. It is written only when all masters know it.
+"""
+
+from collections.abc import Callable
 from dataclasses import replace
+from typing import Any
 
 import msgspec
 
-from master.core import versions
 from master.core.state import Soft, State
 from master.core.validation import weigh_description
 from rlog.core.digest import digest_of
@@ -28,7 +35,7 @@ def load(content: bytes) -> State:
     """
     if not 0 < int.from_bytes(content[:1]) <= VERSION_MAX:
         raise ValueError(f"it begins with {content[:1].hex() or 'nothing'}")
-    check_version(content[0], versions.VERSION, "a snapshot")
+    check_version(content[0], VERSION, "a snapshot")
     state = _decoder.decode(memoryview(content)[1:])
     _count_tasks(state)
     return state
@@ -47,3 +54,7 @@ def _count_tasks(state: State) -> None:
 def digest(state: State) -> str:
     """Return a name that two states share if and only if their durable parts are equal."""
     return digest_of(replace(state, soft=Soft()))
+
+
+VERSION = 1
+SINCE: dict[type, Callable[[Any], int]] = {}

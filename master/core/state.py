@@ -8,10 +8,10 @@ from master.allocator.demand import Demand
 from master.allocator.quota_tracker import Quota
 from master.allocator.role_tree import WEIGHT_MILLI
 from master.core.agents.inverse_offer_state import Asked
-from master.core.answers import Answer
 from master.core.reasons import Reason
 from master.core.records import (
     Agent,
+    Answer,
     BackOff,
     Declaration,
     Framework,

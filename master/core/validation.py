@@ -7,8 +7,7 @@ from collections.abc import Iterable, Sequence
 
 from master.core.reasons import Reason
 from master.core.settings import DAY_NS, SECOND_NS, Settings
-from master.core.tasks.checks import check_checks
-from master.core.tasks.validation import check_execution
+from master.core.tasks.validation import check_checks, check_execution
 from protocol.messages.agent import RegisterAgent
 from protocol.messages.framework import Subscribe
 from protocol.messages.values import Attribute, Label, TaskDescription, Uri

@@ -1,1 +1,1 @@
-"""The operator's tool: the `quorate` command."""
+"""Alias of `quorate.cli`, kept for programs written against release 0.1.0."""

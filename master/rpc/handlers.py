@@ -1,5 +1,7 @@
 """What agents and frameworks say becomes commands; what was decided of it becomes answers."""
 
+import asyncio
+
 import structlog
 
 from master.core.agents.inverse_offers import AnswerInverseOffers
@@ -25,7 +27,6 @@ from master.core.tasks.lifecycle import KillTasks, ReconcileTasks
 from master.core.tasks.resizes import ResizeTask
 from master.core.tasks.status_updates import AcknowledgeUpdates, UpdateStatuses
 from master.metrics_hooks import MasterProbe
-from master.muster import Muster
 from master.rpc.effects import Performer
 from master.rpc.reconcile_pager import Portions
 from master.rpc.sessions import Link, Sessions
@@ -72,6 +73,32 @@ from rlog.apply.replies import Outcome, Submit, reason_of
 from rlog.server.kv_handlers import SpaceReceiver
 
 log = structlog.get_logger()
+
+
+class Muster:
+    """Gathers what happens to agents within one turn of the event loop.
+
+    After a failover all of them come within seconds, and a line for each costs as much as
+    admitting it.
+    """
+
+    def __init__(self) -> None:
+        self._noted: dict[str, list[dict[str, str]]] = {}
+
+    def note(self, event: str, **fields: str) -> None:
+        """Have it logged at the end of this turn."""
+        if not self._noted:
+            asyncio.get_running_loop().call_soon(self._tell)
+        self._noted.setdefault(event, []).append(fields)
+
+    def _tell(self) -> None:
+        noted, self._noted = self._noted, {}
+        for event, of_agents in noted.items():
+            if len(of_agents) == 1:
+                log.info(event, **of_agents[0])
+            else:
+                log.info(event, agents=len(of_agents), first=of_agents[0]["agent"])
+
 
 UNANSWERED = (Acknowledge, framework_wire.AcknowledgeOperations, framework_wire.Note)
 

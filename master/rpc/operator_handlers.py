@@ -62,9 +62,8 @@ from protocol.messages.operator import (
     Windows,
 )
 from protocol.model.ids import AgentId
-from protocol.model.operator_calls import Change
+from protocol.model.operator_calls import Change, List, Look
 from protocol.support.decision import Refused
-from protocol.views import List, Look
 from rlog.admin.handlers import LogDesk, LogQuestion, failed
 from rlog.apply.replies import Outcome, Submit, reason_of
 

@@ -15,7 +15,7 @@ from protocol.transport.framing import SEGMENTS_MAX, Segments
 # The folder that holds the packages, a checkout or site-packages: `import "/protocol/values.capnp"`
 # works from both. Loading one file by two paths, or with another import list, aborts the process,
 # so nobody else calls capnp.load and the import hook must never run.
-ROOT = Path(__file__).resolve().parent.parent
+ROOT = Path(__file__).resolve().parents[2]
 IMPORTS = [str(ROOT)]
 
 capnp.remove_import_hook()

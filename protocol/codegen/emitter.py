@@ -68,7 +68,7 @@ class Renderer:
     def codec(self) -> str:
         """Return the module that writes and reads the messages."""
         self._imports, self._is_codec = _Imports(), True
-        self._imports.need("protocol", "schema")
+        self._imports.need("protocol.codecs", "loader")
         self._imports.need("typing", "Any")
         nouns = [noun for noun in self._nouns.values() if self._is_coded_here(noun)]
         enums = dict.fromkeys(
@@ -187,11 +187,11 @@ class Renderer:
 
     def _schemas(self, nouns: list[Noun]) -> str:
         paths = dict.fromkeys(noun.schema for noun in nouns)
-        return "\n".join([*(f'{_constant(path)} = schema.load("{path}")' for path in paths), ""])
+        return "\n".join([*(f'{_constant(path)} = loader.load("{path}")' for path in paths), ""])
 
     def _table(self, enum: Noun) -> str:
         members = "KnownMembers" if self._is_log else "Members"
-        return f"{_members(enum)} = schema.{members}({self._coded(enum)})\n"
+        return f"{_members(enum)} = loader.{members}({self._coded(enum)})\n"
 
     def _fields(self, noun: Noun) -> str:
         constant = f"_{snake(noun.name).upper()}"
@@ -257,7 +257,7 @@ class Renderer:
         if shape.is_list and part.is_enum:
             return f"tuple([{self._read_part(part, 'item')} for item in {got}])"
         if shape.is_list:
-            return f"schema.read_structs({got}, {self._coder('read', part)}, {self._words(part)})"
+            return f"loader.read_structs({got}, {self._coder('read', part)}, {self._words(part)})"
         if part.is_enum or part.name in _BY_HAND:
             return self._read_part(part, got)
         return (
@@ -291,12 +291,12 @@ class Renderer:
             return
         yield f"if {value}:"  # what equals the default needs no room on the wire
         if shape.is_list and part and part.is_enum:
-            yield f"    schema.write_values(builder, {cached}, [int(item) for item in {value}])"
+            yield f"    loader.write_values(builder, {cached}, [int(item) for item in {value}])"
         elif shape.is_list and part:
             writer = self._coder("write", part)
-            yield f"    schema.write_structs(builder, {cached}, {value}, {writer})"
+            yield f"    loader.write_structs(builder, {cached}, {value}, {writer})"
         elif shape.is_list:
-            yield f"    schema.write_values(builder, {cached}, {value})"
+            yield f"    loader.write_values(builder, {cached}, {value})"
         else:
             yield f"    put({cached}, {f'int({value})' if part else value})"
 
@@ -313,7 +313,7 @@ class Renderer:
             raise ValueError(f"{self._path}: two arms of {noun.name} have one type")
         return "\n".join(
             [
-                f"_{constant}_READERS: dict[str, schema.Arm[{cls}]] = {{",
+                f"_{constant}_READERS: dict[str, loader.Arm[{cls}]] = {{",
                 *readers,
                 "}",
                 f"_{constant}_WRITERS: dict[type, tuple[Any, {callable_}[[Any, Any], None]]] = {{",
@@ -322,7 +322,7 @@ class Renderer:
                 "",
                 "",
                 f"def read_{name}(reader: Any) -> {cls}:",
-                f"    return schema.read_arm(reader, _{constant}_READERS)",
+                f"    return loader.read_arm(reader, _{constant}_READERS)",
                 "",
                 "",
                 f"def write_{name}(message: {cls}, builder: Any) -> None:",
@@ -340,11 +340,11 @@ class Renderer:
             [
                 "",
                 f"def encode_{name}(message: {cls}) -> bytes:",
-                f"    return schema.encode_root({root}, write_{name}, message)",
+                f"    return loader.encode_root({root}, write_{name}, message)",
                 "",
                 "",
                 f"def decode_{name}(content: bytes) -> {cls}:",
-                f"    return schema.{decode}({root}, read_{name}, content)",
+                f"    return loader.{decode}({root}, read_{name}, content)",
                 "",
             ]
         )

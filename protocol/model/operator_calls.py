@@ -9,8 +9,21 @@ from protocol.messages.operator import (
     DeclareGone,
     DrainAgent,
     EndWindow,
+    Explain,
     KillTaskByOperator,
     LiftGuard,
+    ListAgents,
+    ListBookings,
+    ListFrameworks,
+    ListOffers,
+    ListOperations,
+    ListPolicies,
+    ListQuotas,
+    ListReservations,
+    ListRoles,
+    ListTasks,
+    ListVolumes,
+    ListWindows,
     RemoveBooking,
     RemoveFramework,
     ReserveByOperator,
@@ -20,6 +33,8 @@ from protocol.messages.operator import (
     SetPolicy,
     SetQuota,
     SetWeight,
+    ShowGuard,
+    ShowNeed,
     UnreserveByOperator,
 )
 
@@ -41,3 +56,20 @@ Change: TypeAlias = (
     | EndWindow
     | DutyChange
 )
+
+
+List: TypeAlias = (
+    ListAgents
+    | ListFrameworks
+    | ListTasks
+    | ListOffers
+    | ListRoles
+    | ListQuotas
+    | ListPolicies
+    | ListReservations
+    | ListVolumes
+    | ListWindows
+    | ListBookings
+    | ListOperations
+)
+Look: TypeAlias = List | Explain | ShowGuard | ShowNeed

@@ -6,7 +6,6 @@ from functools import lru_cache
 from typing import Protocol, cast
 
 from protocol.errors import Denied, Malformed, UnknownMessage
-from protocol.flushes import Flushes
 from protocol.messages.link import Leader, LinkRefused, LinkRole
 from protocol.security.handshake import Agreement
 from protocol.support.library_logging import log
@@ -22,7 +21,7 @@ from protocol.transport.frames import (
 )
 from protocol.transport.framing import Splitter
 from protocol.transport.read_budget import Turns
-from protocol.transport.sender import FRAME_OVERHEAD_BYTES, Sender
+from protocol.transport.sender import FRAME_OVERHEAD_BYTES, Flushes, Sender
 from protocol.transport.sockets import name_remote, tune
 
 ASKED_BYTES_MAX = 4 << 20  # the same of an operator, who need not ask for more than it reads

@@ -9,12 +9,11 @@ from protocol.codecs.operator import decode_operator_message, encode_operator_me
 from protocol.errors import Denied, Disconnected, Overloaded, TimedOut, Unavailable
 from protocol.messages.link import Leader
 from protocol.messages.operator import AskMember, ChangeOnce, Failed, OperatorMessage, ToldByMember
-from protocol.model.operator_calls import Change
+from protocol.model.operator_calls import Change, Look
 from protocol.security.handshake import LinkIdentity
 from protocol.transport.connection import Peer
 from protocol.transport.leader_tracker import Leadership
 from protocol.transport.reconnecting_client import Link
-from protocol.views import Look
 
 DEADLINE_S = 10.0
 LEADER_WAIT_S = 1.0  # a leader announces itself at once; without one any master may answer

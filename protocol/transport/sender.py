@@ -4,10 +4,29 @@ import asyncio
 from abc import abstractmethod
 from collections.abc import Callable
 
-from protocol.flushes import Flushes
 from protocol.support.library_logging import log
 from protocol.transport.frames import encode_payload
 from protocol.transport.framing import GREETING_BYTES_MAX
+
+
+class Flushes:
+    """Those that are due of one server's peers."""
+
+    def __init__(self) -> None:
+        self._due: list[Callable[[], None]] = []
+
+    def add(self, flush: Callable[[], None]) -> None:
+        """Have a peer's queue written in the next turn of the event loop at the latest."""
+        if not self._due:
+            asyncio.get_running_loop().call_soon(self.make)
+        self._due.append(flush)
+
+    def make(self) -> None:
+        """Write all that is queued now."""
+        due, self._due = self._due, []
+        for flush in due:
+            flush()
+
 
 QUEUED_BYTES_MAX = 16 << 20  # a peer that is this far behind is dropped: memory has an end
 FRAME_OVERHEAD_BYTES = 256  # what a frame adds around its payload, generously

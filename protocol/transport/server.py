@@ -8,7 +8,6 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from protocol.credentials import Credentials
-from protocol.flushes import Flushes
 from protocol.messages.link import Leader, LinkRole
 from protocol.security.handshake import Admit, ServerHandshake, ServerTerms, TokenBytes, admit_all
 from protocol.security.scram import ITERATIONS, Verifiers
@@ -17,6 +16,7 @@ from protocol.transport.connection import Peer, Receiver
 from protocol.transport.framing import FRAME_BYTES_HARD_MAX, FRAME_BYTES_MAX, GREETING_BYTES_MAX
 from protocol.transport.keepalive import Watch
 from protocol.transport.read_budget import Turns
+from protocol.transport.sender import Flushes
 
 BACKLOG = 4096  # a whole cluster reconnects at once; the default of 100 costs it seconds
 REFUSED_MAX = 256  # connections over the caps that are still told so; more are just cut

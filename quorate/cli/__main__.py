@@ -1,4 +1,4 @@
-"""`python -m master.ctl`, where the `quorate` script is not installed."""
+"""`python -m quorate.cli`, where the `quorate` script is not installed."""
 
 from quorate.cli.main import main
 

@@ -48,9 +48,9 @@ from protocol.messages.operator import (
     Volumes,
     Windows,
 )
+from protocol.model.operator_calls import List
 from protocol.security.handshake import LinkIdentity
 from protocol.transport.operator_client import OperatorClient
-from protocol.views import List
 from quorate.cli.target import CommandError, MisuseError, RefusedError, Target
 
 MASTERS_MAX = 15

@@ -9,7 +9,7 @@ DAEMONS = {
     "agent": "agent",
     "rlog": "rlog",
     "run": "schedulers.run",
-    "state": "schedulers.state",
+    "state": "quorate.cli.commands.state",
     "journal": "quorate.cli.commands.state.journal",
 }
 ASKING = ("run", "state", "journal")  # those that find the dev cluster by themselves

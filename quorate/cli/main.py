@@ -6,13 +6,11 @@ from typing import Annotated, Any, TypeGuard
 
 import typer
 
-from master.ctl.log import history
-from master.ctl.tasks import busy
 from protocol.support.flags import Yes
 from quorate.cli.commands import masters
 from quorate.cli.commands.agent import commands as agents
 from quorate.cli.commands.agent import maintenance
-from quorate.cli.commands.log import commands
+from quorate.cli.commands.log import commands as log
 from quorate.cli.commands.resources import bookings, policy, quota, reservations, volumes
 from quorate.cli.commands.task import commands as tasks
 from quorate.cli.dispatch import become
@@ -36,9 +34,9 @@ app.add_typer(tasks.app, name="task")
 app.add_typer(maintenance.app, name="maintenance")
 app.add_typer(agents.app, name="agent", rich_help_panel=PANEL_DAEMONS)
 app.add_typer(policy.app, name="policy")
-app.add_typer(commands.app, name="log")
-app.add_typer(history.app)
-app.add_typer(busy.app)
+app.add_typer(log.app, name="log")
+app.add_typer(log.top_level)
+app.add_typer(tasks.top_level)
 app.add_typer(reservations.app)
 app.add_typer(volumes.app, name="volume")
 app.add_typer(bookings.app, name="booking")

@@ -24,8 +24,14 @@ from pysyncobj.version import VERSION
 from rlog.config import LogConfig
 from rlog.messages import Entry, RaftMessage
 from rlog.raft.cluster_id import is_founded
-from rlog.raft.departures import Departure
-from rlog.raft.membership import CONFIGURATION, FOUNDING, Configuration, Membership, kind_of
+from rlog.raft.membership import (
+    CONFIGURATION,
+    FOUNDING,
+    Configuration,
+    Departure,
+    Membership,
+    kind_of,
+)
 from rlog.raft.pending_messages import Held
 from rlog.raft.read_index import Reads
 from rlog.raft.timeout_backoff import Patience

@@ -4,9 +4,14 @@ from dataclasses import dataclass
 
 from protocol.errors import NotLeader, Overloaded
 from rlog.raft.base import Role
-from rlog.raft.departures import PATIENCE, Departure
 from rlog.raft.leader import Leader
-from rlog.raft.membership import MEMBERS_MAX, Configuration, configuration_command
+from rlog.raft.membership import (
+    MEMBERS_MAX,
+    PATIENCE,
+    Configuration,
+    Departure,
+    configuration_command,
+)
 
 LAG_MAX = 64  # entries: a learner this close holds everything by the time it is a voter
 

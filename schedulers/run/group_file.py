@@ -9,8 +9,8 @@ from typing import Any
 
 import typer
 
-from protocol.groups import GROUP_MAX
 from protocol.model.ids import check_id
+from protocol.model.task import GROUP_MAX
 from schedulers.run.errors import JobError
 from schedulers.run.job import Job, Member, check_name, make_member, name_of
 from schedulers.run.options import find_given, list_options, parse_job

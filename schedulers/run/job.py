@@ -23,9 +23,16 @@ from protocol.resources import parse_resources, sum_resources
 from schedulers.groups import make_group
 from schedulers.matching import Demand, Placement, list_ports, pick_ports
 from schedulers.run.errors import JobError
-from schedulers.run.isolation import AS_USUAL, IsolationOptions, make_isolation
-from schedulers.run.network import find_ports, make_container
-from schedulers.run.task_flags import AS_AGENTS_DO, Pace, parse_checks
+from schedulers.run.task_flags import (
+    AS_AGENTS_DO,
+    AS_USUAL,
+    IsolationOptions,
+    Pace,
+    find_ports,
+    make_container,
+    make_isolation,
+    parse_checks,
+)
 
 INSTANCES_MAX = 10_000  # more is a job for a framework that stays
 ID_CHARS_MAX = 100  # of a name, so that a number still fits behind it

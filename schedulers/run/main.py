@@ -16,8 +16,7 @@ from schedulers.run.group_file import GroupFile
 from schedulers.run.job import make_job
 from schedulers.run.options import collect_job, find_given
 from schedulers.run.progress import Screen
-from schedulers.run.runner import DETACHED_FAILOVER_S, FAILOVER_S, RunOptions
-from schedulers.run.ways import keep_job, run_job
+from schedulers.run.runner import DETACHED_FAILOVER_S, FAILOVER_S, RunOptions, keep_job, run_job
 
 app = typer.Typer(
     add_completion=False,

@@ -7,9 +7,8 @@ from typing import Any
 import typer
 
 from schedulers.run.errors import JobError
-from schedulers.run.isolation import collect_options
 from schedulers.run.job import JobOptions
-from schedulers.run.task_flags import Pace
+from schedulers.run.task_flags import Pace, collect_options
 
 OF_THE_RUN = (
     *(

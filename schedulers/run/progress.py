@@ -6,8 +6,8 @@ import msgspec
 from rich.console import Console
 from rich.text import Text
 
-from protocol.checks import HEALTH, READINESS, describe_checks
 from protocol.messages.values import TaskReason, TaskState, TaskStatus
+from protocol.model.task import HEALTH, READINESS, describe_checks
 from protocol.support.stdout import say
 
 STYLES = {

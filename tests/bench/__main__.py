@@ -2,13 +2,11 @@
 
 import argparse
 import importlib
-import pkgutil
 import subprocess
 import sys
 import time
 
 from quorate.cli.dev.processes import end_with_parent
-from tests import bench
 from tests.bench.measure import ROOT, describe_place
 
 # What each takes in a hurry; the others are short anyhow.
@@ -32,15 +30,23 @@ QUICK = {
 PREFIX = "bench_"
 
 
+def modules() -> dict[str, str]:
+    """Return the module of each benchmark, by the benchmark's name."""
+    paths = sorted((ROOT / "tests/bench").glob(f"*/{PREFIX}*.py"), key=lambda path: path.name)
+    return {
+        path.stem.removeprefix(PREFIX): f"tests.bench.{path.parent.name}.{path.stem}"
+        for path in paths
+    }
+
+
 def names() -> tuple[str, ...]:
-    """Return the benchmarks there are."""
-    found = (module.name for module in pkgutil.iter_modules(bench.__path__))
-    return tuple(name.removeprefix(PREFIX) for name in found if name.startswith(PREFIX))
+    """Return the names of all benchmarks."""
+    return tuple(modules())
 
 
 def claim(name: str) -> str:
     """Return in a sentence what a benchmark measures."""
-    module = importlib.import_module(f"tests.bench.{PREFIX}{name}")
+    module = importlib.import_module(modules()[name])
     return (module.__doc__ or "").strip().partition("\n")[0]
 
 
@@ -49,7 +55,7 @@ def run(name: str, *, is_quick: bool) -> int:
     print(f"\n== {name}: {claim(name)}", flush=True)
     arguments = QUICK.get(name, ()) if is_quick else ()
     began_s = time.monotonic()
-    command = [sys.executable, "-m", f"tests.bench.{PREFIX}{name}", *arguments]
+    command = [sys.executable, "-m", modules()[name], *arguments]
     with subprocess.Popen(command, cwd=ROOT, preexec_fn=end_with_parent) as running:
         code = running.wait()
     ending = f"failed with exit code {code} after" if code else "took"

@@ -25,9 +25,9 @@ from master.core.effects import (
     SendView,
     TellHeld,
 )
-from protocol.checks import describe_checks
 from protocol.messages.framework import Offer, Subscribed, Transacted
 from protocol.messages.values import TaskStatus
+from protocol.model.task import describe_checks
 from protocol.resources import Resources, format_resources
 from protocol.support.decision import Refused
 

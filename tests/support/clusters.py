@@ -56,7 +56,7 @@ class Cluster:
     def quorate(self, *arguments: str) -> subprocess.CompletedProcess[str]:
         """Run the command to its end."""
         return subprocess.run(
-            [sys.executable, "-m", "master.ctl", *arguments],
+            [sys.executable, "-m", "quorate.cli", *arguments],
             capture_output=True,
             text=True,
             env=self.environment(),
@@ -79,7 +79,7 @@ class Cluster:
     def start(self, *arguments: str) -> subprocess.Popen[str]:
         """Start the command and leave it running; it is ended with the cluster."""
         run = subprocess.Popen(
-            [sys.executable, "-m", "master.ctl", *arguments],
+            [sys.executable, "-m", "quorate.cli", *arguments],
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
             text=True,

@@ -9,7 +9,7 @@ import pytest
 from agent.containerizer.host_features import Runtime
 
 NAMES = ("runc", "crun")
-PROGRAMS = Path(__file__).parent.parent / ".venv/debian/usr"
+PROGRAMS = Path(__file__).parents[2] / ".venv/debian/usr"
 LIBRARIES = PROGRAMS / "lib" / f"{os.uname().machine}-linux-gnu"
 PATHS = (PROGRAMS / "bin", PROGRAMS / "sbin")
 

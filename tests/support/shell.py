@@ -63,7 +63,7 @@ def running_quorate(
     output = directory.with_name(f"{directory.name}.{count}.out")
     with output.open("wb") as sink:
         process = subprocess.Popen(
-            [python, "-P", "-m", "master.ctl", *arguments],
+            [python, "-P", "-m", "quorate.cli", *arguments],
             stdin=subprocess.DEVNULL,
             stdout=sink if stdout is None else stdout,
             stderr=sink,
@@ -90,7 +90,7 @@ def running_quorate(
 def run_quorate(directory: Path, *arguments: str) -> "subprocess.CompletedProcess[str]":
     """Run a command to its end, at home in `directory`."""
     return subprocess.run(
-        [sys.executable, "-P", "-m", "master.ctl", *arguments],
+        [sys.executable, "-P", "-m", "quorate.cli", *arguments],
         capture_output=True,
         text=True,
         env=environment_in(directory),

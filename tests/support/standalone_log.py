@@ -93,7 +93,7 @@ class LoneLog:
     def quorate(self, *words: str) -> subprocess.CompletedProcess[str]:
         """Run the command to its end."""
         return subprocess.run(
-            [sys.executable, "-m", "master.ctl", *words],
+            [sys.executable, "-m", "quorate.cli", *words],
             capture_output=True,
             text=True,
             env={

@@ -11,7 +11,6 @@ import socket
 from typing import NoReturn
 
 from agent.containerizer.cgroup_setup import describe_places, find_places, number_device
-from agent.containerizer.hearing import CREDENTIALS
 from agent.containerizer.linux.namespaces import CLONE_NEWNET, join_namespaces
 from agent.containerizer.linux.template_namespaces import Enclosure
 from agent.containerizer.linux.userns import find_first_id, find_owner
@@ -29,6 +28,7 @@ from agent.containerizer.oci.terminal import TerminalSocket
 from agent.containerizer.runtime_dir import Order, StepError
 from agent.containerizer.supervisor.child_setup import GO, READY, open_output
 from agent.containerizer.supervisor.console import TERMINAL, open_pipes, send_console
+from agent.containerizer.supervisor.supervisor import CREDENTIALS
 
 PID = "runtime.pid"
 

@@ -22,7 +22,6 @@ from agent.cgroups.mounts import restore_hierarchy
 from agent.containerizer import runtime_dir
 from agent.containerizer.cgroup_setup import parse_places
 from agent.containerizer.handover import lend, shares_memory
-from agent.containerizer.hearing import ANSWER_BYTES_MAX, await_created, hear
 from agent.containerizer.linux.namespaces import (
     CLONE_NEWPID,
     block_signals,
@@ -41,15 +40,45 @@ from agent.containerizer.runtime_dir import ExitRecord, PidRecord, StepError
 from agent.containerizer.supervisor.child_setup import (
     APART,
     GO,
+    READY,
     Birth,
     begin_task,
     describe_start,
     write_oom_score,
 )
-from agent.containerizer.supervisor.console import HANDLES, OUTPUT, Console
+from agent.containerizer.supervisor.console import HANDLES, HANDLES_BYTES_MAX, OUTPUT, Console
 from agent.containerizer.supervisor.init import start_init
 from agent.containerizer.supervisor.log_forwarder import Carrier
 from agent.containerizer.supervisor.log_trim import trim_outputs
+
+CREDENTIALS = struct.Struct("3i")  # struct ucred: pid, uid, gid
+ANSWER_BYTES_MAX = 8192
+
+
+def await_created(control: socket.socket) -> tuple[int, int]:
+    """Return the pids of a command and of its pid 1, both made by a runtime. Raises: StepError."""
+    message, ancillary = hear(control)
+    if not message.startswith(READY):
+        if message:
+            raise StepError(*json.loads(message))
+        raise StepError("start", "the first process was killed before the command")
+    for level, kind, content in ancillary:
+        if level == socket.SOL_SOCKET and kind == socket.SCM_CREDENTIALS:
+            return int(CREDENTIALS.unpack(content)[0]), int(message.removeprefix(READY))
+    raise StepError("start", "the kernel did not tell the first process")
+
+
+def hear(control: socket.socket) -> tuple[bytes, list[tuple[int, int, bytes]]]:
+    """Return the task's next message with what the kernel adds; empty: there is none."""
+    space = socket.CMSG_SPACE(CREDENTIALS.size) + socket.CMSG_SPACE(HANDLES_BYTES_MAX)
+    try:
+        message, ancillary, _, _ = control.recvmsg(ANSWER_BYTES_MAX, space, socket.MSG_CMSG_CLOEXEC)
+    except BlockingIOError:
+        return b"", []
+    except ConnectionResetError:  # it left something unread; its last words come after this
+        message, ancillary, _, _ = control.recvmsg(ANSWER_BYTES_MAX, space, socket.MSG_CMSG_CLOEXEC)
+    return message, ancillary
+
 
 SO_PASSCRED = 16
 DESCRIPTORS = struct.Struct("2i")  # claim, connection to the agent

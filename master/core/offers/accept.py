@@ -15,7 +15,6 @@ from master.core.events import (
     VolumeResizing,
 )
 from master.core.offers.accept_resources import NOT_RESERVED, Lent
-from master.core.offers.isolation import check_isolation
 from master.core.reasons import Reason
 from master.core.records import Agent, Framework, Offer
 from master.core.reservations.operations import check_operation, draft_operation, operation_key
@@ -43,9 +42,8 @@ from master.core.reservations.volume_events import (
 from master.core.roles.guarantees import Allowance
 from master.core.state import State
 from master.core.tasks.agent_commands import await_kill, await_launch, order_of
-from master.core.tasks.groups import Roll
 from master.core.tasks.lifecycle import check_kills, draft_kill, find_task
-from master.core.tasks.validation import check_executor
+from master.core.tasks.validation import Roll, check_executor
 from master.core.validation import check_count, check_description, weigh_description
 from protocol.messages.agent import Kill
 from protocol.messages.framework import (
@@ -61,8 +59,26 @@ from protocol.messages.framework import (
 from protocol.messages.values import OperationState, OperationStatus, TaskDescription, TaskReason
 from protocol.messages.values import Volume as WireVolume
 from protocol.model.ids import task_key
+from protocol.model.task_permissions import fault_of_isolation, find_forbidden, permissions_of
 from protocol.resources import Resources
 from protocol.support.decision import Refused
+
+
+def check_isolation(description: TaskDescription, agent: Agent, user: str) -> Refused | None:
+    """Refuse what no agent could give, or this one does not; agents look again themselves.
+
+    `user`: whom the task is to run as, if it or its framework names somebody.
+    """
+    isolation = description.container.isolation
+    if fault := fault_of_isolation(isolation):
+        text = f"isolation of task {description.task_id}: {fault}"
+        return Refused(Reason.BAD_DESCRIPTION, text)
+    allowed = permissions_of(agent.isolation)
+    if forbidden := find_forbidden(description.container, allowed, user):
+        text = f"task {description.task_id} asks for {forbidden}, which agent {agent.id} does not"
+        return Refused(Reason.NOT_PERMITTED, f"{text} allow (its setting `allow`)")
+    return None
+
 
 WAITING = (VolumeCreated, VolumeResizing, VolumeDoomed)  # for the agent to confirm
 NamedOperation: TypeAlias = Reserve | Unreserve | CreateVolume | ResizeVolume | DestroyVolume

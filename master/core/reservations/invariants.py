@@ -7,8 +7,8 @@ from master.core.reservations.tree import STATIC, children_of
 from master.core.reservations.volume_events import users_of
 from master.core.state import State, idle_of
 from master.core.timers import AlarmKind
-from protocol.groups import members_of
 from protocol.messages.values import OperationState
+from protocol.model.task import members_of
 from protocol.resources import sum_resources
 
 

@@ -1,13 +1,15 @@
 """Executions: tasks that run in an executor of their framework, and the executors."""
 
 from collections.abc import Mapping
+from dataclasses import replace
 
 from master.core.events import TaskLaunched
 from master.core.reasons import Reason
 from master.core.records import Framework
 from master.core.state import State
-from protocol.messages.values import CheckKind, Container, Group, TaskDescription
+from protocol.messages.values import Check, CheckKind, Container, Group, TaskDescription
 from protocol.model.ids import AgentId, check_id, task_key
+from protocol.model.task import GROUP_MAX
 from protocol.support.decision import Refused
 
 DATA_BYTES_MAX = 64 << 10
@@ -65,3 +67,96 @@ def check_executor(
         text = f"executor {name} of task {description.task_id} runs on agent {where}, the offers "
         return Refused(Reason.UNKNOWN_EXECUTOR, f"{text}are of {agent_id}")
     return None
+
+
+CHECKS_MAX = 8  # of one task
+PATH_CHARACTERS_MAX = 1024
+SECOND_NS = 1_000_000_000
+INTERVAL_MIN_NS = SECOND_NS // 10
+DURATION_MAX_NS = 86_400 * SECOND_NS
+FAILURES_MAX = 1000
+NETWORKED = (CheckKind.HTTP, CheckKind.HTTPS, CheckKind.TCP)
+
+
+def check_checks(description: TaskDescription) -> Refused | None:
+    """Refuse what an agent could not ask."""
+    if len(description.checks) > CHECKS_MAX:
+        text = f"{len(description.checks)} checks of one task, at most {CHECKS_MAX} are allowed"
+        return Refused(Reason.TOO_MANY, text)
+    for check in description.checks:
+        if fault := _fault_of(description, check):
+            text = f"a check of task {description.task_id}: {fault}"
+            return Refused(Reason.BAD_DESCRIPTION, text)
+    return None
+
+
+def _fault_of(description: TaskDescription, check: Check) -> str:
+    if check.kind is CheckKind.UNKNOWN:
+        return "it names no kind: command, http, https or tcp"
+    if check.kind is CheckKind.COMMAND:
+        if not check.command or not check.command[0] or "\0" in "".join(check.command):
+            return "it has no command that could be run"
+    elif check.command:
+        return f"{check.kind.name.lower()} takes no command"
+    elif not check.port and not description.resources.ranges.get("ports"):
+        return "it names no port, and the task is given none"
+    if check.path and (not check.path.startswith("/") or not _is_sendable(check.path)):
+        return f"path {check.path[:80]!r} is none that can be asked for"
+    if check.failures_max > FAILURES_MAX:
+        return f"{check.failures_max} failures, at most {FAILURES_MAX} are allowed"
+    if 0 < check.interval_ns < INTERVAL_MIN_NS:
+        every_s, least_s = (each / SECOND_NS for each in (check.interval_ns, INTERVAL_MIN_NS))
+        return f"every {every_s:g} s is too often, it may be asked every {least_s:g} s"
+    times = (check.delay_ns, check.interval_ns, check.timeout_ns, check.grace_ns)
+    if not all(0 <= each <= DURATION_MAX_NS for each in times):
+        return "its times must be 0 s to a day"
+    return ""
+
+
+def _is_sendable(path: str) -> bool:
+    is_short = len(path) <= PATH_CHARACTERS_MAX
+    return is_short and path.isascii() and path.isprintable() and " " not in path
+
+
+class Roll:
+    """Calls the tasks of one accept, in their order."""
+
+    def __init__(self) -> None:
+        self._next: Group | None = None  # whom the group that is being called lacks
+        self._names: dict[str, None] = {}
+
+    def call(self, description: TaskDescription) -> Refused | None:
+        """Take the next task. Refuses: BAD_GROUP."""
+        group = description.group
+        told = replace(group, is_expendable=False, is_leading=False)
+        if self._next is not None and told != self._next:
+            return self.close()
+        if not group.size:
+            return None
+        if self._next is None and (fault := self._fault_of(group)):
+            text = f"task {description.task_id} is of group {group.name[:140]!r}: {fault}"
+            return Refused(Reason.BAD_GROUP, text)
+        self._names[group.name] = None
+        is_last = group.place == group.size - 1
+        self._next = None if is_last else replace(told, place=group.place + 1)
+        return None
+
+    def close(self) -> Refused | None:
+        """Refuse what is not whole: BAD_GROUP."""
+        lacked = self._next
+        if lacked is None:
+            return None
+        text = (
+            f"group {lacked.name} has {lacked.size} tasks, to be launched one after the other in "
+            f"one accept; its task {lacked.place} is missing"
+        )
+        return Refused(Reason.BAD_GROUP, text)
+
+    def _fault_of(self, group: Group) -> str:
+        if fault := check_id(group.name):
+            return fault
+        if group.size > GROUP_MAX:
+            return f"it has {group.size} tasks, at most {GROUP_MAX} are allowed"
+        if group.place:
+            return f"its task 0 is to be launched first, not task {group.place}"
+        return "another group of the accept has that name" if group.name in self._names else ""

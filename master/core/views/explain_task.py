@@ -5,12 +5,11 @@ from collections.abc import Iterator
 from master.core.records import Task
 from master.core.settings import SECOND_NS
 from master.core.state import State
-from protocol.checks import HEALTH, READINESS, describe_check
-from protocol.groups import members_of
 from protocol.messages.operator import Finding
 from protocol.messages.values import TaskReason, TaskState, TaskStatus
 from protocol.model.ids import FrameworkId, TaskId, task_key
 from protocol.model.port_mappings import find_published, format_published
+from protocol.model.task import HEALTH, READINESS, describe_check, members_of
 from protocol.resources import format_resources
 
 PORTS_TOLD_MAX = 5

@@ -3,7 +3,6 @@
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import asdict
 
-from protocol.checks import HEALTH, READINESS
 from protocol.messages.operator import (
     AgentView,
     BookingView,
@@ -21,6 +20,7 @@ from protocol.messages.operator import (
 )
 from protocol.messages.values import Discovery, Quantity
 from protocol.model.port_mappings import find_published
+from protocol.model.task import HEALTH, READINESS
 from protocol.resources import Resources
 from rlog.kv.reads import SpaceView
 

@@ -6,7 +6,6 @@ from typing import Any
 
 from rich.console import Console
 
-from protocol.checks import HEALTH, READINESS
 from protocol.messages.operator import (
     AgentView,
     BookingView,
@@ -23,7 +22,7 @@ from protocol.messages.operator import (
     WindowView,
 )
 from protocol.messages.values import Quantity, TaskReason, TaskState
-from protocol.model.task import TERMINAL
+from protocol.model.task import HEALTH, READINESS, TERMINAL
 from protocol.resources import Resources, format_amount, format_resources
 from protocol.support.tables import Column, tabulate
 from quorate.cli.output.json_views import BYTES, PLAIN, is_exited

@@ -117,7 +117,7 @@ def bench_tools(entries: int, runs: int, directory: str) -> None:
         print(f"a master's log of {written.entries:,} entries of one event each,", end=" ")
         print(f"{written.mean_bytes:.0f} bytes on average, no snapshot")
         for verb, *more in (("verify",), ("export", "-o", os.devnull), ("replay",)):
-            command = [sys.executable, "-m", "master.ctl", "log", verb, "--data-dir", path, *more]
+            command = [sys.executable, "-m", "quorate.cli", "log", verb, "--data-dir", path, *more]
             each_s = [run_s(command) for _ in range(runs)]
             rate = written.entries / median(each_s)
             print(f"quorate log {verb:<8}{median(each_s):>7.1f} s{rate:>12,.0f} entries/s")

@@ -47,7 +47,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EmbeddedCluste
 async def quorate(cluster: EmbeddedCluster, *arguments: str) -> str:
     """Run a command as an operator does, and return what it prints."""
     target = cluster.target
-    command = [sys.executable, "-m", "master.ctl", *arguments]
+    command = [sys.executable, "-m", "quorate.cli", *arguments]
     command += ["--masters", ",".join(target.masters), "--credentials", target.credentials]
     run = asyncio.to_thread(subprocess.run, command, capture_output=True, text=True, check=False)
     ran = await run

@@ -69,7 +69,7 @@ class Mixed:
         """Run one of the tools for directories, of a version, on a master's."""
         child = self.embedded.masters[place]
         directory = str(self.embedded.directory / child.name)
-        command = [sys.executable, "-m", SHIM, version, "master.ctl", *words]
+        command = [sys.executable, "-m", SHIM, version, "quorate.cli", *words]
         return subprocess.run(
             [*command, "--data-dir", directory], capture_output=True, text=True, check=False
         )

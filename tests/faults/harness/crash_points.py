@@ -24,7 +24,7 @@ AGENT = {
     "launch heard": ("agent.core.tasks", "decide_launch"),
     "launch durable": ("agent.rpc.effects", "Performer._start"),
     "sandbox made": ("agent.tasks.launch", "Starter._launch"),
-    "order written": (f"{CONTAINERS}.connection", "LauncherConnection.ask_launch"),
+    "order written": (f"{CONTAINERS}.launcher_client", "LauncherConnection.ask_launch"),
     "start answered": (f"{CONTAINERS}.native", "NativeContainerizer._conclude_launch"),
     "start heard": ("agent.core.tasks", "decide_started"),
     "start durable": ("agent.rpc.master_session", "Session.send_statuses"),
@@ -36,13 +36,13 @@ AGENT = {
 }
 LAUNCHER = {
     "claimed": (f"{CONTAINERS}.launcher", "take_claim+"),
-    "groups made": (f"{CONTAINERS}.pool", "make_groups+"),
-    "limits set": (f"{CONTAINERS}.pool", "limit_groups+"),
+    "groups made": (f"{CONTAINERS}.supervisor.pool", "make_groups+"),
+    "limits set": (f"{CONTAINERS}.supervisor.pool", "limit_groups+"),
     "given to a supervisor": (f"{CONTAINERS}.launcher", "Pool.assign+"),
-    "task known": (f"{CONTAINERS}.task", "write_pid"),
-    "start recorded": (f"{CONTAINERS}.task", "write_pid+"),
-    "command begun": (f"{CONTAINERS}.supervisor", "Supervisor._start"),
-    "start told": (f"{CONTAINERS}.supervisor", "Supervisor._leave"),
+    "task known": (f"{CONTAINERS}.supervisor.child_setup", "write_pid"),
+    "start recorded": (f"{CONTAINERS}.supervisor.child_setup", "write_pid+"),
+    "command begun": (f"{CONTAINERS}.supervisor.supervisor", "Supervisor._start"),
+    "start told": (f"{CONTAINERS}.supervisor.supervisor", "Supervisor._leave"),
 }
 PROGRAM = """import sys
 sys.path.append({packages!r})

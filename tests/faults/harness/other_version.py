@@ -8,17 +8,17 @@ import runpy
 import sys
 
 from master import codec
-from master.core import versions
+from master.core import snapshot
 from master.core.events import QuotaSet
 
 
 def be(version: int) -> None:
     """Let this process be one of that version."""
-    versions.VERSION = version
+    snapshot.VERSION = version
     if version == 1:
         del codec._EVENT_READERS["quotaSet"]
     else:
-        versions.SINCE[QuotaSet] = lambda event: 2
+        snapshot.SINCE[QuotaSet] = lambda event: 2
 
 
 if __name__ == "__main__":

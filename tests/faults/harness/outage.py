@@ -24,7 +24,7 @@ from agent.containerizer.linux.namespaces import CLONE_NEWNET, CLONE_NEWPID, lea
 from tests.faults.harness.disks import is_in_use
 from tests.support.netns import with_own_mounts
 
-ROOT = Path(__file__).parents[2]
+ROOT = Path(__file__).parents[3]
 SHUT_DOWN = 0x8004587D  # EXT4_IOC_SHUTDOWN
 AT_ONCE = struct.pack("I", 2)  # without what its journal has not written yet
 POLL_S = 0.005

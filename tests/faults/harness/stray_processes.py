@@ -102,7 +102,7 @@ def run_quorate(cluster: EmbeddedCluster, *words: str, credentials: str = "") ->
         "QUORATE_MASTERS": ",".join(cluster.addresses),
         "QUORATE_CREDENTIALS": credentials or cluster.target.credentials,
     }
-    command = [sys.executable, "-P", "-m", "master.ctl", *words]
+    command = [sys.executable, "-P", "-m", "quorate.cli", *words]
     ran = subprocess.run(
         command, capture_output=True, text=True, check=False, env=environment, timeout=COMMAND_S_MAX
     )

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import IO
 
-ROOT = Path(__file__).parents[2]
+ROOT = Path(__file__).parents[3]
 KERNEL = ROOT / ".venv/debian/usr/bin/linux.uml"  # of Debian's package; the Makefile fetches it
 MEMORY = "192M"
 # Most of a boot would go to terminals and serial lines that nobody opens, and into finding out what

@@ -12,8 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-import rlog.store.store
-
+import rlog.storage.lmdb_store
 from protocol.errors import StorageLost
 from rlog.messages import Entry
 from rlog.snapshots.dump import WholeDump
@@ -95,7 +94,7 @@ class Mortal(Store):
 
     def _make_room(self, size: int) -> None:
         before = self._env.info()["map_size"]
-        used = self._tables.used_bytes + 3 * size + rlog.store.store.MAP_SPARE_BYTES
+        used = self._tables.used_bytes + 3 * size + rlog.storage.lmdb_store.MAP_SPARE_BYTES
         self.reach("before the map grows" if used > before else "")
         super()._make_room(size)
         self.reach("after the map grew" if self._env.info()["map_size"] > before else "")

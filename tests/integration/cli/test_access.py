@@ -29,7 +29,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 
 
 def start(cluster: Cluster, *arguments: str, **streams: int) -> subprocess.Popen[bytes]:
-    command = [sys.executable, "-m", "master.ctl", *arguments]
+    command = [sys.executable, "-m", "quorate.cli", *arguments]
     return subprocess.Popen(command, env=cluster.environment(), **streams)  # type: ignore[call-overload,no-any-return]
 
 
@@ -193,7 +193,7 @@ def test_followed_output_goes_on_when_its_agent_restarts(cluster: Cluster, tmp_p
     cluster.running("told-0")
     followed = tmp_path / "followed"
     with followed.open("wb") as sink:
-        command = [sys.executable, "-m", "master.ctl", "logs", "-f", "told-0"]
+        command = [sys.executable, "-m", "quorate.cli", "logs", "-f", "told-0"]
         follower = subprocess.Popen(command, stdout=sink, env=cluster.environment())
     wait_for(lambda: followed.read_text() == "one\n", "the first line")
     cluster.embedded.agents[0].kill()

@@ -14,7 +14,7 @@ import pytest
 from agent.containerizer.host_features import name_tree
 from tests.support.shell import NOBODY, Command, environment_in, processes_in, running_quorate
 
-ROOT = Path(__file__).parents[2]
+ROOT = Path(__file__).parents[3]
 PACKAGES = Path(pytest.__file__).parents[1]
 COLUMNS = 80
 GROUPS = Path("/sys/fs/cgroup")

@@ -62,7 +62,7 @@ def test_follower_misses_nothing_and_repeats_nothing_when_the_leader_dies(
     path = tmp_path / "followed"
     with path.open("w") as sink:
         follower = subprocess.Popen(
-            [sys.executable, "-m", "master.ctl", "events", "--from", "1", "-f", "-o", "json"],
+            [sys.executable, "-m", "quorate.cli", "events", "--from", "1", "-f", "-o", "json"],
             stdout=sink,
             env=cluster.environment(),
         )

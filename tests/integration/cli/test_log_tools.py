@@ -28,7 +28,7 @@ def replayed(directory: Path, until: int, hash_seed: str) -> list[str]:
     """Return the digests of a log, folded by another interpreter."""
     ran = subprocess.run(
         [
-            *(sys.executable, "-m", "master.ctl", "log", "replay", "--data-dir", str(directory)),
+            *(sys.executable, "-m", "quorate.cli", "log", "replay", "--data-dir", str(directory)),
             *("--until", str(until), "--digest-every", "2"),
         ],
         env=os.environ | {"PYTHONHASHSEED": hash_seed},

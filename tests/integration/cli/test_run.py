@@ -130,7 +130,7 @@ def run_unread(cluster: Cluster, unread: str, *arguments: str) -> subprocess.Com
     os.close(reader)
     try:
         return subprocess.run(
-            [sys.executable, "-m", "master.ctl", "run", *arguments],
+            [sys.executable, "-m", "quorate.cli", "run", *arguments],
             stdout=writer if unread == "stdout" else subprocess.PIPE,
             stderr=writer if unread == "stderr" else subprocess.PIPE,
             text=True,
@@ -218,7 +218,7 @@ def test_options_of_the_command_are_its_own(cluster: Cluster) -> None:
 def test_output_that_cannot_be_written_is_told(cluster: Cluster) -> None:
     with open("/dev/full", "w") as full:
         ran = subprocess.run(
-            [sys.executable, "-m", "master.ctl", "run", "--", "echo", "lost"],
+            [sys.executable, "-m", "quorate.cli", "run", "--", "echo", "lost"],
             stdout=full,
             stderr=subprocess.PIPE,
             text=True,

@@ -13,7 +13,7 @@ from protocol.credentials import load_credentials
 from schedulers import Framework
 from tests.support.clusters import Cluster, running_cluster, wait_for
 
-PAGE = Path(__file__).parents[2] / "docs" / "keeping-state.md"
+PAGE = Path(__file__).parents[3] / "docs" / "keeping-state.md"
 BYTES_MAX = 64 << 10  # that a principal may keep
 
 

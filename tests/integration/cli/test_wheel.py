@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-ROOT = Path(__file__).parents[2]
-PACKAGES = {"protocol", "rlog", "master", "agent", "schedulers", "observability"}
+ROOT = Path(__file__).parents[3]
+PACKAGES = {"quorate", "protocol", "rlog", "master", "agent", "schedulers", "observability"}
 
 
 @pytest.fixture(scope="module")

@@ -106,7 +106,7 @@ def answer(cluster: Cluster, word: str, *arguments: str) -> str:
     try:
         os.write(ours, f"{word}\n".encode())
         ran = subprocess.run(
-            [sys.executable, "-m", "master.ctl", *arguments],
+            [sys.executable, "-m", "quorate.cli", *arguments],
             stdin=theirs,
             capture_output=True,
             text=True,

@@ -29,7 +29,7 @@ from protocol.resources import parse_resources
 from tests.support.clusters import Cluster, is_alive, running_cluster
 from tests.support.one_shot_scheduler import launched
 
-DOCUMENT = Path(__file__).parents[2] / "docs" / "executors.md"
+DOCUMENT = Path(__file__).parents[3] / "docs" / "executors.md"
 NEED = parse_resources("cpus:0.1;mem:64MiB")
 WAITING = "wait for a note"
 DEAF = """

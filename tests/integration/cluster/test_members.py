@@ -298,7 +298,7 @@ def test_master_is_added_while_the_leader_is_killed(cluster: Cluster) -> None:
     target = cluster.embedded.target
     adding = subprocess.Popen(
         [
-            *(sys.executable, "-m", "master.ctl", "masters", "replace"),
+            *(sys.executable, "-m", "quorate.cli", "masters", "replace"),
             *(cluster.embedded.addresses[old_place(cluster, old)], new),
             *("--wait", "20", "--masters", ",".join(target.masters)),
             *("--credentials", target.credentials),

@@ -13,7 +13,7 @@ from mypy import api
 from quorate.cli.dev.processes import free_ports
 from rlog.kv.watch_history import HISTORY_MAX
 
-PAGE = Path(__file__).parents[2] / "docs" / "rlog.md"
+PAGE = Path(__file__).parents[3] / "docs" / "rlog.md"
 PORTS = ("7101", "7102", "7103")
 LINES_MAX = {"sh": 20, "python": 32}
 SCRIPT_S_MAX = 200.0  # only ever spent by a test that fails
@@ -29,7 +29,7 @@ def play(script: str, directory: Path) -> str:
     for port, free in zip(PORTS, free_ports(len(PORTS)), strict=True):
         script = script.replace(port, str(free))
     (directory / "leader.py").write_text(blocks("python")[0])
-    for name, words in (("quorate", "-m master.ctl"), ("python3", "")):
+    for name, words in (("quorate", "-m quorate.cli"), ("python3", "")):
         path = directory / name
         path.write_text(f'#!/bin/sh\nexec {sys.executable} {words} "$@"\n')
         path.chmod(0o755)

@@ -20,8 +20,8 @@ from agent.metrics_hooks import SilentProbe
 from master.config import MasterConfig
 from master.master import Master
 from rlog.local_log import LocalLog, LocalLogConfig
+from rlog.storage.data_dir import RoomWatch
 from rlog.storage.integrity.verify import examine
-from rlog.store.room import RoomWatch
 from tests.simulation.cluster.machines import Machine, SimulatedContainerizer
 from tests.simulation.engine.loop import Process, VirtualLoop
 

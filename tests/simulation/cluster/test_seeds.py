@@ -12,7 +12,7 @@ import pytest
 from tests.simulation.cluster.mutations import MUTATIONS
 from tests.simulation.engine.disks import MEMORY
 
-ROOT = Path(__file__).parents[2]
+ROOT = Path(__file__).parents[3]
 SEEDS = {"cluster": 60, "keeping": 12}
 SEEN = {  # that the seeds must have brought about, at least once
     "cluster": (

@@ -16,11 +16,11 @@ from rlog.raft.base import Network, Role
 from rlog.raft.membership import Configuration
 from rlog.raft.node import Raft
 from rlog.snapshots.snapshotter import SnapshotTaking
+from rlog.storage.data_dir import LOOK_S
 from rlog.storage.integrity.quarantine import prepare
 from rlog.storage.integrity.verify import examine
 from rlog.storage.lmdb_store import Store
 from rlog.storage.log_buffer import Job
-from rlog.store.room import LOOK_S
 from rlog.transport import check_message
 from tests.simulation.engine.power import Disk
 from tests.simulation.raft.agenda import Agenda

@@ -20,7 +20,7 @@ def quorate(*arguments: str, home: Path | None = None) -> subprocess.CompletedPr
     kept = {key: value for key, value in os.environ.items() if not key.startswith("QUORATE_")}
     environment = {**kept, "COLUMNS": "80", "HOME": str(home or "/nowhere")}
     return subprocess.run(
-        [sys.executable, "-m", "master.ctl", *arguments],
+        [sys.executable, "-m", "quorate.cli", *arguments],
         capture_output=True,
         text=True,
         env=environment,

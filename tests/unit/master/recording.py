@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from master.codec import decode_batch
-from master.core import versions
+from master.core import snapshot
 from master.core.machine import Machine
 from master.core.snapshot import dump
 from master.core.state import State
@@ -78,7 +78,7 @@ def record() -> None:
         "log": [entry.hex() for entry in log],
         "snapshot": {"entries": count, "content": snapshots[count].hex()},
     }
-    path = DIRECTORY / f"{versions.VERSION}.json"
+    path = DIRECTORY / f"{snapshot.VERSION}.json"
     path.write_text(f"{json.dumps(content, indent=1)}\n")
 
 

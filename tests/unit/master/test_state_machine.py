@@ -3,7 +3,7 @@
 import pytest
 
 from master.codec import encode_batch
-from master.core import versions
+from master.core import snapshot as versions
 from master.core.events import AgentUnreachable, Batch, WeightSet
 from master.core.reasons import Reason
 from master.core.roles.weights import SetWeight

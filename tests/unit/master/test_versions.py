@@ -4,7 +4,7 @@ from typing import get_args
 
 import pytest
 
-from master.core import invariants, versions
+from master.core import invariants, snapshot
 from master.core.events import Event
 from master.core.snapshot import digest, load
 from tests.unit.master.recording import DIRECTORY, RELEASED, fold, made_of, recorded, schema
@@ -14,8 +14,8 @@ VERSIONS = sorted(int(path.stem) for path in DIRECTORY.glob("*.json"))
 
 def test_every_version_is_recorded() -> None:
     """`python -m tests.unit.master.recording` does it."""
-    assert list(range(1, versions.VERSION + 1)) == VERSIONS
-    assert RELEASED <= versions.VERSION
+    assert list(range(1, snapshot.VERSION + 1)) == VERSIONS
+    assert RELEASED <= snapshot.VERSION
 
 
 @pytest.mark.parametrize("version", VERSIONS)
@@ -47,7 +47,7 @@ def unsaid(released: dict[str, list[str]]) -> list[str]:
     return [
         event.__name__
         for event in get_args(Event)
-        if event not in versions.SINCE
+        if event not in snapshot.SINCE
         and any(released.get(noun) != now for noun, now in made_of(event.__name__).items())
     ]
 

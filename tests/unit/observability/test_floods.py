@@ -3,7 +3,7 @@
 import structlog
 from structlog.testing import CapturingLogger
 
-from observability.floods import A_SECOND, AT_ONCE_MAX, Dam
+from observability.logs import A_SECOND, AT_ONCE_MAX, Dam
 
 
 def test_flood_becomes_lines_with_counts() -> None:

@@ -2,10 +2,13 @@
 
 import asyncio
 import sys
+from collections.abc import Awaitable, Callable, Coroutine, Iterable
 from dataclasses import dataclass, replace
 from time import monotonic
+from typing import Any
 
-from master.ctl.agents.insisting import change, check_need, insist
+import typer
+
 from protocol.messages.operator import (
     ActivateAgent,
     AgentView,
@@ -19,7 +22,9 @@ from protocol.messages.operator import (
     ListTasks,
     ListVolumes,
     OfferView,
+    OperatorMessage,
     ReservationView,
+    ShowNeed,
     TaskView,
     VolumeView,
 )
@@ -30,7 +35,50 @@ from protocol.support.text import count_of
 from protocol.transport.operator_client import OperatorClient
 from quorate.cli.client import ask, ask_for_list, ask_over, connect, list_all, now_ns, run
 from quorate.cli.output.tables import format_age
-from quorate.cli.target import CommandError, Target
+from quorate.cli.target import CommandError, RefusedError, Target
+
+COSTLY = "AGENTS_NEEDED", "VOLUMES_LOST"
+
+
+def insist(act: Callable[[bool], Coroutine[Any, Any, None]], *, is_forced: bool) -> None:
+    """Act, by force or not; if masters refuse what costs too much, ask who sits there.
+
+    Raises: CommandError, also for such a refusal when nobody can be asked; Abort for a no.
+    """
+    try:
+        run(act(is_forced))
+    except RefusedError as error:
+        if error.reason not in COSTLY or not sys.stdin.isatty():
+            raise
+        sys.stderr.write(f"{error}\n")
+        typer.confirm("do it all the same?", abort=True, err=True)
+        run(act(True))
+
+
+async def change(
+    client: OperatorClient, question: OperatorMessage, tell_plan: Callable[[], Awaitable[None]]
+) -> None:
+    """Ask for a change; where it is refused since it costs too much, tell all that it would do.
+
+    Raises: CommandError.
+    """
+    try:
+        await ask_over(client, question, Done)
+    except RefusedError as error:
+        if error.reason in COSTLY:
+            await tell_plan()
+        raise
+
+
+async def check_need(
+    client: OperatorClient, agents: Iterable[str], start_ns: int = 0, end_ns: int = 0
+) -> None:
+    """Raises: CommandError if these agents would not be given up without force."""
+    question = ShowNeed(agents=tuple(agents), start_ns=start_ns, end_ns=end_ns)
+    done = await ask_over(client, question, Done)
+    if done.text:
+        raise CommandError(f"{done.text}; it would be refused without --force")
+
 
 SECOND_NS = 1_000_000_000
 POLL_S = 0.5

@@ -3,12 +3,11 @@
 import sys
 from dataclasses import dataclass, replace
 
-from master.ctl.agents.insisting import change, check_need, insist
 from protocol.messages.operator import ListOffers, ListTasks, OfferView, ScheduleWindow
 from protocol.support.text import count_of
 from protocol.transport.operator_client import OperatorClient
 from quorate.cli.client import connect, list_all, now_ns
-from quorate.cli.commands.agent.drain import find_agent, print_some
+from quorate.cli.commands.agent.drain import change, check_need, find_agent, insist, print_some
 from quorate.cli.output.durations import SECOND_NS, parse_duration, parse_start
 from quorate.cli.output.tables import format_age
 from quorate.cli.target import Target

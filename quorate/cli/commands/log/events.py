@@ -7,9 +7,8 @@ from collections.abc import AsyncIterator, Iterator
 from dataclasses import dataclass
 from typing import Any
 
-from master.ctl.log.plain import plain
 from quorate.cli.client import connect, run
-from quorate.cli.commands.log.format import Told, lines_of, tell
+from quorate.cli.commands.log.format import Told, lines_of, plain, tell
 from quorate.cli.commands.log.log_types import Kind, kind_of_contents
 from quorate.cli.commands.log.remote_reader import Bounds, Compacted, EntryReader
 from quorate.cli.commands.log.sources import read_snapshot

@@ -6,9 +6,8 @@ import sys
 from itertools import islice
 from typing import IO, Any
 
-from master.ctl.log.plain import plain
 from protocol.errors import Fault, NewerLog
-from quorate.cli.commands.log.format import lines_of
+from quorate.cli.commands.log.format import lines_of, plain
 from quorate.cli.commands.log.log_types import kind_of_archive
 from quorate.cli.commands.log.replay import Replay, open_masters_log
 from quorate.cli.output.progress import progress

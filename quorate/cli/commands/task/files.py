@@ -8,7 +8,6 @@ from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
-from master.ctl.log.plain import plain
 from protocol.messages.operator import FileChunk, FileList, FileView, ListFiles, ReadFile, TaskView
 from protocol.model.file_chunks import Pieces
 from protocol.support.tables import Column, open_console, tabulate
@@ -16,6 +15,7 @@ from protocol.support.text import escape
 from protocol.transport.operator_client import OperatorClient
 from quorate.cli.client import ask_over, connect, identify, now_ns, run
 from quorate.cli.commands.actions import find_contained
+from quorate.cli.commands.log.format import plain
 from quorate.cli.output.tables import format_age, size
 from quorate.cli.target import CommandError, RefusedError, Target
 

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from agent.containerizer.container import describe_exit, describe_loss, measure_process
 from agent.containerizer.linux.processes import (
     find_descendants,
     find_session,
@@ -19,7 +20,6 @@ from agent.containerizer.linux.processes import (
     read_start_ticks,
     send_signal,
 )
-from agent.containerizer.outcome import describe_exit, describe_loss, measure_process
 from agent.containerizer.runtime_dir import ExitRecord
 from agent.containerizer.supervisor.child_exec import explain_exec
 
@@ -137,7 +137,7 @@ def test_out_of_memory_at_the_least_limit_says_that_it_is_that() -> None:
 
 
 def test_launcher_imports_only_the_standard_library_and_its_siblings() -> None:
-    root = Path(__file__).parents[3]
+    root = Path(__file__).parents[4]
     code = f"""
 import sys
 sys.path.append({str(root)!r})

@@ -2,9 +2,8 @@
 
 from dataclasses import replace
 
-from agent.core.deadlines import due
+from agent.core.deadlines import NoteMasters, due
 from agent.core.effects import KillContainer
-from agent.core.fences import NoteMasters
 from agent.core.status_updates import Tick
 from agent.core.tasks import AcceptLaunch, ContainerEnded, ContainerStarted
 from protocol.messages.values import TaskReason, TaskState

@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 from agent.core.effects import KillContainer
-from agent.core.fitting import MakeRoom, describe_misfits, find_misfits
+from agent.core.recovery import MakeRoom, describe_misfits, find_misfits
 from agent.core.resizes import ContainerResized
 from agent.core.tasks import AcceptLaunch, ContainerStarted
 from protocol.messages.values import TaskReason, TaskState

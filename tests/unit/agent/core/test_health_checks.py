@@ -8,8 +8,8 @@ import pytest
 from agent.core.deadlines import due
 from agent.core.effects import AskTask, KillContainer
 from agent.core.health_checks import PENDING_MAX, CheckAnswered
+from agent.core.state import ANSWER_NS_MAX, INTERVAL_NS, TIMEOUT_NS
 from agent.core.status_updates import TakeOver, Tick
-from agent.core.tallies import ANSWER_NS_MAX, INTERVAL_NS, TIMEOUT_NS
 from agent.core.tasks import AcceptLaunch, ContainerEnded, ContainerStarted
 from protocol.messages.values import Check, CheckKind, TaskReason, TaskState, Verdict
 from protocol.support.decision import Refused

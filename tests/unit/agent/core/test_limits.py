@@ -1,7 +1,7 @@
 """Who uses more than it may is ended at once, and hears why."""
 
 from agent.core.effects import KillContainer
-from agent.core.limits import AT_ONCE_NS, LimitExceeded
+from agent.core.kills import AT_ONCE_NS, LimitExceeded
 from agent.core.tasks import ContainerEnded
 from protocol.messages.values import TaskReason, TaskState
 from tests.unit.agent.core.lives import Life

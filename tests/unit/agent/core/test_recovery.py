@@ -1,8 +1,8 @@
 """What an agent makes of its containers after it was away."""
 
 from agent.core.effects import DestroyContainer, KillContainer, StartContainer
-from agent.core.reasons import Reason
 from agent.core.recovery import NameAgent, Recover
+from agent.core.state import Reason
 from agent.core.tasks import ContainerEnded, ContainerStarted
 from protocol.messages.values import TaskReason, TaskState
 from protocol.support.decision import Refused

@@ -1,6 +1,6 @@
 """Squeezes: told in the stream of statuses, and never so often that they fill it."""
 
-from agent.core.squeezes import PENDING_MAX, TaskSqueezed
+from agent.core.status_updates import PENDING_MAX, TaskSqueezed
 from agent.core.tasks import ContainerEnded
 from protocol.messages.values import TaskReason, TaskState
 from tests.unit.agent.core.lives import Life

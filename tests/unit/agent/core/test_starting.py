@@ -1,8 +1,7 @@
 """Whoever waits for a task hears how far it is, until it runs."""
 
-from agent.core.reasons import Reason
-from agent.core.starting import Progressed
-from agent.core.tasks import ContainerStarted
+from agent.core.state import Reason
+from agent.core.tasks import ContainerStarted, Progressed
 from protocol.messages.values import TaskState
 from protocol.support.decision import Refused
 from tests.unit.agent.core.lives import Life

@@ -1,7 +1,7 @@
 """Statuses wait for their acknowledgement, and only for that."""
 
 from agent.core.effects import KillContainer, SendStatuses
-from agent.core.reasons import Reason
+from agent.core.state import Reason
 from agent.core.status_updates import RETRY_NS, Tick, due
 from agent.core.tasks import ContainerEnded, LaunchFailed
 from protocol.messages.values import TaskReason, TaskState

@@ -4,7 +4,7 @@ import pytest
 
 from agent.core.effects import DestroyContainer, KillContainer, SendStatuses, StartContainer
 from agent.core.kills import GRACE_NS_MAX, EndAll
-from agent.core.reasons import Reason
+from agent.core.state import Reason
 from agent.core.tasks import AcceptLaunch, ContainerEnded, LaunchFailed
 from protocol.messages.values import TaskReason, TaskState, TaskStatus
 from protocol.support.decision import Refused

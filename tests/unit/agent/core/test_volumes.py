@@ -7,8 +7,8 @@ from hypothesis import strategies as st
 
 from agent.core.effects import MakeVolume, SendReports, StartContainer, WipeVolume
 from agent.core.machine import Command
-from agent.core.reasons import Reason
 from agent.core.recovery import Recover
+from agent.core.state import Reason
 from agent.core.status_updates import TellTasks, decide_tell
 from agent.core.tasks import AcceptLaunch, ContainerEnded
 from agent.core.volumes import (

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from agent.containerizer.native import NativeContainerizer
-from agent.core.records import TaskRecord
+from agent.core.state import TaskRecord
 from agent.core.tasks import AcceptLaunch, ContainerStarted
 from agent.metrics_hooks import SilentProbe
 from agent.tasks.health_checks import Prober

@@ -1,6 +1,6 @@
 """Slack: what tasks hold above what they use, found with care."""
 
-from agent.core.records import TaskRecord
+from agent.core.state import TaskRecord
 from agent.usage.estimator import SAMPLES_MIN, ByUsage, Fixed
 from agent.usage.series import Series
 from protocol.messages.values import ContainerUsage, TaskDescription, TaskStatus

@@ -4,8 +4,7 @@ import asyncio
 from types import SimpleNamespace
 from typing import Any
 
-from agent.core.records import TaskRecord
-from agent.core.state import State
+from agent.core.state import State, TaskRecord
 from agent.metrics_hooks import SilentProbe
 from agent.paths import Paths
 from agent.usage.series import SECOND_NS, Series

@@ -17,7 +17,7 @@ def test_generated_files_are_up_to_date_and_say_whence_they_come() -> None:
 
 
 def test_every_schema_has_its_target() -> None:
-    packages = ("protocol", "rlog", "master", "agent", "schedulers", "observability")
+    packages = ("quorate", "protocol", "rlog", "master", "agent", "schedulers", "observability")
     found = {
         str(file.relative_to(loader.ROOT))
         for package in packages

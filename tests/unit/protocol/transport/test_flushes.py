@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from protocol.flushes import Flushes
+from protocol.transport.sender import Flushes
 from tests.unit.rlog.virtual_loop import VirtualLoop
 
 

@@ -23,44 +23,44 @@ from tests.unit.rlog.pysyncobj_defects.member import ELECTION_S, Clock, StockMem
 
 OURS = {
     "test_nothing_is_fsynced": (
-        "test_raft:test_acknowledgement_leaves_only_when_entries_are_on_disk",
-        "test_raft_elections:test_vote_leaves_only_when_it_is_on_disk",
+        "raft.test_node:test_acknowledgement_leaves_only_when_entries_are_on_disk",
+        "raft.test_raft_elections:test_vote_leaves_only_when_it_is_on_disk",
     ),
     "test_bytes_from_the_wire_are_run": (
-        "test_replica:test_message_that_no_member_would_send_is_refused",
+        "test_replicated_log:test_message_that_no_member_would_send_is_refused",
     ),
     "test_repeated_entries_take_back_acknowledged_ones": (
-        "test_raft:test_shorter_copy_takes_back_nothing",
+        "raft.test_node:test_shorter_copy_takes_back_nothing",
     ),
     "test_acknowledgement_of_an_older_term_commits": (
-        "test_raft:test_acknowledgement_of_an_older_term_commits_nothing",
+        "raft.test_node:test_acknowledgement_of_an_older_term_commits_nothing",
     ),
     "test_one_voter_elects_by_answering_twice": (
-        "test_raft_elections:test_votes_are_collected_not_counted",
+        "raft.test_raft_elections:test_votes_are_collected_not_counted",
     ),
     "test_first_chunk_of_a_snapshot_commits_what_nobody_verified": (
-        "test_raft_snapshots:test_first_chunk_of_a_snapshot_commits_nothing",
+        "raft.test_raft_snapshots:test_first_chunk_of_a_snapshot_commits_nothing",
     ),
     "test_snapshot_that_cannot_be_loaded_is_acknowledged": (
-        "test_raft_snapshots:test_damaged_snapshot_is_not_acknowledged",
+        "raft.test_raft_snapshots:test_damaged_snapshot_is_not_acknowledged",
     ),
     "test_two_changes_of_members_are_in_flight": (
-        "test_raft_members:test_only_one_change_of_members_at_a_time",
+        "raft.test_raft_members:test_only_one_change_of_members_at_a_time",
     ),
     "test_restart_forgets_the_newest_members": (
-        "test_raft_members:test_restart_remembers_members_that_are_not_committed",
+        "raft.test_raft_members:test_restart_remembers_members_that_are_not_committed",
     ),
     "test_callback_that_raises_applies_its_command_again": (
         "test_turns:test_callback_of_a_read_that_raises_harms_nobody",
         "test_loop_faults:test_loop_survives_a_failing_perform_and_a_failing_callback",
     ),
     "test_command_that_raises_stops_the_replica_for_ever": (
-        "test_replica:test_reader_that_raises_stops_the_log",
+        "test_replicated_log:test_reader_that_raises_stops_the_log",
         "test_loop_faults:test_loop_keeps_a_failing_apply_out_of_the_log",
     ),
     "test_isolated_leader_leads_on": (
-        "test_raft:test_isolated_leader_answers_no_read_and_stops_leading",
-        "test_raft_elections:test_pre_vote_disturbs_no_leader",
+        "raft.test_node:test_isolated_leader_answers_no_read_and_stops_leading",
+        "raft.test_raft_elections:test_pre_vote_disturbs_no_leader",
     ),
     "test_answer_to_an_earlier_process_acknowledges_another_command": (
         "client.test_asking:"
@@ -70,11 +70,11 @@ OURS = {
         "test_store:test_compaction_drops_entries_bit_by_bit",
     ),
     "test_long_conflicting_tail_is_never_caught_up": (
-        "test_raft:test_long_conflicting_tail_is_caught_up",
+        "raft.test_node:test_long_conflicting_tail_is_caught_up",
     ),
-    "test_big_entry_is_cut_short": ("test_raft:test_big_payload_travels_whole",),
+    "test_big_entry_is_cut_short": ("raft.test_node:test_big_payload_travels_whole",),
     "test_import_takes_a_function_from_everybody": (
-        "test_raft:test_import_leaves_addresses_readable",
+        "raft.test_node:test_import_leaves_addresses_readable",
     ),
 }
 

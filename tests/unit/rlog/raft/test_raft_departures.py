@@ -7,7 +7,7 @@ import pytest
 
 from rlog.messages import RequestVote, Vote
 from rlog.raft.base import Role
-from rlog.raft.departures import PATIENCE
+from rlog.raft.membership import PATIENCE
 from tests.unit.rlog.raft.harness import BenchMember, RaftBench, beat
 
 

@@ -4,7 +4,7 @@ import pytest
 
 from protocol.messages.values import HostPath, Isolation, ProcessLimit
 from schedulers.run.errors import JobError
-from schedulers.run.isolation import UNLIMITED, IsolationOptions, make_isolation
+from schedulers.run.task_flags import UNLIMITED, IsolationOptions, make_isolation
 
 
 def test_options_are_read_as_people_write_them() -> None:

@@ -2,8 +2,8 @@
 
 import pytest
 
-from protocol.checks import describe_check
 from protocol.messages.values import Uri, Variable
+from protocol.model.task import describe_check
 from protocol.resources import parse_resources
 from schedulers.matching import Placement
 from schedulers.run.errors import JobError

@@ -5,7 +5,7 @@ import pytest
 from protocol.messages.values import Network, PublishedPort
 from schedulers.run.errors import JobError
 from schedulers.run.job import JobOptions, make_job
-from schedulers.run.network import make_container
+from schedulers.run.task_flags import make_container
 
 
 def test_who_publishes_has_a_network_of_its_own_and_as_many_ports() -> None:

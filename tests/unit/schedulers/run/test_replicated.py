@@ -25,8 +25,7 @@ from schedulers import Framework
 from schedulers.run.errors import JobError
 from schedulers.run.job import Job, JobOptions, make_job, make_member
 from schedulers.run.progress import Screen
-from schedulers.run.runner import RunOptions
-from schedulers.run.ways import keep_job
+from schedulers.run.runner import RunOptions, keep_job
 from tests.unit.schedulers.fake_master import FakeMaster
 
 SPACE = "run/nightly"

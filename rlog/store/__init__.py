@@ -1,1 +1,0 @@
-"""What a member has on its disk: the journal in LMDB, checked wherever it is read."""
