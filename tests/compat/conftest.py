@@ -1,0 +1,35 @@
+"""Runs each test that takes `release` once for every recorded release."""
+
+import fcntl
+import os
+import tarfile
+import tempfile
+from pathlib import Path
+
+import pytest
+
+from . import RELEASES
+from .deployment import Deployment
+
+
+@pytest.fixture(scope="module", params=RELEASES, ids=lambda path: path.name)
+def release(request):
+    return request.param
+
+
+@pytest.fixture
+def data(release, tmp_path):
+    """A directory with a fresh copy of the release's data; see `record_data.py`."""
+    with tarfile.open(release / "data.tar.xz") as tar:
+        tar.extraction_filter = getattr(tarfile, "data_filter", None)  # new in Python 3.11.4
+        tar.extractall(tmp_path)
+    return tmp_path
+
+
+@pytest.fixture
+def deployment(data):
+    """Starts daemons on `data`. Their addresses are fixed, so concurrent tests take turns."""
+    with Path(tempfile.gettempdir(), f"quorate-compat-{os.getuid()}.lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        with Deployment(data) as started:
+            yield started

@@ -1,0 +1,108 @@
+"""Runs a master, an agent, a standalone log and `quorate` commands in one directory."""
+
+import json
+import os
+import socket
+import subprocess
+import sys
+import time
+from contextlib import ExitStack
+
+# A member's address is part of its data, so recorded data must be served at the same address.
+ADDRESSES = {"master": "127.0.14.1:7000", "rlog": "127.0.14.1:7100"}
+CREDENTIALS = "ops secret-for-compatibility-tests\n"
+TIMEOUT_S = 120
+
+
+class Deployment(ExitStack):
+    """Owns the processes that it starts, and stops them on exit."""
+
+    def __init__(self, directory):
+        super().__init__()
+        self.directory = directory
+        credentials = directory / "credentials"
+        credentials.touch(0o600)
+        credentials.write_text(CREDENTIALS)
+        self.environment = {
+            **{name: value for name, value in os.environ.items() if "QUORATE_" not in name},
+            "QUORATE_MASTERS": ADDRESSES["master"],
+            "QUORATE_CREDENTIALS": str(credentials),
+            "PYTHONUNBUFFERED": "1",
+            "TZ": "UTC",
+        }
+
+    def start(self, name, *arguments, **variables):
+        """Start Python with these arguments. Its output goes to the file NAME.out."""
+        with (self.directory / f"{name}.out").open("w") as output:
+            process = subprocess.Popen(
+                [sys.executable, "-P", *arguments],
+                cwd=self.directory,
+                env=self.environment | variables,
+                stdin=subprocess.DEVNULL,
+                stdout=output,
+                stderr=output,
+            )
+        self.callback(process.wait, TIMEOUT_S)
+        self.callback(process.terminate)
+        return process
+
+    def start_member(self, daemon):
+        """Start `master` or `rlog` on the data directory of the same name."""
+        flags = ["--listen", ADDRESSES[daemon], "--data-dir", daemon]
+        process = self.start(daemon, "-m", daemon, *flags, "--credentials", "credentials")
+        self.wait_until(lambda: process.poll() is not None or _is_listening(ADDRESSES[daemon]))
+        assert process.poll() is None, self.output(daemon)
+        return process
+
+    def start_agent(self, program=("-m", "agent")):
+        return self.start(
+            "agent",
+            *program,
+            *("--masters", ADDRESSES["master"], "--credentials", "credentials"),
+            *("--work-dir", "agent", "--listen", "127.0.0.1:0", "--hostname", "node1"),
+            *("--backend", "process"),
+            *("--resources", "cpus:8;mem:4GiB;disk:1GiB;ports:[31000-31099]"),
+            *("--attributes", "rack:r1;zone:a", "--reserved", "static=cpus:1"),
+        )
+
+    def run(self, *arguments):
+        """Run Python with these arguments, and return its output once it has succeeded."""
+        result = subprocess.run(
+            [sys.executable, "-P", *arguments],
+            cwd=self.directory,
+            env=self.environment,
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            timeout=TIMEOUT_S,
+        )
+        assert result.returncode == 0, f"{arguments}: {result.stdout}{result.stderr}"
+        return result.stdout
+
+    def quorate(self, command, *arguments):
+        return self.run("-m", "master.ctl", *command.split(), *arguments)
+
+    def query(self, command):
+        """Return the JSON values that a command prints, as one document or one on each line."""
+        text = self.quorate(command)
+        try:
+            return json.loads(text)
+        except json.JSONDecodeError:
+            return [json.loads(line) for line in text.splitlines()]
+
+    def output(self, name):
+        return (self.directory / f"{name}.out").read_text()
+
+    def wait_until(self, condition):
+        deadline_s = time.monotonic() + TIMEOUT_S
+        while not condition():
+            if time.monotonic() > deadline_s:
+                outputs = {path.name: path.read_text() for path in self.directory.glob("*.out")}
+                raise TimeoutError(f"the condition never held; process output: {outputs}")
+            time.sleep(0.05)
+
+
+def _is_listening(address):
+    host, _, port = address.partition(":")
+    with socket.socket() as probe:
+        return probe.connect_ex((host, int(port))) == 0

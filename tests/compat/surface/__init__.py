@@ -1,0 +1,1 @@
+"""Describes the public surface of the installed Quorate, whichever release that is."""
