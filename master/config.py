@@ -1,4 +1,4 @@
-"""What an operator may set of a master: one TOML file, flags, and `--set key=value`."""
+"""The master's configuration, read from a TOML file, flags and `--set key=value`."""
 
 from collections.abc import Mapping, Sequence
 from typing import Annotated, ClassVar, Literal
@@ -16,25 +16,44 @@ Fraction = Annotated[float, msgspec.Meta(ge=0, le=1)]
 
 
 class MasterConfig(MemberConfig, frozen=True, forbid_unknown_fields=True, kw_only=True):
-    """One master's settings. Addresses are `host:port`."""
+    """The settings of one master. Addresses have the form `host:port`."""
 
     NOUN: ClassVar[str] = "master"
     LOG_VERSION: ClassVar[int] = snapshot.VERSION
     RISK: ClassVar[str] = "start and kill tasks"
 
+    # Directory that holds this master's copy of the replicated log and its snapshots.
     data_dir: str = "/var/lib/quorate/master"
-    agent_timeout_s: Seconds = 10.0  # silence after which an agent counts as unreachable
-    absent_fraction_max: Fraction = 0.33  # of all, or a zone; if more go at once none is given up
-    removals_per_min: Count = 60  # agents that are given up, in the long run
-    zone_attribute: str = "zone"  # of agents: names where each is
-    region: str = ""  # of the masters; agents of others are for frameworks that know of regions
-    sorter: Literal["drf", "random"] = "drf"  # who is offered first: who has least, or chance
-    fairness_excludes: tuple[str, ...] = ()  # resources that count for nobody's share
-    scarce_resources: tuple[str, ...] = ()  # agents with one are offered only to who asks for it
-    offer_timeout_s: Seconds = 60.0  # age at which an unanswered offer is taken back
-    offer_yield_s: Seconds = 2.0  # and at which it is when somebody else asked for what is in it
-    offer_turn_s: Seconds = 10.0  # or when somebody else is offered nothing
-    reclaim_grace_s: Seconds = 10.0  # from asking a task back to killing it
+    # Seconds that an agent may be disconnected before the master marks it unreachable.
+    agent_timeout_s: Seconds = 10.0
+    # Largest fraction of the agents, in the cluster or in one zone, that may be disconnected at
+    # once. Above it the mass-failure guard trips, and no agent there is marked unreachable.
+    absent_fraction_max: Fraction = 0.33
+    # Sustained limit on the number of agents marked unreachable or removed per minute.
+    removals_per_min: Count = 60
+    # Name of the agent attribute that identifies an agent's zone for the mass-failure guard.
+    zone_attribute: str = "zone"
+    # Region of the masters. An agent whose `region` attribute names another region is offered only
+    # to region-aware frameworks. If empty, all agents count as local.
+    region: str = ""
+    # Order in which roles and frameworks receive offers: "drf" (lowest weighted dominant share
+    # first) or "random" (weighted random order).
+    sorter: Literal["drf", "random"] = "drf"
+    # Names of resources that are ignored when dominant shares are computed.
+    fairness_excludes: tuple[str, ...] = ()
+    # Names of scarce resources, such as gpus. An agent that has one is offered only to frameworks
+    # that request that resource.
+    scarce_resources: tuple[str, ...] = ()
+    # Seconds after which the master rescinds an unanswered offer.
+    offer_timeout_s: Seconds = 60.0
+    # Seconds after which an unanswered, unrequested offer is rescinded if another framework has
+    # requested its resources.
+    offer_yield_s: Seconds = 2.0
+    # Seconds after which an unanswered, unrequested offer is rescinded if another framework that
+    # could use it holds no offers.
+    offer_turn_s: Seconds = 10.0
+    # Seconds between a task's preemption notice and its kill.
+    reclaim_grace_s: Seconds = 10.0
 
     @property
     def agent_timeout_ns(self) -> int:
@@ -56,8 +75,8 @@ class MasterConfig(MemberConfig, frozen=True, forbid_unknown_fields=True, kw_onl
 def load_config(
     path: str = "", flags: Mapping[str, object] | None = None, settings: Sequence[str] = ()
 ) -> MasterConfig:
-    """Return the settings of a file, changed by flags, changed by `key=value` settings.
+    """Load the configuration file, then apply `flags`, then the `key=value` overrides.
 
-    Raises: ConfigError, naming the file, the key and what would be right.
+    Raises: ConfigError, which names the file, the key and the valid values.
     """
     return load_settings(MasterConfig, path, flags or {}, settings).checked()

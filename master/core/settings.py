@@ -1,4 +1,4 @@
-"""What may be tuned of the master's decisions, and how much of each thing it takes on."""
+"""Timeouts, intervals and limits of the master's core."""
 
 from dataclasses import dataclass, field
 
@@ -10,55 +10,109 @@ DAY_NS = 86_400 * SECOND_NS
 
 @dataclass(frozen=True, slots=True)
 class Settings:
-    """Durations and bounds; they may differ between leaders, so `apply` never sees them."""
+    """Parameters of `decide`. They may differ between masters, so `apply` never reads them."""
 
-    agent_timeout_ns: int = 10 * SECOND_NS  # without link, until it counts as unreachable
-    removal_interval_ns: int = SECOND_NS  # between agents that are given up, in the long run
-    removals_burst: int = 20  # of those, at once
-    absent_milli_max: int = 330  # thousandths of all, or a zone; beyond it none is given up
-    absent_min: int = 3  # agents; fewer may always be, unless they are all
-    absence_look_ns: int = 2 * SECOND_NS  # from one look at who is held to the next
-    absence_window_ns: int = 600 * SECOND_NS  # in which agents that went count as going together
-    zone_attribute: str = "zone"  # of agents, names where they are
-    region: str = ""  # of the masters; agents of others are for who knows of regions
-    agent_removal_ns: int = 7 * DAY_NS  # unreachable, until it is forgotten and its tasks are gone
-    framework_grace_ns: int = 60 * SECOND_NS  # to come back to a new leader, at the least
+    # Time that an agent may be disconnected before it is marked unreachable.
+    agent_timeout_ns: int = 10 * SECOND_NS
+    # Average minimum interval between two agents being marked unreachable or removed.
+    removal_interval_ns: int = SECOND_NS
+    # Number of agents that may be marked unreachable or removed in one burst.
+    removals_burst: int = 20
+    # Thousandths of the agents, in the cluster or in one zone, that may be disconnected before the
+    # mass-failure guard trips.
+    absent_milli_max: int = 330
+    # Minimum number of disconnected agents that trips the guard, unless all agents are
+    # disconnected.
+    absent_min: int = 3
+    # Interval at which a tripped mass-failure guard is evaluated again.
+    absence_look_ns: int = 2 * SECOND_NS
+    # Period within which agent failures count as one mass failure.
+    absence_window_ns: int = 600 * SECOND_NS
+    # Name of the agent attribute that identifies an agent's zone.
+    zone_attribute: str = "zone"
+    # Region of the masters. Agents in other regions are offered only to region-aware frameworks.
+    region: str = ""
+    # Time that an agent may be unreachable before it is removed and its tasks are reported GONE.
+    agent_removal_ns: int = 7 * DAY_NS
+    # Minimum time that a framework has to reconnect to a new leader.
+    framework_grace_ns: int = 60 * SECOND_NS
+    # Age at which an unanswered offer is rescinded.
     offer_timeout_ns: int = 60 * SECOND_NS
-    offer_yield_ns: int = 2 * SECOND_NS  # of who never said what it wants, when others did and wait
-    offer_turn_ns: int = 10 * SECOND_NS  # of the same, when others wait that never said it either
-    reclaim_delay_ns: int = 2 * SECOND_NS  # from a request to the first task that is asked back
-    reclaim_look_ns: int = SECOND_NS  # from one task that is asked back to the next
-    reclaim_grace_ns: int = 10 * SECOND_NS  # for its framework to end it in its own way
+    # Age at which an unrequested offer is rescinded if another framework requests its resources.
+    offer_yield_ns: int = 2 * SECOND_NS
+    # Age at which an unrequested offer is rescinded if another framework holds no offers.
+    offer_turn_ns: int = 10 * SECOND_NS
+    # Delay between a resource request and the first preemption on its behalf.
+    reclaim_delay_ns: int = 2 * SECOND_NS
+    # Interval between preemption rounds. Each round makes room for one task.
+    reclaim_look_ns: int = SECOND_NS
+    # Time between a task's preemption notice and its kill.
+    reclaim_grace_ns: int = 10 * SECOND_NS
+    # Duration of a decline filter when the framework specifies none.
     refuse_default_ns: int = 5 * SECOND_NS
+    # Longest decline filter that a framework may specify.
     refuse_max_ns: int = 365 * DAY_NS
+    # Longest failover timeout that a framework may specify.
     failover_max_ns: int = 10 * 365 * DAY_NS
-    grace_max_ns: int = DAY_NS  # a kill that takes longer is no kill
-    allocation_delay_ns: int = SECOND_NS // 200  # gathers a batch of changes into one pass
+    # Longest kill grace period that a caller may specify.
+    grace_max_ns: int = DAY_NS
+    # Delay before an allocation pass, so that one pass handles a batch of changes.
+    allocation_delay_ns: int = SECOND_NS // 200
+    # Interval at which a launch is resent until the agent reports on the task.
     launch_resend_ns: int = 5 * SECOND_NS
+    # Interval at which a kill or a resize is resent until the agent completes it.
     kill_resend_ns: int = 5 * SECOND_NS
+    # Interval at which unacknowledged task and operation updates are resent to a framework.
     update_resend_ns: int = 10 * SECOND_NS
+    # Interval at which a volume change is resent until the agent confirms it.
     volume_resend_ns: int = 5 * SECOND_NS
-    tick_alarms_max: int = 512  # keeps a tick's turn of the loop short
-    tick_events_max: int = 256  # and its entry in the log small; one agent's tasks go together
-    pass_agents_max: int = 1000  # looked at in one allocation pass, about 30 ms
-    sorter: str = "drf"  # or "random": by weight and chance alone
-    fairness_excludes: frozenset[str] = frozenset()  # resources that count for no share
-    scarce_resources: frozenset[str] = frozenset()  # agents with one are for who asks for it
-    pass_withheld_max: int = 64  # kept back by quotas: as long as some are granted, more are
-    request_agents_max: int = 2000  # idle ones, looked at as a request is decided, about 1 ms
-    request_offers_max: int = 64  # made in answer to one, the others by the next passes
-    cpus_min: int = 10  # thousandths; less cannot run anything, so it is not offered
+    # Maximum number of timers fired in one tick. It keeps an event-loop iteration short.
+    tick_alarms_max: int = 512
+    # Number of events after which a tick ends, to keep its log entry small. The events for one
+    # agent's tasks stay together and may exceed it.
+    tick_events_max: int = 256
+    # Maximum number of agents examined in one allocation pass (about 30 ms).
+    pass_agents_max: int = 1000
+    # Order in which roles and frameworks receive offers: "drf" or weighted "random".
+    sorter: str = "drf"
+    # Resources that are ignored when dominant shares are computed.
+    fairness_excludes: frozenset[str] = frozenset()
+    # Resources whose agents are offered only to frameworks that request them.
+    scarce_resources: frozenset[str] = frozenset()
+    # Maximum number of agents withheld by quotas that one pass examines again. Further passes
+    # follow as long as they make offers.
+    pass_withheld_max: int = 64
+    # Maximum number of idle agents examined while a resource request is decided (about 1 ms).
+    request_agents_max: int = 2000
+    # Maximum number of offers made in direct response to a request. Later passes make the rest.
+    request_offers_max: int = 64
+    # Minimum CPU in an offer, in thousandths of a CPU. Less cannot run a task.
+    cpus_min: int = 10
+    # Minimum memory in an offer. Less cannot run a task.
     memory_bytes_min: int = 32 << 20
+    # Maximum number of agents in the cluster.
     agents_max: int = 50_000
-    agent_reservations_max: int = 100  # of one agent; each offer of it may name them all
+    # Maximum number of reservations on one agent. Each offer may list all of them.
+    agent_reservations_max: int = 100
+    # Maximum number of bookings in the cluster.
     bookings_max: int = 1000
-    look_agents_max: int = 200  # looked at in one turn, for what is booked of them
+    # Maximum number of agents whose bookings are updated in one tick.
+    look_agents_max: int = 200
+    # Maximum number of volumes on one agent.
     agent_volumes_max: int = 100
-    framework_operations_max: int = 1000  # pending, or not acknowledged
-    ttl_max_ns: int = 10 * 365 * DAY_NS  # of a reservation
+    # Maximum number of pending or unacknowledged operations of one framework.
+    framework_operations_max: int = 1000
+    # Longest TTL of a reservation. It also bounds a booking's lead time and window.
+    ttl_max_ns: int = 10 * 365 * DAY_NS
+    # Maximum number of frameworks, including removed ones that are still on record.
     frameworks_max: int = 10_000
-    roles_max: int = 10_000  # with a weight of their own
+    # Maximum number of roles with a weight. The same limit applies to quotas and to policies.
+    roles_max: int = 10_000
+    # Maximum number of active or unacknowledged tasks in the cluster.
     tasks_max: int = 500_000
+    # Maximum number of active or unacknowledged tasks of one framework.
     framework_tasks_max: int = 100_000
-    framework_bytes_max: int = 128 << 20  # of its tasks' descriptions: over 1 KiB for each
+    # Maximum total size of one framework's task descriptions. It allows over 1 KiB per task.
+    framework_bytes_max: int = 128 << 20
+    # Limits of the key-value spaces.
     spaces: SpaceLimits = field(default_factory=SpaceLimits)
