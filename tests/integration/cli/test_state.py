@@ -13,7 +13,7 @@ from protocol.credentials import load_credentials
 from schedulers import Framework
 from tests.support.clusters import Cluster, running_cluster, wait_for
 
-PAGE = Path(__file__).parents[3] / "docs" / "keeping-state.md"
+PAGE = Path(__file__).parents[3] / "docs" / "frameworks" / "state.md"
 BYTES_MAX = 64 << 10  # that a principal may keep
 
 
@@ -107,4 +107,4 @@ def test_example_of_the_page_works(cluster: Cluster, capsys: pytest.CaptureFixtu
     assert asyncio.run(names["main"](framework, "two")) > first
     assert "['farewell']" in capsys.readouterr().out
     for _ in range(2):
-        assert asyncio.run(names["note"](framework, b"one", b"two")) == [b"one", b"two"]
+        assert asyncio.run(names["record"](framework, b"one", b"two")) == [b"one", b"two"]

@@ -1,4 +1,4 @@
-"""The executor of docs/executors.md, run by a real agent."""
+"""The executor of docs/frameworks/writing.md, run by a real agent."""
 
 import asyncio
 import io
@@ -15,6 +15,7 @@ import pytest
 import structlog
 
 import protocol
+import quorate
 import schedulers
 from protocol.messages.values import (
     Execution,
@@ -29,9 +30,9 @@ from protocol.resources import parse_resources
 from tests.support.clusters import Cluster, is_alive, running_cluster
 from tests.support.one_shot_scheduler import launched
 
-DOCUMENT = Path(__file__).parents[3] / "docs" / "executors.md"
+DOCUMENT = Path(__file__).parents[3] / "docs" / "frameworks" / "writing.md"
 NEED = parse_resources("cpus:0.1;mem:64MiB")
-WAITING = "wait for a note"
+WAITING = "wait"
 DEAF = """
 import asyncio
 from schedulers.executor import Executor, serve
@@ -48,7 +49,9 @@ serve(Deaf())
 
 @pytest.fixture(scope="module")
 def program() -> str:
-    return str(re.findall(r"```python\n(.*?)```", DOCUMENT.read_text(), re.DOTALL)[0])
+    blocks = re.findall(r"```python\n(.*?)```", DOCUMENT.read_text(), re.DOTALL)
+    [block] = [block for block in blocks if "class WordCounter" in block]
+    return str(block)
 
 
 @pytest.fixture(scope="module")
@@ -64,7 +67,7 @@ def executor(program: str, shelf: Path) -> TaskDescription:
     """
     kit = shelf / "kit.tar"
     with tarfile.open(kit, "w") as archive:
-        for package in (protocol, schedulers, capnp, structlog):
+        for package in (quorate, protocol, schedulers, capnp, structlog):
             folder = Path(str(package.__file__)).parent
             archive.add(folder, folder.name, filter=without_caches)
         for name, text in (("counter.py", program), ("deaf.py", DEAF)):
@@ -130,7 +133,7 @@ def test_executor_runs_tasks_and_outlives_its_agent(
             said = await asyncio.to_thread(cluster.quorate, "logs", "left")
             assert said.stdout == "ready to count\n"
             driver.tell("counter", b"hello")
-            await scheduler.until(lambda now: scheduler.notes == [b"heard hello"])
+            await scheduler.until(lambda now: scheduler.notes == [b"received hello"])
             assert scheduler.newest["left"].state is TaskState.RUNNING
             assert is_alive([pid])
             driver.kill(["counter"])
@@ -138,7 +141,7 @@ def test_executor_runs_tasks_and_outlives_its_agent(
             assert ends(last)["three"] == (TaskState.FINISHED, "3 words")
             assert ends(last)["none"] == (
                 TaskState.FAILED,
-                "ValueError: there is nothing to count",
+                "ValueError: the text is empty",
             )
             assert last["left"].state is TaskState.KILLED
             assert last["left"].reason is TaskReason.KILLED_BY_FRAMEWORK

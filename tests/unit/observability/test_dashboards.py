@@ -9,7 +9,7 @@ from prometheus_client import CollectorRegistry
 
 from observability.dashboards.cluster import cluster_dashboard, expressions
 from observability.metrics.agent import AgentMetrics
-from observability.metrics.cluster import ClusterTotals, Holding, Share
+from observability.metrics.cluster import ClusterTotals, FrameworkAllocation, Share
 from observability.metrics.master import MasterMetrics
 from protocol.messages.agent import FrameworkUsage
 
@@ -25,7 +25,7 @@ TOTALS = ClusterTotals(
     agents={"connected": 1},
     frameworks={"connected": 1},
     shares=(Share("web", 2000, 375_000, {"cpus": 1500}),),
-    holdings=(Holding("shop", {"cpus": 1500}),),
+    allocations=(FrameworkAllocation("shop", {"cpus": 1500}),),
     offers_outstanding=1,
 )
 
@@ -66,7 +66,7 @@ def test_alerts_query_metrics_that_exist(known: set[str]) -> None:
 
 
 def test_handbook_names_metrics_that_exist(known: set[str]) -> None:
-    text = (ROOT / "docs/operations.md").read_text()
+    text = (ROOT / "docs/operations/monitoring.md").read_text()
     assert set(NAME.findall(text)) - known == set()
 
 

@@ -1,4 +1,4 @@
-"""The framework of docs/first-framework.md: it is short, its types are right, and it works."""
+"""The first scheduler in docs/frameworks/writing.md is short, passes mypy and works."""
 
 import asyncio
 import re
@@ -16,12 +16,13 @@ from protocol.messages.values import TaskState, TaskStatus
 from schedulers import Driver, Framework
 from tests.unit.schedulers.fake_master import FakeMaster
 
-DOCUMENT = Path(__file__).parents[3] / "docs" / "first-framework.md"
+DOCUMENT = Path(__file__).parents[3] / "docs" / "frameworks" / "writing.md"
 
 
 @pytest.fixture(scope="module")
 def program() -> str:
-    [block] = re.findall(r"```python\n(.*?)```", DOCUMENT.read_text(), re.DOTALL)
+    blocks = re.findall(r"```python\n(.*?)```", DOCUMENT.read_text(), re.DOTALL)
+    [block] = [block for block in blocks if "class KeepRunning" in block]
     return str(block)
 
 

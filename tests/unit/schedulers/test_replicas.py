@@ -1,4 +1,4 @@
-"""The scheduler with replicas of docs/keeping-state.md: each launches what none did before."""
+"""Replicas of the scheduler in docs/frameworks/state.md launch each job exactly once."""
 
 import asyncio
 import re
@@ -12,7 +12,7 @@ from protocol.messages.values import TaskState
 from schedulers import Framework
 from tests.unit.schedulers.fake_master import FakeMaster
 
-PAGE = Path(__file__).parents[3] / "docs" / "keeping-state.md"
+PAGE = Path(__file__).parents[3] / "docs" / "frameworks" / "state.md"
 JOBS = ("a", "b", "c")
 
 

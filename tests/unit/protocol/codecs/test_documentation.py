@@ -6,7 +6,7 @@ from protocol.codecs import loader
 from protocol.codegen.reflection import Noun
 from tests.unit.protocol.codecs.strategies import ROOTS
 
-PAGE = (loader.ROOT / "docs" / "protocol.md").read_text()
+PAGE = (loader.ROOT / "docs" / "reference" / "protocol.md").read_text()
 DOCUMENTED = {"AgentMessage", "FrameworkMessage", "OperatorMessage", "RaftMessage"}
 
 

@@ -20,7 +20,7 @@ def test_file_has_some_times_the_size_of_a_small_state(tmp_path: Path) -> None:
     for _ in range(20 * PERIOD_BYTES // ENTRY_BYTES):
         alone.work()
         alone.raft.append(bytes(ENTRY_BYTES))
-    # docs/masters.md, Disk space: twenty periods of four states, and three snapshots
+    # docs/operations/masters.md, Disk space: twenty periods of four states, and three snapshots
     assert alone.store.used_bytes < (20 * 4 + 3) * STATE_BYTES
     bench.close()
 
