@@ -1,4 +1,7 @@
-"""Agent: one machine's part of the cluster, assembled; needs a running loop and nothing global."""
+"""Assembles the agent's components and runs its startup, recovery and shutdown.
+
+An `Agent` needs a running event loop and uses no global state.
+"""
 
 import asyncio
 import os
@@ -20,7 +23,7 @@ from agent.containerizer.host_features import name_tree
 from agent.containerizer.interface import Containerizer, Exited
 from agent.containerizer.linux.processes import read_start_ticks
 from agent.containerizer.network.network import Network
-from agent.containerizer.supervisor.log_trim import PAUSE_S_MAX, Trimmer
+from agent.containerizer.supervisor.log_trim import PAUSE_S_MAX, LogTrimmer
 from agent.core.kills import ShareFates
 from agent.core.recovery import MakeRoom, NameAgent, Recover, describe_misfits, find_misfits
 from agent.core.state import State
@@ -41,7 +44,7 @@ from agent.usage.oversubscription import Lending, choose_estimator
 from agent.usage.series import Series
 from agent.usage.statistics import Statistics
 from protocol.credentials import Credentials, load_credentials
-from protocol.errors import Broken, Fault
+from protocol.errors import Broken, QuorateError
 from protocol.messages.agent import RegisterAgent
 from protocol.messages.link import LinkRole
 from protocol.model.task_permissions import ALLOWS
@@ -49,7 +52,7 @@ from protocol.resources import Resources, parse_resources
 from protocol.security.handshake import LinkIdentity
 from protocol.support.decision import Refused
 from protocol.support.fd_limit import bound_connections
-from protocol.transport.reconnecting_client import LinkPace
+from protocol.transport.reconnecting_client import ConnectionTimeouts
 from protocol.transport.server import Server, ServerConfig
 from rlog.apply.loop import Loop
 from rlog.log import Log
@@ -59,31 +62,32 @@ log = structlog.get_logger()
 POLL_S = 0.05
 
 
-class TooLittle(Fault):
-    """The agent is to lend less than its tasks hold; the text names them."""
+class TooLittle(QuorateError):
+    """The configured resources are smaller than the running tasks' allocations."""
 
 
 async def fit_tasks(loop: CheckpointLoop, resources: Resources, *, is_draining: bool) -> None:
-    """Return once all tasks fit; masters would not take the agent in before.
+    """Wait until all tasks fit into `resources`. The master rejects the registration otherwise.
 
-    Raises: TooLittle when tasks are in the way and shall not be ended.
+    Raises: InsufficientResources if some tasks do not fit and `is_draining` is false.
     """
     misfits = find_misfits(loop.state, resources)
     if not misfits:
         return
     if not is_draining:
         raise TooLittle(describe_misfits(loop.state, resources, misfits))
-    log.warning("tasks are ended that do not fit any more", tasks=len(misfits))
+    log.warning("killing tasks that exceed the agent's resources", tasks=len(misfits))
     await submit(loop, MakeRoom(resources))
-    while find_misfits(loop.state, resources):  # noqa: ASYNC110 – they end elsewhere
+    while find_misfits(loop.state, resources):  # noqa: ASYNC110 - tasks exit asynchronously
         await asyncio.sleep(POLL_S)
 
 
 class Agent:
-    """Starts from its checkpoint, takes its containers back, and serves the leading master.
+    """Recovers from its checkpoint, adopts running containers and serves the leading master.
 
-    `config` must name hostname, boot id, resources and the advertised host: nothing is detected
-    here. `on_broken` is called once when the process must stop; its containers run on.
+    `config` must contain the hostname, boot id, resources and advertised host, because this class
+    detects nothing. `on_broken` is called once if the process must stop. Containers keep running in
+    that case.
     """
 
     def __init__(
@@ -96,7 +100,7 @@ class Agent:
         *,
         probe: AgentProbe,
     ) -> None:
-        self.address = ""  # host:port of the agent's own server, once started
+        self.address = ""  # host:port of the agent's own server, set by `start`
         self.on_broken: Callable[[Broken], None] = lambda error: None
         self.paths = Paths(config.work_dir, config.places)
         self._config = config
@@ -132,13 +136,13 @@ class Agent:
 
     @property
     def state(self) -> State:
-        """The head of the agent's state; for tests and the simulation to look at."""
+        """The agent's head state, for inspection by tests and the simulation."""
         return self._loop.state
 
     async def start(self) -> None:
-        """Recover, then listen and look for the leading master.
+        """Recover, start listening and connect to the leading master.
 
-        Raises: Fault, OSError with a text for the operator.
+        Raises: Fault or OSError, with a message for the operator.
         """
         config = self._config
         await self._open_checkpoint()
@@ -161,7 +165,7 @@ class Agent:
         await self._containerizer.start()
         log.info("containers ready", isolation=",".join(self._containerizer.isolation) or "none")
         for reduction in self._containerizer.reductions:
-            log.warning("containers are less isolated", reduction=reduction)
+            log.warning("container isolation is reduced", reduction=reduction)
         self._starter.open()
         await self._recover_network()
         await self._recover(statistics)
@@ -196,7 +200,7 @@ class Agent:
         self._starter.switchboard.on_note = session.send_note
 
     async def stop(self) -> None:
-        """Stop at once; tasks run on and are found again at the next start."""
+        """Stop immediately. Tasks keep running and are adopted at the next start."""
         for chore in self._chores:
             chore.cancel()
         if self._chores:
@@ -214,7 +218,7 @@ class Agent:
         await self._loop.stop()
 
     def _introduce(self) -> RegisterAgent:
-        """What masters are told of the agent, but for its tasks and volumes."""
+        """Build the registration message, without the tasks and volumes."""
         config = self._config
         return RegisterAgent(
             agent_id=self._loop.state.agent_id,
@@ -237,7 +241,7 @@ class Agent:
         )
 
     async def _open_checkpoint(self) -> None:
-        """Fold the log and wait until it takes commands; name the agent at its first start."""
+        """Replay the checkpoint and wait until it accepts commands. Assign an id on first start."""
         led: asyncio.Future[None] = asyncio.get_running_loop().create_future()
 
         def on_lead(term: int) -> None:
@@ -260,7 +264,7 @@ class Agent:
             log.info("agent named", agent=name)
 
     async def _recover_network(self) -> None:
-        """Have the network as it was, for those who may still be in it."""
+        """Rebuild the bridge network for the containers that may still be running."""
         state = self._loop.state
         live = [state.tasks[launch] for launch in state.live.values()]
         if state.boot_id != self._config.boot_id:
@@ -274,17 +278,17 @@ class Agent:
         try:
             await self._network.recover(pids)
         except OSError as error:
-            log.error("the network of containers cannot be rebuilt", reason=str(error))
+            log.error("cannot rebuild the container network", reason=str(error))
 
     async def _recover(self, statistics: Statistics) -> None:
-        """Find the containers of every launch that had not ended."""
+        """Adopt the container of every non-terminal launch and report the results to the core."""
         state, config = self._loop.state, self._config
         live = list(state.live.values())
         has_mounts = any("mnt" in each for each in self._containerizer.isolation)
         self._starter.mounts.mode = guard_sandboxes(self.paths, live, has_mounts=has_mounts)
         found: list[ContainerStarted | ContainerEnded] = []
         if live and state.boot_id != config.boot_id:
-            log.warning("the machine has restarted, its tasks are gone", tasks=len(live))
+            log.warning("the host rebooted; its tasks are lost", tasks=len(live))
         for launch in live:
             container = await self._containerizer.adopt(str(launch))
             if isinstance(container, Exited):
@@ -307,13 +311,13 @@ class Agent:
         await fit_tasks(self._loop, resources, is_draining=config.drain)
 
     async def _sweep(self) -> None:
-        """Clear away containers that the checkpoint does not know."""
+        """Kill or remove containers that are not in the checkpoint."""
         tasks = self._loop.state.tasks
         clear_directories(self.paths, tasks)
         for name in sorted(_list(self.paths.containers)):
             if name.isdecimal() and int(name) not in tasks:
                 if not isinstance(await self._containerizer.adopt(name), Exited | None):
-                    log.warning("a container nobody knows is killed", container=name)
+                    log.warning("killing an orphaned container", container=name)
                     await self._containerizer.kill(name, 0.0)
                 else:
                     await self._containerizer.destroy(name)
@@ -331,7 +335,7 @@ class Agent:
             credentials=self._credentials,
             cluster=config.cluster,
         )
-        pace = LinkPace(silence_s=config.silence_s)
+        pace = ConnectionTimeouts(silence_s=config.silence_s)
         origin = self._loop.state.origin
         session = Session(config.masters, identity, self._rng, pace, self._probe, origin=origin)
         self._session = self._performer.session = session
@@ -357,20 +361,20 @@ class Agent:
         return join_address(config.advertise or host, actual_port)
 
     async def _trim_outputs(self) -> None:
-        """Keep what tasks write within its bounds, for ever."""
-        trimmer = Trimmer(str(self.paths.containers))
+        """Periodically trim the tasks' stdout and stderr to their size limit."""
+        trimmer = LogTrimmer(str(self.paths.containers))
         running = asyncio.get_running_loop()
         while True:
             try:
                 pause_s = await running.run_in_executor(None, trimmer.sweep)
             except OSError as error:
-                log.warning("outputs of tasks cannot be trimmed", reason=str(error))
+                log.warning("cannot trim task output", reason=str(error))
                 pause_s = PAUSE_S_MAX
             await asyncio.sleep(pause_s)
 
 
 def ended_of(launch: int, exited: Exited) -> ContainerEnded:
-    """A container's end in the words of the core."""
+    """Convert the containerizer's exit record to the core's command."""
     return ContainerEnded(
         launch=launch,
         exit_code=exited.exit_code,

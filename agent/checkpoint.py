@@ -1,4 +1,4 @@
-"""Checkpoint: the agent's core joined with its codec, for the loop over the local log."""
+"""Connects the agent's core and its codec to the state machine loop over the local log."""
 
 import asyncio
 from collections.abc import Sequence
@@ -14,8 +14,9 @@ from agent.core.events import CheckpointBatch, CheckpointEvent
 from agent.core.machine import Command
 from agent.core.state import GRACE_NS, State
 from agent.core.status_updates import Outcome, TakeOver, Tick, Told
-from protocol.errors import CorruptLog, Fault
+from protocol.errors import CorruptLog, QuorateError
 from rlog.apply.loop import Loop
+from rlog.core.snapshot_keys import check_keys
 
 DUMP_VERSION = 1
 
@@ -23,10 +24,10 @@ CheckpointLoop: TypeAlias = Loop[State, Command, CheckpointEvent, Effect, Told]
 
 
 class Checkpoint:
-    """The machine that the agent's loop drives."""
+    """The state machine that the agent's loop drives."""
 
     def __init__(self, kill_grace_ns: int = GRACE_NS) -> None:
-        """`kill_grace_ns` is for kills where nobody chose another grace."""
+        """`kill_grace_ns` is the grace period if neither the task nor the kill specifies one."""
         self._kill_grace_ns = kill_grace_ns
 
     def empty(self) -> State:
@@ -69,6 +70,7 @@ class Checkpoint:
         if content[:1] != bytes([DUMP_VERSION]):
             raise CorruptLog(f"snapshot version {content[:1].hex()} is not {DUMP_VERSION}")
         try:
+            check_keys(content[1:], State)
             state = msgspec.msgpack.decode(content[1:], type=State)
         except (msgspec.DecodeError, ValueError) as error:
             raise CorruptLog(f"the snapshot cannot be read: {error}") from error
@@ -77,9 +79,9 @@ class Checkpoint:
 
 
 async def submit(loop: CheckpointLoop, command: Command) -> object:
-    """Return what the core answers to a command.
+    """Submit a command and return the core's reply.
 
-    Raises: Fault when it could not be decided, or not be kept.
+    Raises: Fault if the command could not be decided or committed.
     """
     answered: asyncio.Future[object] = asyncio.get_running_loop().create_future()
 
@@ -89,6 +91,6 @@ async def submit(loop: CheckpointLoop, command: Command) -> object:
 
     loop.submit(command, answer)
     reply = await answered
-    if isinstance(reply, Fault):
+    if isinstance(reply, QuorateError):
         raise reply
     return reply

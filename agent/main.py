@@ -1,4 +1,4 @@
-"""Main: the agent's command line, its settings, and the life of its process."""
+"""The `quorate agent` command: parse flags, complete the settings and run the agent process."""
 
 import asyncio
 import fcntl
@@ -43,7 +43,7 @@ from observability.logs import configure
 from observability.metrics.agent import AgentMetrics
 from observability.metrics.exporter import Exporter, serve
 from protocol.credentials import CredentialsError
-from protocol.errors import Broken, Fault, StorageLost
+from protocol.errors import Broken, QuorateError, StorageLost
 from protocol.resources import format_resources, parse_resources
 from protocol.support import flags
 from protocol.support.fd_limit import raise_descriptor_limit
@@ -52,6 +52,8 @@ from rlog.local_log import LocalLog, LocalLogConfig
 from rlog.storage.writer import BRIEF_S, Pen
 
 log = structlog.get_logger()
+# An empty flag leaves the setting to the config file, so the help shows the defaults from here.
+DEFAULTS = AgentConfig()
 
 app = typer.Typer(
     add_completion=False,
@@ -60,8 +62,8 @@ app = typer.Typer(
 )
 
 
-class WorkDirInUse(Fault):
-    """Another agent lives in this work directory."""
+class WorkDirInUse(QuorateError):
+    """Another agent process holds the lock on this work directory."""
 
 
 @app.command()
@@ -70,60 +72,89 @@ def run(
     masters: Annotated[
         str,
         typer.Option(
-            metavar="ADDRESSES", help="host:port,… of all masters; 127.0.0.1:7000 unless given."
+            metavar="ADDRESSES",
+            help="Comma-separated host:port addresses of all masters.",
+            show_default=",".join(DEFAULTS.masters),
         ),
     ] = "",
     work_dir: Annotated[
         str,
         typer.Option(
             metavar="DIR",
-            help="Where checkpoint and sandboxes are; /var/lib/quorate/agent unless given.",
+            help="Directory for the agent's checkpoint, sandboxes, images and volumes.",
+            show_default=DEFAULTS.work_dir,
         ),
     ] = "",
     listen: Annotated[
         str,
         typer.Option(
             metavar="ADDRESS",
-            help="host:port of its own server; a free port of all interfaces unless given.",
+            help="Address (host:port) on which the agent serves sandbox files and exec sessions. "
+            "Port 0 picks a free port.",
+            show_default=DEFAULTS.listen,
         ),
     ] = "",
     advertise: Annotated[
         str,
-        typer.Option(metavar="HOST", help="Under which others reach it; found out unless given."),
+        typer.Option(
+            metavar="HOST",
+            help="Host name or IP address that clients use to reach this agent.",
+            show_default="detected",
+        ),
     ] = "",
     hostname: Annotated[
-        str, typer.Option(metavar="NAME", help="Of this machine; the machine's own unless given.")
+        str,
+        typer.Option(
+            metavar="NAME",
+            help="Host name that the agent registers with.",
+            show_default="the system's host name",
+        ),
     ] = "",
     resources: Annotated[
         str,
         typer.Option(
             metavar="LIST",
-            help="cpus:4;mem:8GiB;ports:[31000-32000]; all that this machine has unless given.",
+            help="Resources to offer, such as 'cpus:4;mem:8GiB;ports:[31000-32000]'.",
+            show_default="detected from the host",
         ),
     ] = "",
     reserved: Annotated[
         list[str] | None,
-        typer.Option(metavar="ROLE=LIST", help="A part of them for a role and those below it."),
+        typer.Option(
+            metavar="ROLE=LIST",
+            help="Reserve part of the agent's resources for a role and its sub-roles. Repeatable.",
+        ),
     ] = None,
     disk: Annotated[
         list[str] | None,
         typer.Option(
             metavar="NAME=DIRECTORY",
-            help="Another disk for volumes, lent as disk.NAME.",
+            help="Offer a directory for persistent volumes as the resource disk.NAME. Repeatable.",
         ),
     ] = None,
     mount: Annotated[
         list[str] | None,
         typer.Option(
             metavar="NAME=DIRECTORY",
-            help="A file system for one volume at a time, lent only whole, as mount.NAME.",
+            help="Offer a whole mounted file system for one persistent volume as the resource "
+            "mount.NAME. Repeatable.",
         ),
     ] = None,
     drain: Annotated[
-        bool, typer.Option("--drain", help="End tasks that do not fit into less than before.")
+        bool,
+        typer.Option(
+            "--drain",
+            help="If the running tasks exceed the agent's resources at startup, kill those that "
+            "do not fit instead of refusing to start.",
+        ),
     ] = False,
     attributes: Annotated[
-        str, typer.Option(metavar="LIST", help="rack:r1;zone:a; none unless given.")
+        str,
+        typer.Option(
+            metavar="LIST",
+            help="Attributes for placement constraints, such as 'rack:r1;zone:a'.",
+            show_default="none",
+        ),
     ] = "",
     credentials: flags.Credentials = "",
     principal: flags.Principal = "",
@@ -131,15 +162,18 @@ def run(
     cluster: Annotated[
         str,
         typer.Option(
-            metavar="NAME", help="Of the cluster; whichever the masters belong to unless given."
+            metavar="NAME",
+            help="Register only with masters of the cluster that has this name.",
+            show_default="any cluster",
         ),
     ] = "",
     backend: Annotated[
         str,
         typer.Option(
             metavar="NAME",
-            help="native (cgroups and namespaces), process (neither), auto (what it can), "
-            "or oci: a runtime such as runc.",
+            help="Container backend: native (cgroups and namespaces), process (no isolation), "
+            "oci (a runtime such as runc) or auto (native, as far as the host supports it).",
+            show_default=DEFAULTS.backend,
         ),
     ] = "",
     metrics: flags.Metrics = "",
@@ -147,9 +181,9 @@ def run(
     config: flags.ConfigFile = "",
     settings: flags.Settings = None,
 ) -> None:
-    """Lend this machine to a cluster and run its tasks.
+    """Run an agent, which offers this host's resources to the cluster and runs tasks on it.
 
-    Tasks outlive the agent: stopping or restarting it leaves them running.
+    Tasks keep running when the agent is stopped or restarted.
     """
     given = locals()
     said = {
@@ -177,19 +211,20 @@ def run(
     try:
         uvloop.run(serve_until_stopped(complete))
     except StorageLost as error:
-        _give_up(f"{error}; tasks run on", 1)
-    except (Fault, OSError, ValueError) as error:
+        _give_up(f"{error}; tasks keep running", 1)
+    except (QuorateError, OSError, ValueError) as error:
         _give_up(error, 1)
     finally:
         os.close(lock)
     sys.stderr.flush()
-    os._exit(0)  # a thread that waits for a slow server must not hold an agent that has stopped
+    # Exit without joining threads: one that is blocked on a slow server would delay shutdown.
+    os._exit(0)
 
 
 def lock_work_dir(paths: Paths) -> int:
-    """Make the work directory ours as long as the returned descriptor is open.
+    """Lock the work directory for as long as the returned file descriptor stays open.
 
-    Raises: WorkDirInUse naming the process that has it, OSError.
+    Raises: WorkDirInUse with the pid of the lock holder; OSError.
     """
     os.makedirs(paths.work_dir, mode=0o755, exist_ok=True)
     lock = os.open(paths.lock, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
@@ -207,12 +242,12 @@ def lock_work_dir(paths: Paths) -> int:
 
 
 def detect(config: AgentConfig, paths: Paths) -> AgentConfig:
-    """Return the settings with everything filled in that was left to the machine."""
+    """Return the settings with the port, hostname, address, resources and boot id filled in."""
     host, port = split_address(config.listen, port_min=0)
     port = port or find_port(paths.port, host)
     hostname = config.hostname or detect_hostname()
     advertise = config.advertise
-    if not advertise and host in ("0.0.0.0", "::"):  # noqa: S104 – compared, not bound
+    if not advertise and host in ("0.0.0.0", "::"):  # noqa: S104 - only compared, not bound
         try:
             advertise = detect_address(config.masters[0])
         except OSError:
@@ -241,15 +276,17 @@ def detect(config: AgentConfig, paths: Paths) -> AgentConfig:
     )
     lent = parse_resources(resources).ranges.get("ports", ())
     if contested := find_contested_ports(lent):
-        remedy = "put them into net.ipv4.ip_local_reserved_ports, or lend others"
-        log.warning("the kernel may give lent ports to anybody", ports=contested, remedy=remedy)
+        remedy = "add them to net.ipv4.ip_local_reserved_ports, or offer other ports"
+        log.warning(
+            "offered ports overlap the ephemeral port range", ports=contested, remedy=remedy
+        )
     return complete
 
 
 async def serve_until_stopped(config: AgentConfig) -> None:
-    """Run the agent until a signal comes or its checkpoint cannot be trusted.
+    """Run the agent until SIGTERM or SIGINT arrives or its checkpoint fails.
 
-    Raises: Fault, OSError with a text for the operator.
+    Raises: Fault or OSError, with a message for the operator.
     """
     loop = asyncio.get_running_loop()
     stopped: asyncio.Future[str] = loop.create_future()
@@ -264,7 +301,7 @@ async def serve_until_stopped(config: AgentConfig) -> None:
         keep_port(Paths(config.work_dir).port, split_address(agent.address)[1])
         log.info("agent started", agent=agent.state.agent_id, address=agent.address)
         reason = await stopped
-        log.info("agent stops, its tasks run on", reason=reason, tasks=len(agent.state.live))
+        log.info("agent stopping; tasks keep running", reason=reason, tasks=len(agent.state.live))
     finally:
         await agent.stop()
         if exporter is not None:
@@ -272,7 +309,7 @@ async def serve_until_stopped(config: AgentConfig) -> None:
 
 
 def assemble(config: AgentConfig, probe: AgentMetrics) -> Agent:
-    """An agent on this machine's real disk, clock and containers."""
+    """Build an agent that uses this host's disk, clock and containerizer."""
     paths = Paths(config.work_dir)
     containerizer: NativeContainerizer
     if config.backend == "oci":
@@ -309,7 +346,7 @@ def _breaker(stopped: "asyncio.Future[str]") -> Callable[[Broken], None]:
 def _give_up(error: Exception | str, code: int) -> NoReturn:
     if isinstance(error, OSError) and error.filename is not None:
         error = f"{error.filename}: {error.strerror}"
-    print(f"quorate agent: {error}", file=sys.stderr)  # noqa: T201 – the operator's one line
+    print(f"quorate agent: {error}", file=sys.stderr)  # noqa: T201 - error output of the CLI
     sys.exit(code)
 
 

@@ -18,7 +18,7 @@ from master.rpc.operator_handlers import Answers, AsOf, OperatorReceiver
 from master.rpc.sessions import Sessions
 from master.state_machine import Registrar
 from protocol.credentials import Credentials, load_credentials
-from protocol.errors import Fault
+from protocol.errors import QuorateError
 from protocol.messages.link import LinkRole
 from protocol.security.handshake import LinkIdentity
 from protocol.transport.server import Server
@@ -114,7 +114,7 @@ class Master(ServedMember[State]):
     def _look(
         self,
         view: Callable[[State], Sequence[Any]],
-        done: Callable[[Sequence[Any] | Fault], None],
+        done: Callable[[Sequence[Any] | QuorateError], None],
     ) -> None:
         """Answer with what is committed as far as this master knows; a leader proves it."""
         settled = self._loop.settle()

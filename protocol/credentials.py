@@ -1,4 +1,4 @@
-"""Who may open links: principals, their secrets, and the link roles each may take."""
+"""Credentials: principals, their secrets, and the connection roles that each may use."""
 
 import os
 import stat
@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from protocol.messages.link import LinkRole
 
 CREDENTIALS_BYTES_MAX = 1 << 20
-PRINCIPALS_MAX = 1000  # a server derives a key for each when it starts, about a millisecond apiece
+PRINCIPALS_MAX = 1000  # At startup a server derives a key for each principal, at about 1 ms each.
 PRINCIPAL_CHARS_MAX = 128
 SECRET_CHARS_MAX = 1024
 
@@ -16,19 +16,23 @@ _ROLES = {role.name.lower(): role for role in LinkRole if role != LinkRole.UNSET
 
 
 class CredentialsError(ValueError):
-    """A credentials file that cannot be used; the text says which line or mode and what to do."""
+    """The credentials are unusable. The message names the line or file mode and the remedy."""
 
 
 @dataclass(frozen=True, slots=True)
 class Credential:
-    """One principal's secret; no roles means every role."""
+    """One principal's secret and allowed connection roles. An empty `roles` allows every role."""
 
     secret: str = field(repr=False)
     roles: frozenset[LinkRole] = frozenset()
 
 
 class Credentials:
-    """The principals known to this process; insecure ones prove nothing and check nothing."""
+    """The principals that this process knows, with their secrets.
+
+    Load them with `load_credentials`. `Credentials.insecure()` disables authentication: a client
+    sends no proof, and a server accepts every client.
+    """
 
     __slots__ = ("_by_principal", "is_insecure")
 
@@ -38,27 +42,30 @@ class Credentials:
 
     @classmethod
     def insecure(cls) -> "Credentials":
+        """Return credentials that disable authentication. For local testing only."""
         return cls({}, is_insecure=True)
 
     @property
     def principals(self) -> tuple[str, ...]:
+        """The names of all principals, in file order."""
         return tuple(self._by_principal)
 
     def secret_of(self, principal: str) -> str | None:
+        """Return the principal's secret, or None if the principal is unknown."""
         credential = self._by_principal.get(principal)
         return None if credential is None else credential.secret
 
     def may(self, principal: str, role: LinkRole) -> bool:
-        """Whether the principal may open links of this role; in insecure ones everybody may."""
+        """Return whether the principal may connect in this role. Always true if insecure."""
         if self.is_insecure:
             return True
         credential = self._by_principal.get(principal)
         return credential is not None and (not credential.roles or role in credential.roles)
 
     def principal_for(self, role: LinkRole) -> str:
-        """The first principal that may open links of this role; nobody in insecure ones.
+        """Return the first principal that may connect in this role, or "" if insecure.
 
-        Raises: CredentialsError when there is none.
+        Raises: CredentialsError if no principal has the role.
         """
         if self.is_insecure:
             return ""
@@ -67,14 +74,16 @@ class Credentials:
                 return principal
         name = role.name.lower()
         raise CredentialsError(
-            f"the credentials name nobody with the role {name}; add a line `NAME SECRET {name}`"
+            f"no principal has the role {name}; add `NAME SECRET {name}` to the credentials"
         )
 
 
 def load_credentials(path: str) -> Credentials:
-    """The credentials of a file with lines `principal secret [role,role…]` and `#` comments.
+    """Read a credentials file.
 
-    Raises: CredentialsError when it is unreadable, open to group or others, or malformed.
+    Each line is `principal secret [role,role…]`, and `#` starts a comment. A principal without
+    roles may use every role. The file must not be accessible to group or others (use mode 600).
+    Raises: CredentialsError if the file is unreadable, has a wider mode or is malformed.
     """
     try:
         with open(path, "rb") as file:
@@ -86,8 +95,8 @@ def load_credentials(path: str) -> Credentials:
         ) from error
     if mode & 0o077:
         raise CredentialsError(
-            f"credentials file {path} is open to group or others (mode {mode:04o}); "
-            f"close it with: chmod 600 {path}"
+            f"credentials file {path} is accessible to group or others (mode {mode:04o}); "
+            f"fix it with: chmod 600 {path}"
         )
     if len(content) > CREDENTIALS_BYTES_MAX:
         raise CredentialsError(f"credentials file {path} is over {CREDENTIALS_BYTES_MAX} bytes")
@@ -99,9 +108,9 @@ def load_credentials(path: str) -> Credentials:
 
 
 def parse_credentials(text: str, source: str = "credentials") -> Credentials:
-    """The credentials of such a file's text; `source` names it in errors.
+    """Parse the text of a credentials file. `source` names the file in error messages.
 
-    Raises: CredentialsError naming the line, never the secret.
+    Raises: CredentialsError, which names the line but never includes the secret.
     """
     by_principal: dict[str, Credential] = {}
     for number, line in enumerate(text.splitlines(), start=1):
@@ -119,18 +128,18 @@ def parse_credentials(text: str, source: str = "credentials") -> Credentials:
         if len(secret) > SECRET_CHARS_MAX:
             raise CredentialsError(f"{where}: a secret is at most {SECRET_CHARS_MAX} characters")
         if principal in by_principal:
-            raise CredentialsError(f"{where}: principal {principal} is named twice")
+            raise CredentialsError(f"{where}: principal {principal} appears twice")
         if len(by_principal) >= PRINCIPALS_MAX:
             raise CredentialsError(f"{where}: more than {PRINCIPALS_MAX} principals")
         by_principal[principal] = Credential(secret, _parse_roles(words[2:], where))
     if not by_principal:
-        raise CredentialsError(f"{source} names no principal")
+        raise CredentialsError(f"{source} contains no principal")
     return Credentials(by_principal)
 
 
 def _without_comment(words: list[str]) -> list[str]:
     for position, word in enumerate(words):
-        if word.startswith("#") and position != 1:  # a secret may start with the sign
+        if word.startswith("#") and position != 1:  # A secret may start with "#".
             return words[:position]
     return words
 
@@ -139,5 +148,7 @@ def _parse_roles(words: list[str], where: str) -> frozenset[LinkRole]:
     names = words[0].split(",") if words else []
     for name in names:
         if name not in _ROLES:
-            raise CredentialsError(f"{where}: no role {name!r}; roles are {', '.join(_ROLES)}")
+            raise CredentialsError(
+                f"{where}: unknown role {name!r}; valid roles are {', '.join(_ROLES)}"
+            )
     return frozenset(_ROLES[name] for name in names)

@@ -1,52 +1,55 @@
-"""Faults of the shells, grouped by what the caller may do about them."""
+"""Exceptions for I/O, protocol and storage failures, grouped by how the caller should react."""
 
 
-class Fault(Exception):  # noqa: N818 - the house word; its kinds say what to do
-    """Something outside the domain went wrong."""
+class QuorateError(Exception):
+    """Base class of Quorate's network, protocol and storage errors."""
 
 
-class Unavailable(Fault):
-    """Not now: try again, perhaps elsewhere."""
+class Unavailable(QuorateError):  # noqa: N818 - public name
+    """A temporary failure. Retry later, possibly on another server."""
 
 
 class NotLeader(Unavailable):
-    """Another master leads; `leader` is its address, empty when none is known."""
+    """The server is not the leader. `leader` is the leader's address, or empty if it is unknown."""
 
     def __init__(self, leader: str = "") -> None:
-        super().__init__(f"not the leader; the leader is {leader or 'not known'}")
+        super().__init__(f"not the leader; the leader is {leader or 'unknown'}")
         self.leader = leader
 
 
 class Disconnected(Unavailable):
-    """The link is gone; whether the other side acted on the last message is unknown."""
+    """The connection closed. The peer may or may not have acted on the last message."""
 
 
 class TimedOut(Unavailable):
-    """No answer came before the deadline."""
+    """No response arrived before the deadline. The request may still have taken effect."""
 
 
 class Overloaded(Unavailable):
-    """Too much is waiting already."""
+    """A queue is full, so the request was not accepted."""
 
 
-class Malformed(Fault):
-    """What a peer sent, or a file holds, is not a message: drop the peer."""
+class Malformed(QuorateError):  # noqa: N818 - public name
+    """Data from a peer or a file is not a valid message. Close the peer's connection."""
 
 
 class BadFrame(Malformed):
-    """The bytes break the encoding."""
+    """The bytes are not a valid encoding."""
 
 
 class TooLarge(Malformed):
-    """More bytes or segments than the limit of the moment."""
+    """A message exceeds the current limit on bytes or segments."""
 
 
 class UnknownMessage(Malformed):
-    """A well-formed message of a kind that this version does not know."""
+    """A well-formed message has a type that this version does not support."""
 
 
-class Denied(Fault):
-    """The other side knows us now and says no; trying again does not help."""
+class Denied(QuorateError):  # noqa: N818 - public name
+    """The server rejected the client or its request. Retrying does not help.
+
+    `code` is the machine-readable reason and `text` is the explanation.
+    """
 
     def __init__(self, code: str, text: str = "") -> None:
         super().__init__(f"{code}: {text}" if text else code)
@@ -54,29 +57,32 @@ class Denied(Fault):
         self.text = text
 
 
-class Broken(Fault):
-    """This process must not go on."""
+class Broken(QuorateError):  # noqa: N818 - public name
+    """A fatal error: the process must stop."""
 
 
 class CorruptLog(Broken):
-    """The log holds bytes that were never written to it, or that this version cannot read."""
+    """The log is corrupt or holds data that this version cannot read."""
 
 
 class DamagedLog(CorruptLog):
-    """The file of the log holds bytes that were never written to it."""
+    """The log's file is damaged: its bytes differ from those that were written."""
 
 
 class NewerLog(Broken):
-    """The log was written by a newer version of this program; nothing is wrong with it."""
+    """The log is intact, but was written by a newer version of Quorate."""
 
 
 class StorageLost(Broken):
-    """The disk refuses or is full: nothing can be promised any more."""
+    """The disk failed or is full, so writes are no longer durable."""
 
 
 class DiskFull(StorageLost):
-    """Nothing more fits; what was written before is whole, and there may be room again."""
+    """The disk is full. Earlier writes are intact, and writing can resume when space is freed."""
 
 
 class Diverged(Broken):
-    """Two replicas hold different states for the same log index."""
+    """Two replicas have different states at the same log index."""
+
+
+Fault = QuorateError  # Alias for programs that use the earlier name.

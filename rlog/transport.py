@@ -12,7 +12,7 @@ from protocol.errors import Malformed
 from protocol.messages.link import Hello, Leader, LinkRefused, LinkRole
 from protocol.security.handshake import LinkIdentity
 from protocol.transport.connection import Peer
-from protocol.transport.reconnecting_client import Link, LinkPace
+from protocol.transport.reconnecting_client import ConnectionTimeouts, Link
 from rlog.config import LogConfig
 from rlog.core.versions import FIRST, Slowest, nobody
 from rlog.fast_codec import decode_message, encode_message
@@ -68,7 +68,7 @@ class Transport:
         self._ear = ear
         self._rng = rng
         election_timeout_s = config.election_timeout_s
-        self._pace = LinkPace(
+        self._pace = ConnectionTimeouts(
             retry_first_s=election_timeout_s / 10,
             retry_max_s=election_timeout_s,
             connect_s=2 * election_timeout_s,

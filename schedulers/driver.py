@@ -1,11 +1,11 @@
-"""The driver: keeps a scheduler subscribed to whichever master leads, and carries its calls."""
+"""The scheduler API: the `Scheduler` callbacks and the `Driver` that connects them to the masters."""
 
 from __future__ import annotations
 
 import asyncio
 import random
 import secrets
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import TypeVar, cast
@@ -21,6 +21,7 @@ from protocol.messages.framework import (
     Decline,
     FrameworkFailed,
     FrameworkMessage,
+    InverseOffer,
     InverseOffers,
     InverseRescinded,
     KillTask,
@@ -35,6 +36,7 @@ from protocol.messages.framework import (
     Operation,
     OperationUpdates,
     Placement,
+    Recall,
     Recalls,
     Reconcile,
     ReconcileOperations,
@@ -62,18 +64,323 @@ from protocol.resources import Resources
 from protocol.support.library_logging import log
 from protocol.transport.connection import Peer
 from protocol.transport.master_connections import MasterLinks
-from protocol.transport.reconnecting_client import LinkPace
-from schedulers.calls import Call, Calls, operation_key
-from schedulers.framework import Framework, Scheduler
-from schedulers.offers import OffersInHand, ids_of
-from schedulers.updates import UpdateLedger
+from protocol.transport.reconnecting_client import ConnectionTimeouts
+from schedulers.calls import Call, PendingCalls, operation_key
+from schedulers.identity import Framework
+from schedulers.offers import OfferTracker, ids_of
+from schedulers.updates import UpdateTracker
+
+SUBSCRIBE_TIMEOUT_S = 10.0  # An unanswered subscribe call is retried after this time.
+RETRY_S = 0.5  # The delay before a retry after a transient refusal.
+STOP_S_MAX = 10.0  # `run` waits this long for the masters to confirm `stop` or `leave`.
+ENDED = (OperationState.FINISHED, OperationState.FAILED)
+T = TypeVar("T")
+TRANSIENT_REASONS = frozenset({"NOT_LEADER", "NOT_SUBSCRIBED", "OVERLOADED", "INTERNAL"})
 
 
-class Verbs:
-    """Mixed into the driver, which sends the calls.
+class Scheduler:
+    """Base class of a framework's scheduler. Override the callbacks that you need.
 
-    Verbs return the number of the call, which `done`, `refused` or `transacted` will name.
+    The driver runs the callbacks one at a time on the event loop of `Driver.run`, so a callback
+    must not block. Only `updated` may be a coroutine. If a callback raises an exception, the driver
+    stops and `Driver.run` raises that exception. No callback runs after the driver has stopped.
+
+    Each subscription starts with `subscribed`. Offers, status updates and the results of calls
+    follow in the order in which the leader sent them. If the connection is lost, the driver calls
+    `rescinded` for all open offers and then `disconnected`. It then finds the new leader and starts
+    again with `subscribed`.
+
+    All arguments except the driver are immutable, and the scheduler may keep them.
     """
+
+    def subscribed(self, driver: Driver, tasks: Sequence[TaskStatus]) -> None:
+        """Called when the leader accepts the subscription, and again after each reconnection.
+
+        `tasks` holds the latest status of the framework's active tasks, and `driver.framework_id`
+        is set. Repeat `Driver.request` and `Driver.observe` here, because they last for one
+        subscription.
+
+        Mesos: `registered` and `reregistered`.
+        """
+
+    def offered(self, driver: Driver, offers: Sequence[Offer]) -> None:
+        """Called with new resource offers. The default declines them.
+
+        Answer each offer with `Driver.accept` or `Driver.decline`, now or later. An offer stays in
+        `Driver.offers` and counts towards the framework's share until it is answered or rescinded.
+
+        Mesos: `resourceOffers`.
+        """
+        driver.decline(offers)
+
+    def rescinded(self, driver: Driver, offers: Sequence[str]) -> None:
+        """Called with the IDs of open offers that are no longer valid.
+
+        Mesos: `offerRescinded`.
+        """
+
+    def inverse_offers(self, driver: Driver, offers: Sequence[InverseOffer]) -> None:
+        """Called with inverse offers when agents are scheduled to drain.
+
+        Move the listed tasks before `unavailable_ns`, and reply with
+        `Driver.answer_inverse_offers`. The default does not reply. Tasks that remain at the
+        deadline are killed, unless the offer has `may_stay` set. An offer with a `booking` concerns
+        only the listed tasks, which occupy resources that the booking needs.
+
+        Mesos: the `INVERSE_OFFERS` event.
+        """
+        self.asked_to_leave(driver, offers)
+
+    def inverse_offers_rescinded(self, driver: Driver, offers: Sequence[str]) -> None:
+        """Called with the IDs of inverse offers that are no longer valid.
+
+        Either the drain was cancelled, or the framework has no tasks left on the agent.
+
+        Mesos: the `RESCIND_INVERSE_OFFER` event.
+        """
+        self.may_stay(driver, offers)
+
+    def updated(self, driver: Driver, status: TaskStatus) -> Awaitable[None] | None:
+        """Called once for each status update of a task.
+
+        The driver acknowledges the update when this method returns, and filters out
+        retransmissions. A restarted scheduler receives unacknowledged updates again. Define the
+        method with `async` to persist the status first: the driver then acknowledges it when the
+        coroutine finishes, and other callbacks can run in the meantime.
+
+        A status with `sequence` 0 answers a reconciliation and may repeat a known state.
+
+        Mesos: `statusUpdate`.
+        """
+        return None
+
+    def framework_message(self, driver: Driver, executor: str, content: bytes) -> None:
+        """Called with a message from an executor. Delivery is best effort.
+
+        `executor` is the ID of the executor's own task.
+
+        Mesos: `frameworkMessage`.
+        """
+        self.noted(driver, executor, content)
+
+    def operation_updated(self, driver: Driver, status: OperationStatus) -> None:
+        """Called with the status of a reservation or volume operation.
+
+        The driver acknowledges FINISHED and FAILED when this method returns. A status can arrive
+        more than once. PENDING and UNKNOWN occur only in response to a reconciliation.
+
+        Mesos: the `UPDATE_OPERATION_STATUS` event.
+        """
+        self.operated(driver, status)
+
+    def done(self, driver: Driver, call: int) -> None:
+        """Called when the call with this number has taken effect durably.
+
+        Mesos has no equivalent, because it does not confirm calls.
+        """
+
+    def refused(self, driver: Driver, call: int, reason: str, text: str) -> None:
+        """Called when the call with this number certainly had no effect.
+
+        `reason` is a stable code, such as UNKNOWN_OFFER, OVER_CLAIMED or LOST_OFFER, and `text`
+        explains it. If the offers of a refused `accept` are still valid, they return to
+        `Driver.offers`. The driver declines them after this callback, unless the callback uses
+        them.
+
+        Mesos reports such failures as status updates with TASK_ERROR or TASK_DROPPED.
+        """
+
+    def preemption_notice(self, driver: Driver, recalls: Sequence[Recall]) -> None:
+        """Called when the masters need the resources of preemptible or revocable tasks.
+
+        Stop the listed tasks within `grace_ns`. Tasks that still run after that are killed with the
+        reason PREEMPTED or REVOKED.
+
+        Mesos has no equivalent.
+        """
+        self.asked_back(driver, recalls)
+
+    def cluster_view(self, driver: Driver, view: ClusterView) -> None:
+        """Called after `Driver.observe` with the free resources of agents.
+
+        A view with `is_first` starts a new listing, and later views hold only the agents that
+        changed. An agent with version 0 has been removed.
+
+        Mesos has no equivalent.
+        """
+        self.viewed(driver, view)
+
+    def transaction_result(self, driver: Driver, answer: Transacted) -> None:
+        """Called with the result of `Driver.transact`, in place of `done`.
+
+        If `is_committed` is true, all placements were launched except those in `conflicts`.
+        Otherwise none was launched.
+
+        Mesos has no equivalent.
+        """
+        self.transacted(driver, answer)
+
+    def disconnected(self, driver: Driver) -> None:
+        """Called when the subscription is lost. The driver reconnects automatically.
+
+        Tasks keep running, subject to the framework's `failover_timeout_s`.
+
+        Mesos: `disconnected`.
+        """
+
+    def failed(self, driver: Driver, reason: str, text: str) -> None:
+        """Called when the masters reject this scheduler permanently.
+
+        For example, authentication failed, the framework was removed, or another scheduler took it
+        over. This is the last callback, and `Driver.run` then raises `Denied`.
+
+        Mesos: `error`.
+        """
+
+    # The default of each current callback calls its old name, so a subclass may override either.
+
+    def asked_to_leave(self, driver: Driver, offers: Sequence[InverseOffer]) -> None:
+        """Deprecated alias of `inverse_offers`."""
+
+    def may_stay(self, driver: Driver, offers: Sequence[str]) -> None:
+        """Deprecated alias of `inverse_offers_rescinded`."""
+
+    def asked_back(self, driver: Driver, recalls: Sequence[Recall]) -> None:
+        """Deprecated alias of `preemption_notice`."""
+
+    def operated(self, driver: Driver, status: OperationStatus) -> None:
+        """Deprecated alias of `operation_updated`."""
+
+    def viewed(self, driver: Driver, view: ClusterView) -> None:
+        """Deprecated alias of `cluster_view`."""
+
+    def transacted(self, driver: Driver, answer: Transacted) -> None:
+        """Deprecated alias of `transaction_result`."""
+
+    def noted(self, driver: Driver, executor: str, content: bytes) -> None:
+        """Deprecated alias of `framework_message`."""
+
+
+class Driver:
+    """Keeps one scheduler subscribed to the leading master and sends its calls.
+
+    Create the driver, then await `run` once. The driver owns its connections and closes them when
+    `run` ends. It is not thread-safe: call its methods from the callbacks or from other code on the
+    same event loop.
+
+    The methods that return an `int` send a call without blocking and return the call's number. The
+    result arrives later in `Scheduler.done` or `Scheduler.refused`, with the same number. These
+    methods raise `Overloaded` if 4,096 calls are already waiting for a response.
+
+    If the connection is lost, the driver handles unanswered calls as follows:
+
+    - It reconciles each `accept` after reconnecting, and then reports `done`, or `refused` with
+      LOST_OFFER.
+    - It drops `decline`, `answer_inverse_offers` and `observe` without a callback, because they
+      apply to one subscription only.
+    - It sends all other calls again, in their original order.
+
+    While the driver is disconnected, it refuses a new `accept` with LOST_OFFER and a new `transact`
+    with NOT_LEADER.
+
+    `framework_id` is the ID that the masters assigned, and `is_subscribed` is true between
+    `subscribed` and `disconnected`.
+    """
+
+    def __init__(
+        self,
+        framework: Framework,
+        scheduler: Scheduler,
+        *,
+        rng: random.Random | None = None,
+        timeouts: ConnectionTimeouts | None = None,
+        pace: ConnectionTimeouts | None = None,  # Deprecated alias of `timeouts`.
+    ) -> None:
+        """Prepare the driver without connecting.
+
+        `rng` supplies the jitter of retries. `timeouts` overrides the connection timeouts and the
+        retry intervals.
+
+        Raises: ValueError if a master address or the credentials are not valid.
+        """
+        self.framework_id = framework.framework_id  # Empty until the first subscription.
+        self.is_subscribed = False
+        self._framework = framework
+        self._scheduler = scheduler
+        self._token = framework.token or secrets.token_hex(16)
+        self._connections = MasterLinks(
+            framework.addresses,
+            framework.identify(),
+            self,
+            rng or random.Random(),
+            timeouts or pace,
+        )
+        self._peer: Peer | None = None
+        self._calls = PendingCalls()
+        self._subscribe_call = 0
+        self._timer: asyncio.TimerHandle | None = None
+        self._offers = OfferTracker()
+        self._updates = UpdateTracker(self._send_best_effort, self._end)
+        self._refusals: dict[str, tuple[str, str]] = {}
+        self._is_stopping = False
+        self._ended: asyncio.Future[None] | None = None
+
+    @property
+    def offers(self) -> dict[str, Offer]:
+        """The open offers by ID. The driver owns this dictionary, so do not modify it."""
+        return self._offers.open
+
+    @property
+    def _first_role(self) -> str:
+        return self._framework.roles[0]
+
+    @property
+    def unreachable_masters(self) -> dict[str, str]:
+        """The address of each master that is not connected, with the reason."""
+        return self._connections.silent
+
+    async def run(self) -> None:
+        """Connect to the masters and run the scheduler until `stop`, `leave` or `teardown`.
+
+        The driver retries without limit while no leader is reachable. If this coroutine is
+        cancelled, the framework and its tasks remain for the failover timeout.
+
+        Raises: Denied if the masters reject the scheduler, or any exception that a callback raised.
+        """
+        self._ended = asyncio.get_running_loop().create_future()
+        self._connections.start()
+        try:
+            await self._ended
+        finally:
+            self._cancel_timer()
+            self._is_stopping = True
+            await self._connections.stop()
+
+    def leave(self) -> None:
+        """Stop the scheduler and leave its tasks running.
+
+        `run` returns when the masters have committed this, or after 10 seconds. The tasks run for
+        at most the failover timeout, and the framework is removed when its last task ends.
+        """
+        self._is_stopping = True
+        self._call(Leave(0))
+        asyncio.get_running_loop().call_later(STOP_S_MAX, self._end)
+
+    def stop(self, *, failover: bool = False) -> None:
+        """Stop the driver. Further calls of this method have no effect.
+
+        By default the driver removes the framework and kills its tasks. `run` returns when the
+        masters have committed this, or after 10 seconds. With `failover=True`, `run` returns at
+        once, and another scheduler can take over the framework within the failover timeout.
+        """
+        if self._is_stopping:
+            return
+        self._is_stopping = True
+        if failover or (self._peer is None and not self.framework_id):
+            self._end()
+            return
+        self.teardown()
+        asyncio.get_running_loop().call_later(STOP_S_MAX, self._end)
 
     def accept(
         self,
@@ -84,219 +391,156 @@ class Verbs:
         *,
         operations: Sequence[Operation] = (),
     ) -> int:
-        """Use offers of one agent: launch tasks, kill others, give back what is left.
+        """Use offers of one agent to apply operations, launch tasks and kill tasks atomically.
 
-        All of it happens or none. What is left is not offered again for `refuse_s` (0: default).
-        `operations` come before the launches, in their order: `Reserve`, `CreateVolume`, …, or
-        `LaunchTask` where one says which reservations it takes from.
-        Raises: Overloaded when too many calls wait for answers.
+        `offers` holds offers or their IDs. `operations`, such as `Reserve` and `CreateVolume`, are
+        applied in order before `launches` and `kills`. Use a `LaunchTask` operation to choose the
+        reservations that a task uses. The driver generates an ID for each reservation or volume
+        operation that has none.
+
+        Unused resources return to the allocator and are not offered to this framework again for
+        `refuse_s` seconds. 0 selects the masters' default of 5 seconds.
         """
-        steps: list[Operation] = [_named(each) for each in operations]
+        steps: list[Operation] = [_with_operation_id(each) for each in operations]
         steps += [LaunchTask(each) for each in launches]
         steps += [KillTask(each) for each in kills]
         return self._use(offers, Accept(0, ids_of(offers), tuple(steps), _ns(refuse_s)))
 
     def decline(self, offers: Sequence[Offer | str], refuse_s: float = 0.0) -> int:
-        """Give offers back; not offered again for `refuse_s` (0: the masters' default)."""
+        """Decline offers and filter their resources for `refuse_s` seconds.
+
+        0 selects the masters' default of 5 seconds.
+        """
         return self._use(offers, Decline(0, ids_of(offers), _ns(refuse_s)))
 
-    def answer(self, asked: Sequence[str], *, is_leaving: bool, refuse_s: float = 0.0) -> int:
-        """Say of inverse offers whether we shall leave in time; if not, we are asked again."""
-        return self._call(AnswerInverse(0, tuple(asked), is_leaving, _ns(refuse_s)))
+    def answer_inverse_offers(
+        self, offers: Sequence[str], *, is_leaving: bool, refuse_s: float = 0.0
+    ) -> int:
+        """Accept or decline the inverse offers with these IDs.
+
+        `is_leaving` states whether the framework will move its tasks before the deadline. If it is
+        false, the masters send the inverse offer again after `refuse_s` seconds.
+        """
+        return self._call(AnswerInverse(0, tuple(offers), is_leaving, _ns(refuse_s)))
 
     def request(self, wants: Sequence[Want], role: str = "") -> int:
-        """Say what would be run by now: offers come for that, and for nothing else.
+        """Declare the resources that the framework needs, and receive only matching offers.
 
-        The role is the first of the framework's unless given. Launches are taken off by the
-        masters. It is forgotten with the subscription: say it again in `subscribed`.
+        The request replaces the previous one for `role`, which defaults to the framework's first
+        role. The masters subtract launched tasks from it. It lasts for one subscription, so repeat
+        it in `Scheduler.subscribed`.
         """
         return self._call(Request(0, role or self._first_role, tuple(wants)))
 
     def revive(self, roles: Sequence[str] = ()) -> int:
-        """Want offers again for these roles (none: all), also those refused before."""
+        """Resume offers and clear the decline filters for `roles` (default: all roles)."""
         return self._call(Revive(0, tuple(roles)))
 
     def suppress(self, roles: Sequence[str] = ()) -> int:
-        """Want no offers for these roles (none: all) until revived."""
+        """Stop offers for `roles` (default: all roles) until `revive` is called."""
         return self._call(Suppress(0, tuple(roles)))
 
     def set_roles(self, roles: Sequence[str], filters: Sequence[OfferFilter] = ()) -> int:
-        """Be in these roles instead of those before, with these filters of offers.
+        """Replace the framework's roles and offer filters.
 
-        Tasks run on, and offers in roles that stay are open still; the others are rescinded.
+        Tasks keep running. Offers for removed roles are rescinded, and the other offers stay open.
         """
         return self._call(SetRoles(0, tuple(roles), tuple(filters)))
 
     def kill(self, tasks: Sequence[str], grace_s: float = 0.0) -> int:
-        """Have tasks ended: SIGTERM, and SIGKILL after the grace (0: the task's own)."""
+        """Kill tasks by ID: send each its kill signal, then SIGKILL after `grace_s` seconds.
+
+        0 selects each task's own grace period. The terminal states arrive in `Scheduler.updated`.
+        """
         return self._call(KillTasksCall(0, tuple(KillTask(each, _ns(grace_s)) for each in tasks)))
 
     def resize(self, task: str, resources: Resources) -> int:
-        """Give a running task other cpus, mem or both; its next status says RESIZED or why not."""
+        """Change the `cpus`, the `mem` or both of a running task.
+
+        A later status update has the reason RESIZED, or explains why the resize failed.
+        """
         return self._call(ResizeTask(0, task, resources))
 
     def reconcile(self, tasks: Sequence[str] = ()) -> int:
-        """Have the newest status of these tasks sent (none: of all that have not ended)."""
+        """Request the latest status of `tasks` (default: all active tasks).
+
+        The statuses arrive in `Scheduler.updated` with `sequence` 0.
+        """
         return self._call(Reconcile(0, tuple(tasks)))
 
     def reconcile_operations(self, operations: Sequence[str] = ()) -> int:
-        """Have it said how these operations went (none: all that the masters remember)."""
+        """Request the status of `operations` (default: all that the masters still hold).
+
+        The statuses arrive in `Scheduler.operation_updated`.
+        """
         return self._call(ReconcileOperations(0, tuple(operations)))
 
     def observe(self, role: str = "") -> int:
-        """Have `viewed` told what every agent has free, and what changes of it.
+        """Receive the free resources of all agents, and each change, in `Scheduler.cluster_view`.
 
-        For roles in which nothing is offered. Forgotten with the subscription: say it again in
-        `subscribed`.
+        Use this with `transact` in a role with an open policy. `role` defaults to the framework's
+        first role. The call lasts for one subscription, so repeat it in `Scheduler.subscribed`.
         """
         return self._call(Observe(0, role or self._first_role))
 
     def transact(
         self, placements: Sequence[Placement], role: str = "", *, is_all_or_nothing: bool = False
     ) -> int:
-        """Launch what still fits where it was planned; `transacted` tells what did not."""
+        """Launch tasks without offers, on agents that were chosen from the cluster view.
+
+        The masters launch each placement that still fits. With `is_all_or_nothing`, one conflict
+        aborts all placements. `role` defaults to the framework's first role. The result arrives in
+        `Scheduler.transaction_result`.
+        """
         role = role or self._first_role
         return self._call(Transact(0, role, tuple(placements), is_all_or_nothing))
 
     def teardown(self) -> int:
-        """Remove the framework and kill its tasks; `run` returns once that is durable."""
+        """Remove the framework and kill its tasks. `run` returns when this is committed."""
         return self._call(Teardown(0))
 
-    @property
-    def _first_role(self) -> str:
-        raise NotImplementedError
+    def send_message(self, executor: str, content: bytes) -> None:
+        """Send a best-effort message to the executor that runs as the task with this ID.
 
-    def _use(self, offers: Sequence[Offer | str], call: Accept | Decline) -> int:
-        raise NotImplementedError
+        The message arrives in `Executor.framework_message`. It is dropped if the driver is
+        disconnected, and it is never retried.
+        """
+        self._send_best_effort(Note(executor, content))
 
-    def _call(self, call: Call) -> int:
-        raise NotImplementedError
+    def tell(self, executor: str, content: bytes) -> None:
+        """Deprecated alias of `send_message`."""
+        self.send_message(executor, content)
 
-
-def _named(operation: Operation) -> Operation:
-    """Return an operation with an id: by it the driver finds out what it cannot know otherwise."""
-    if isinstance(operation, (LaunchTask, KillTask)) or operation.operation_id:
-        return operation
-    return cast(Operation, replace(operation, operation_id=f"op-{secrets.token_hex(8)}"))
-
-
-def _ns(seconds: float) -> int:
-    return int(seconds * 1e9)
-
-
-ANSWER_S_MAX = 10.0  # a subscription without answer is repeated after so long
-AGAIN_S = 0.5  # after a master said that it does not lead, or not now
-STOP_S_MAX = 10.0  # to be torn down; masters that do not answer by then are left
-ENDED = (OperationState.FINISHED, OperationState.FAILED)
-T = TypeVar("T")
-PASSING = frozenset({"NOT_LEADER", "NOT_SUBSCRIBED", "OVERLOADED", "INTERNAL"})
-
-
-class Driver(Verbs):
-    """One framework's connection. `run` it; call its verbs from the scheduler's callbacks.
-
-    Verbs return the number of the call, which `done` or `refused` will name.
-    """
-
-    def __init__(
-        self,
-        framework: Framework,
-        scheduler: Scheduler,
-        *,
-        rng: random.Random | None = None,
-        pace: LinkPace | None = None,
-    ) -> None:
-        """Raises: ValueError when an address or the credentials cannot be used."""
-        self.framework_id = framework.framework_id  # empty until first subscribed
-        self.is_subscribed = False
-        self._framework = framework
-        self._scheduler = scheduler
-        self._token = framework.token or secrets.token_hex(16)
-        self._links = MasterLinks(
-            framework.addresses, framework.identify(), self, rng or random.Random(), pace
-        )
-        self._peer: Peer | None = None
-        self._calls = Calls()
-        self._subscribe_call = 0
-        self._timer: asyncio.TimerHandle | None = None
-        self._offers = OffersInHand()
-        self._ledger = UpdateLedger(self._say, self._end)
-        self._refusals: dict[str, tuple[str, str]] = {}
-        self._is_stopping = False
-        self._ended: asyncio.Future[None] | None = None
-
-    @property
-    def offers(self) -> dict[str, Offer]:
-        """What is lent to us and not answered, by id."""
-        return self._offers.open
-
-    @property
-    def _first_role(self) -> str:
-        return self._framework.roles[0]
+    def answer(self, asked: Sequence[str], *, is_leaving: bool, refuse_s: float = 0.0) -> int:
+        """Deprecated alias of `answer_inverse_offers`."""
+        return self.answer_inverse_offers(asked, is_leaving=is_leaving, refuse_s=refuse_s)
 
     @property
     def silent_masters(self) -> dict[str, str]:
-        """The masters that are not connected, and why."""
-        return self._links.silent
+        """Deprecated alias of `unreachable_masters`."""
+        return self.unreachable_masters
 
-    async def run(self) -> None:
-        """Serve the scheduler until `stop`.
-
-        Raises: Denied when the masters will not have it; whatever a callback raised. When
-        cancelled, the framework lives on for its failover timeout.
-        """
-        self._ended = asyncio.get_running_loop().create_future()
-        self._links.start()
-        try:
-            await self._ended
-        finally:
-            self._cancel_timer()
-            self._is_stopping = True
-            await self._links.stop()
-
-    def leave(self) -> None:
-        """Let `run` return once it is durable that the tasks run on without a scheduler.
-
-        They do so for the failover timeout at most; the framework is removed with the last one.
-        """
-        self._is_stopping = True
-        self._call(Leave(0))
-        asyncio.get_running_loop().call_later(STOP_S_MAX, self._end)
-
-    def stop(self, *, failover: bool = False) -> None:
-        """Let `run` return: after a teardown, or at once, leaving the framework to fail over."""
-        if self._is_stopping:
-            return
-        self._is_stopping = True
-        if failover or (self._peer is None and not self.framework_id):
-            self._end()
-            return
-        self.teardown()
-        asyncio.get_running_loop().call_later(STOP_S_MAX, self._end)
-
-    def tell(self, executor: str, content: bytes) -> None:
-        """Send something to an executor, which hears it in `noted`; it may get lost."""
-        self._say(Note(executor, content))
+    # The connection layer calls the next four methods. A scheduler does not call them.
 
     def leader_found(self, peer: Peer, epoch: int) -> None:
-        """Subscribe with the leader."""
+        """Internal: subscribe to a newly connected leader."""
         self._peer = peer
         self._refusals.clear()
         self._subscribe()
 
     def leader_lost(self) -> None:
-        """Offers are void, and so is certainty about what was sent."""
+        """Internal: end the subscription because the leader's connection was lost."""
         self._peer = None
-        self._lose()
+        self._end_subscription()
 
     def refused(self, address: str, code: str, text: str) -> None:
-        """A master does not let us in; when none does, it is over."""
+        """Internal: record a rejected handshake, and fail if every master has rejected it."""
         self._refusals[address] = (code, text)
         if set(self._refusals) >= set(self._framework.addresses):
-            self._fail(code, f"{text} (said {address})")
+            self._fail(code, f"{text} (reported by {address})")
 
     def received(self, payload: bytes, epoch: int) -> None:
-        """Take one message of the leader."""
+        """Internal: dispatch one message from the leader."""
         message = decode_framework_message(payload)
         match message:
             case Subscribed():
@@ -305,32 +549,32 @@ class Driver(Verbs):
                 self._answered(message)
             case Transacted():
                 self._calls.settle(message.call)
-                self._tell(self._scheduler.transacted, message)
+                self._invoke(self._scheduler.transaction_result, message)
             case FrameworkFailed():
                 self._fail(message.reason, message.text)
             case _ if not self.is_subscribed:
-                return  # of an earlier subscription; updates come again
+                return  # It belongs to an earlier subscription. The master resends updates.
             case Offers(offers):
                 self._offers.add(offers)
-                self._tell(self._scheduler.offered, offers)
+                self._invoke(self._scheduler.offered, offers)
             case Recalls(recalls):
-                self._tell(self._scheduler.asked_back, recalls)
+                self._invoke(self._scheduler.preemption_notice, recalls)
             case Note(executor, content):
-                self._tell(self._scheduler.noted, executor, content)
+                self._invoke(self._scheduler.framework_message, executor, content)
             case ClusterView():
-                self._tell(self._scheduler.viewed, message)
+                self._invoke(self._scheduler.cluster_view, message)
             case Rescinded(ids):
                 self._rescind(ids)
-            case InverseOffers(asked):
-                self._tell(self._scheduler.asked_to_leave, asked)
+            case InverseOffers(inverse_offers):
+                self._invoke(self._scheduler.inverse_offers, inverse_offers)
             case InverseRescinded(ids):
-                self._tell(self._scheduler.may_stay, ids)
+                self._invoke(self._scheduler.inverse_offers_rescinded, ids)
             case Updates(statuses):
                 for status in statuses:
                     self._updated(status)
             case OperationUpdates(statuses):
                 for operation in statuses:
-                    self._operated(operation)
+                    self._operation_updated(operation)
             case _:
                 raise UnknownMessage(f"{type(message).__name__} from a master")
 
@@ -338,7 +582,7 @@ class Driver(Verbs):
         self._cancel_timer()
         self._subscribe_call = self._calls.next_number()
         self._send(self._framework.subscribe(self._subscribe_call, self.framework_id, self._token))
-        self._again_in(ANSWER_S_MAX)
+        self._resubscribe_in(SUBSCRIBE_TIMEOUT_S)
 
     def _subscribed(self, message: Subscribed) -> None:
         if message.call != self._subscribe_call:
@@ -348,15 +592,15 @@ class Driver(Verbs):
         self.is_subscribed = True
         for call in self._calls.repeatable():
             self._send(call)
-        known = self._calls.believe(status.task_id for status in message.tasks)
+        known = self._calls.confirm(status.task_id for status in message.tasks)
         if not self._is_stopping:
-            self._tell(self._scheduler.subscribed, message.tasks)
+            self._invoke(self._scheduler.subscribed, message.tasks)
             for number in known:
-                self._tell(self._scheduler.done, number)
-        for question in self._calls.questions():
-            self._send(self._calls.add(question, is_internal=True))
+                self._invoke(self._scheduler.done, number)
+        for reconciliation in self._calls.reconciliations():
+            self._send(self._calls.add(reconciliation, is_internal=True))
 
-    def _lose(self) -> None:
+    def _end_subscription(self) -> None:
         self._cancel_timer()
         self._calls.interrupt()
         self._offers.forget_calls()
@@ -364,15 +608,15 @@ class Driver(Verbs):
             return
         self.is_subscribed = False
         self._rescind(tuple(self.offers))
-        self._tell(self._scheduler.disconnected)
+        self._invoke(self._scheduler.disconnected)
 
-    def _again_in(self, delay_s: float) -> None:
+    def _resubscribe_in(self, delay_s: float) -> None:
         self._cancel_timer()
         self._timer = asyncio.get_running_loop().call_later(delay_s, self._resubscribe)
 
     def _resubscribe(self) -> None:
-        """Make certain again what is in doubt, over the same link."""
-        self._lose()
+        """Subscribe again on the same connection, which resolves calls with unknown outcomes."""
+        self._end_subscription()
         if self._peer is not None:
             self._subscribe()
 
@@ -381,23 +625,21 @@ class Driver(Verbs):
             self._timer.cancel()
             self._timer = None
 
-    # Calls.
-
     def _use(self, offers: Sequence[Offer | str], call: Accept | Decline) -> int:
         number = self._call(call)
         self._offers.use(number, offers)
         return number
 
     def _call(self, call: Call) -> int:
-        """Keep a call and send it; one that rests on offers is void while disconnected."""
+        """Register a call, and send it if the driver is subscribed. Return its number."""
         call = self._calls.add(call)
         if self.is_subscribed:
             self._send(call)
         elif isinstance(call, Decline | AnswerInverse):
-            self._calls.settle(call.call)  # offers end with the link
+            self._calls.settle(call.call)  # The offers were rescinded on disconnection.
         elif isinstance(call, Accept):
             asyncio.get_running_loop().call_soon(
-                self._refuse, call.call, "LOST_OFFER", "the link to the leading master broke"
+                self._refuse, call.call, "LOST_OFFER", "the connection to the leader was lost"
             )
         elif isinstance(call, Transact):
             asyncio.get_running_loop().call_soon(
@@ -405,8 +647,8 @@ class Driver(Verbs):
             )
         return call.call
 
-    def _say(self, message: FrameworkMessage) -> None:
-        """Send what comes again by itself, or may get lost, while nobody hears us."""
+    def _send_best_effort(self, message: FrameworkMessage) -> None:
+        """Send a best-effort message, or drop it while the driver is disconnected."""
         if self.is_subscribed:
             self._send(message)
 
@@ -415,15 +657,15 @@ class Driver(Verbs):
         assert peer is not None
         content = encode_framework_message(message)
         if len(content) > peer.payload_bytes_max and isinstance(message, Call):
-            text = f"a call of {len(content)} bytes; at most {peer.payload_bytes_max}"
+            text = f"the call has {len(content)} bytes; the limit is {peer.payload_bytes_max}"
             asyncio.get_running_loop().call_soon(self._refuse, message.call, "TOO_LARGE", text)
         else:
             peer.send(content)
 
     def _answered(self, answer: CallDone) -> None:
         if answer.call == self._subscribe_call and not self.is_subscribed:
-            if answer.refused in PASSING:
-                self._again_in(AGAIN_S)
+            if answer.refused in TRANSIENT_REASONS:
+                self._resubscribe_in(RETRY_S)
             elif answer.refused:
                 self._fail(answer.refused, answer.text)
         elif answer.refused:
@@ -437,18 +679,18 @@ class Driver(Verbs):
             if isinstance(call, Teardown | Leave):
                 self._end()
             elif call is not None and not is_internal:
-                self._tell(self._scheduler.done, answer.call)
+                self._invoke(self._scheduler.done, answer.call)
 
     def _call_refused(self, answer: CallDone) -> None:
-        """Find out, try again, or report: by what the refusal leaves in doubt."""
+        """Resubscribe, retry or report the refusal, depending on its reason."""
         call = self._calls.find(answer.call)
         is_accept = isinstance(call, Accept)
         if answer.refused in ("NOT_LEADER", "NOT_SUBSCRIBED") or (
             answer.refused == "INTERNAL" and is_accept
         ):
-            self._again_in(AGAIN_S)  # unless the links find another leader before
+            self._resubscribe_in(RETRY_S)  # A new leader cancels this timer.
         elif answer.refused == "OVERLOADED" and not is_accept and call is not None:
-            asyncio.get_running_loop().call_later(AGAIN_S, self._send_again, answer.call)
+            asyncio.get_running_loop().call_later(RETRY_S, self._send_again, answer.call)
         else:
             self._refuse(answer.call, answer.refused, answer.text)
 
@@ -466,57 +708,55 @@ class Driver(Verbs):
         if isinstance(call, Teardown | Leave):
             self._fail(reason, text)
             return
-        self._tell(self._scheduler.refused, number, reason, text)
+        self._invoke(self._scheduler.refused, number, reason, text)
         if left := [offer_id for offer_id in open_again if offer_id in self.offers]:
             self.decline(left)
 
-    # Offers and updates.
-
     def _rescind(self, ids: Sequence[str]) -> None:
         if void := self._offers.rescind(ids):
-            self._tell(self._scheduler.rescinded, void)
+            self._invoke(self._scheduler.rescinded, void)
 
     def _updated(self, status: TaskStatus) -> None:
         if status.state == TaskState.UNKNOWN:
-            number = self._calls.disbelieve(status.task_id)
+            number = self._calls.mark_lost(status.task_id)
             if number is not None:
-                text = "the link broke before the masters heard of it"
-                self._tell(self._scheduler.refused, number, "LOST_OFFER", text)
+                text = "the connection was lost before the masters received the call"
+                self._invoke(self._scheduler.refused, number, "LOST_OFFER", text)
                 return
-        for number in self._calls.believe((status.task_id,)):
-            self._tell(self._scheduler.done, number)
+        for number in self._calls.confirm((status.task_id,)):
+            self._invoke(self._scheduler.done, number)
         if not self._has_ended:
-            self._ledger.take(status, partial(self._tell, self._scheduler.updated))
+            self._updates.take(status, partial(self._invoke, self._scheduler.updated))
 
-    def _operated(self, status: OperationStatus) -> None:
-        """Tell how an operation went, and say that it was heard."""
+    def _operation_updated(self, status: OperationStatus) -> None:
+        """Deliver an operation's status, and acknowledge it if it is terminal."""
         if status.state == OperationState.UNKNOWN:
-            number = self._calls.disbelieve(operation_key(status.operation_id))
+            number = self._calls.mark_lost(operation_key(status.operation_id))
             if number is not None:
-                text = "the link broke before the masters heard of it"
-                self._tell(self._scheduler.refused, number, "LOST_OFFER", text)
+                text = "the connection was lost before the masters received the call"
+                self._invoke(self._scheduler.refused, number, "LOST_OFFER", text)
                 return
-        for number in self._calls.believe((operation_key(status.operation_id),)):
-            self._tell(self._scheduler.done, number)
-        self._tell(self._scheduler.operated, status)
+        for number in self._calls.confirm((operation_key(status.operation_id),)):
+            self._invoke(self._scheduler.done, number)
+        self._invoke(self._scheduler.operation_updated, status)
         if status.state in ENDED:
-            self._say(AcknowledgeOperations((status.operation_id,)))
+            self._send_best_effort(AcknowledgeOperations((status.operation_id,)))
 
-    def _tell(self, callback: Callable[..., T], *what: object) -> T | None:
+    def _invoke(self, callback: Callable[..., T], *arguments: object) -> T | None:
         if self._has_ended:
             return None
         try:
-            return callback(self, *what)
+            return callback(self, *arguments)
         except Exception as error:
-            log.error("a callback of the scheduler failed", callback=callback.__name__)
+            log.error("scheduler callback failed", callback=callback.__name__)
             self._end(error)
             raise
 
     def _fail(self, reason: str, text: str) -> None:
         if self._is_stopping:
-            self._end()  # gone already, as was wanted
+            self._end()  # The caller wanted to stop anyway.
             return
-        self._tell(self._scheduler.failed, reason, text)
+        self._invoke(self._scheduler.failed, reason, text)
         self._end(Denied(reason, text))
 
     @property
@@ -531,3 +771,14 @@ class Driver(Verbs):
             self._ended.set_result(None)
         else:
             self._ended.set_exception(error)
+
+
+def _with_operation_id(operation: Operation) -> Operation:
+    """Give the operation an ID if it has none, so that it can be reconciled after a disconnect."""
+    if isinstance(operation, (LaunchTask, KillTask)) or operation.operation_id:
+        return operation
+    return cast(Operation, replace(operation, operation_id=f"op-{secrets.token_hex(8)}"))
+
+
+def _ns(seconds: float) -> int:
+    return int(seconds * 1e9)

@@ -1,21 +1,26 @@
-"""The keeper of a scheduler: a space in the masters' log, over links of its framework."""
+"""Client for a framework's own state, which is stored in the masters' replicated log."""
 
 import random
 
 from protocol.codecs.fast_path import KEEP, KEPT
 from protocol.codecs.framework import decode_framework_message
 from protocol.messages.framework import Kept
-from protocol.transport.reconnecting_client import LinkPace
+from protocol.transport.reconnecting_client import ConnectionTimeouts
 from rlog.client import keeper
-from rlog.client.keeper import Held
-from rlog.client.requests import DEADLINE_S, Asking, Door, Refusal
-from schedulers.framework import Framework
+from rlog.client.keeper import HeldLease
+from rlog.client.requests import DEADLINE_S, Endpoint, Refusal, RequestClient
+from schedulers.identity import Framework
 
-__all__ = ["Held", "Keeper", "Refusal"]
+__all__ = ["Held", "HeldLease", "Keeper", "Refusal", "StateClient"]
 
 
-class Keeper(keeper.Keeper):
-    """One space, as one scheduler uses it; `async with` it."""
+class StateClient(keeper.StateClient):
+    """Client for one space in the masters' log, authenticated as the framework's principal.
+
+    Open it with `async with`; leaving the block closes its connections. It is independent of any
+    `Driver` and does not subscribe the framework, so standby replicas can use it too.
+    `rlog.client.StateClient` describes the methods and their errors.
+    """
 
     def __init__(
         self,
@@ -24,27 +29,36 @@ class Keeper(keeper.Keeper):
         *,
         deadline_s: float = DEADLINE_S,
         rng: random.Random | None = None,
-        pace: LinkPace | None = None,
+        timeouts: ConnectionTimeouts | None = None,
+        pace: ConnectionTimeouts | None = None,  # Alias of `timeouts`.
     ) -> None:
-        """Raises: ValueError when an address or the credentials cannot be used."""
+        """Create a client for `space`, using the addresses and credentials of `framework`.
+
+        `deadline_s` is how long a request is retried before it raises `TimedOut`. `timeouts` sets
+        the connection timeouts and reconnection backoff, and `rng` supplies the backoff's jitter.
+        Raises: ValueError if an address or the credentials are invalid.
+        """
         super().__init__(
-            Asking(door_of(framework), deadline_s=deadline_s, rng=rng, pace=pace), space
+            RequestClient(
+                endpoint_of(framework), deadline_s=deadline_s, rng=rng, timeouts=timeouts or pace
+            ),
+            space,
         )
 
-    async def __aenter__(self) -> "Keeper":
-        await self.asking.__aenter__()
+    async def __aenter__(self) -> "StateClient":
+        await self.requests.__aenter__()
         return self
 
     async def __aexit__(self, *what: object) -> None:
-        await self.asking.__aexit__(*what)
+        await self.requests.__aexit__(*what)
 
 
-def door_of(framework: Framework) -> Door:
-    """Return how a framework's scheduler reaches what it keeps.
+def endpoint_of(framework: Framework) -> Endpoint:
+    """Return the endpoint through which a framework reaches the masters' key-value store.
 
-    Raises: ValueError when the credentials hold no secret for a framework.
+    Raises: ValueError if the credentials have no principal with the role `framework`.
     """
-    return Door(framework.addresses, framework.identify(), KEEP.close, _unwrap)
+    return Endpoint(framework.addresses, framework.identify(), KEEP.close, _unwrap)
 
 
 def _unwrap(payload: bytes) -> bytes | None:
@@ -53,3 +67,8 @@ def _unwrap(payload: bytes) -> bytes | None:
         return answer
     message = decode_framework_message(payload)
     return message.answer if isinstance(message, Kept) else None
+
+
+# Aliases for programs that use the earlier names.
+Keeper = StateClient
+Held = HeldLease

@@ -13,7 +13,7 @@ from agent.disk.enforcer import DiskKeeper
 from agent.disk.usage import measure
 from agent.disk.walk import remove_tree
 from agent.paths import Paths
-from protocol.errors import Fault
+from protocol.errors import QuorateError
 from protocol.messages.values import Volume
 
 PRIVATE, OPEN_TO_ALL, OPEN_TO_GROUP = 0o700, 0o1777, 0o2770
@@ -24,7 +24,7 @@ DEFAULT_RIGHTS = struct.pack("<I", 2) + b"".join(
 )
 
 
-class TooMuchInside(Fault):
+class TooMuchInside(QuorateError):
     """More is in a volume than its new size."""
 
 

@@ -15,7 +15,7 @@ from agent.core.state import State
 from agent.executors.socket_auth import listen, make_key, token_of
 from agent.paths import Paths
 from protocol.codecs.executor import decode_executor_message, encode_executor_message
-from protocol.errors import Fault, Malformed, UnknownMessage
+from protocol.errors import Malformed, QuorateError, UnknownMessage
 from protocol.messages.agent import PassedNote
 from protocol.messages.executor import (
     ExecutorMessage,
@@ -162,7 +162,7 @@ class Switchboard:
                 await self._listen(caller.launch, caller.reader)
         except (Malformed, asyncio.IncompleteReadError, TimeoutError) as error:
             log.warning("an executor is dropped", launch=caller.launch, reason=str(error))
-        except (OSError, Fault, asyncio.CancelledError):
+        except (OSError, QuorateError, asyncio.CancelledError):
             pass  # it went, or this agent does
         finally:
             if caller.line.writer is caller.writer:
@@ -204,11 +204,11 @@ class Switchboard:
 
     async def _listen(self, launch: int, reader: asyncio.StreamReader) -> None:
         room = asyncio.Semaphore(UNDECIDED_MAX)
-        failed: list[Fault] = []
+        failed: list[QuorateError] = []
 
         def decided(reply: object) -> None:
             room.release()
-            if isinstance(reply, Fault):
+            if isinstance(reply, QuorateError):
                 failed.append(reply)  # not noted: it says it again when it subscribes again
 
         while content := await read_content(reader):

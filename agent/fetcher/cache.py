@@ -19,12 +19,12 @@ import msgspec
 
 from agent.disk.walk import remove_tree
 from agent.fetcher.transfer import CHUNK_BYTES, Transfer, Turns, length_of
-from protocol.errors import Fault
+from protocol.errors import QuorateError
 
 PAGES_MAX = 10_000
 
 
-class Damaged(Fault):
+class Damaged(QuorateError):
     """Content in the cache is not what its name says; it has been removed."""
 
 

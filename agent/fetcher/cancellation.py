@@ -5,10 +5,10 @@ import threading
 from collections.abc import Callable
 from contextlib import suppress
 
-from protocol.errors import Fault
+from protocol.errors import QuorateError
 
 
-class Unwanted(Fault):
+class Unwanted(QuorateError):
     """Nobody waits for it any more."""
 
 

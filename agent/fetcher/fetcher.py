@@ -18,7 +18,7 @@ from agent.fetcher.resume import Download, open_download
 from agent.fetcher.sources import check_scheme, local_path, open_file
 from agent.fetcher.transfer import Transfer, check_digest, length_of, text_of
 from agent.paths import split_inside
-from protocol.errors import Fault
+from protocol.errors import QuorateError
 from protocol.messages.values import Uri
 from protocol.model.digests import parse_digest
 from protocol.model.uris import conceal_secrets
@@ -27,7 +27,7 @@ CACHE_TRIES = 3  # what is damaged is fetched anew
 NOT_MODIFIED = 304
 
 
-class FetchFailed(Fault):
+class FetchFailed(QuorateError):
     """A URI could not be brought in; the text names it and says why, to more than who gave it."""
 
     def __init__(self, text: str) -> None:

@@ -14,13 +14,13 @@ from agent.fetcher.disk_budget import Allowance
 from agent.fetcher.fair_semaphore import TURN_S
 from agent.fetcher.resume import Download
 from agent.tasks.fetch_progress import Progress
-from protocol.errors import Fault
+from protocol.errors import QuorateError
 
 CHUNK_BYTES = 1 << 20
 SHOWN_CHARS_MAX = 40  # of what somebody else speaks
 
 
-class NoRoom(Fault):
+class NoRoom(QuorateError):
     """Nothing more may be brought to this disk now."""
 
 

@@ -16,7 +16,7 @@ from agent.core.status_updates import AcknowledgeStatus, TellTasks, Told
 from agent.core.tasks import AcceptLaunch
 from agent.core.volumes import KeepVolume, RemoveVolume
 from agent.rpc.master_session import Session
-from protocol.errors import Fault, Overloaded, UnknownMessage
+from protocol.errors import Overloaded, QuorateError, UnknownMessage
 from protocol.messages.agent import (
     AcknowledgeStatuses,
     AgentMessage,
@@ -67,10 +67,10 @@ class Handlers:
         self._registrations += 1
         number = self._registrations
 
-        def done(told: Told | Fault) -> None:
+        def done(told: Told | QuorateError) -> None:
             if number != self._registrations:
                 return
-            if isinstance(told, Fault):
+            if isinstance(told, QuorateError):
                 self._session.ask_again(OVERLOADED_S)
             else:
                 whole = replace(self._introduction, tasks=told.tasks, volumes=told.volumes)
@@ -116,8 +116,8 @@ class Handlers:
             self.on_note(launch, note.content)
 
     def _send_pending(self) -> None:
-        def done(statuses: tuple[TaskStatus, ...] | Fault) -> None:
-            if not isinstance(statuses, Fault) and statuses:
+        def done(statuses: tuple[TaskStatus, ...] | QuorateError) -> None:
+            if not isinstance(statuses, QuorateError) and statuses:
                 self._session.send_statuses(statuses)
 
         self._loop.query(pending_statuses, done)

@@ -24,7 +24,7 @@ from protocol.messages.values import TaskStatus
 from protocol.security.handshake import LinkIdentity
 from protocol.transport.connection import Peer
 from protocol.transport.master_connections import MasterLinks
-from protocol.transport.reconnecting_client import LinkPace
+from protocol.transport.reconnecting_client import ConnectionTimeouts
 
 log = structlog.get_logger()
 
@@ -46,7 +46,7 @@ class Session:
         masters: tuple[str, ...],
         identity: LinkIdentity,
         rng: random.Random,
-        pace: LinkPace,
+        pace: ConnectionTimeouts,
         probe: AgentProbe,
         *,
         origin: str = "",

@@ -16,7 +16,7 @@ from agent.containerizer.supervisor.log_trim import OUTPUTS
 from agent.core.state import State
 from agent.paths import Paths, Sandbox, open_inside, split_inside
 from protocol.codecs.operator import encode_operator_message
-from protocol.errors import Fault
+from protocol.errors import QuorateError
 from protocol.messages.operator import (
     Failed,
     FileChunk,
@@ -41,7 +41,7 @@ Places: TypeAlias = Mapping[tuple[str, ...], Volume]  # path in a sandbox → wh
 Reading: TypeAlias = "asyncio.Future[FileChunk] | asyncio.Future[FileList]"
 
 
-class Unreadable(Fault):
+class Unreadable(QuorateError):
     """The file cannot be had: a reason's name and a text."""
 
     def __init__(self, reason: str, text: str) -> None:

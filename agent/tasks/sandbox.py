@@ -7,14 +7,14 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from agent.containerizer.runtime_dir import read_order
+from agent.containerizer.runtime_dir import read_spec
 from agent.containerizer.supervisor.log_trim import OUTPUTS
 from agent.disk.enforcer import DiskKeeper
 from agent.disk.usage import measure
 from agent.disk.walk import remove_tree
 from agent.fetcher.extract.archive import Owner
 from agent.paths import Paths, Sandbox
-from protocol.errors import Fault
+from protocol.errors import QuorateError
 from protocol.model.task_permissions import USER, may_be
 
 KEPT_MIN = 200  # ended sandboxes that stay whatever their age
@@ -23,7 +23,7 @@ MAKE_TRIES = 3
 NOBODY = (65534, 65534)
 
 
-class NoSuchUser(Fault):
+class NoSuchUser(QuorateError):
     """The task's user cannot be had here; the text says why."""
 
 
@@ -127,7 +127,7 @@ def guard_sandboxes(paths: Paths, live: Iterable[int], *, has_mounts: bool) -> i
 
 def _has_mounts(directory: str) -> bool:
     try:
-        order = read_order(directory)
+        order = read_spec(directory)
     except (OSError, ValueError):  # it does not run yet
         return True
     return order.has_namespaces or bool(order.runtime)

@@ -33,7 +33,7 @@ from master.rpc.sessions import Link, Sessions
 from protocol.codecs.agent import decode_agent_message
 from protocol.codecs.fast_path import KEEP
 from protocol.codecs.framework import decode_framework_message
-from protocol.errors import Fault, Malformed, NotLeader
+from protocol.errors import Malformed, NotLeader, QuorateError
 from protocol.messages import framework as framework_wire
 from protocol.messages.agent import (
     AgentRefused,
@@ -126,13 +126,13 @@ class AgentReceiver:
         number = self._sessions.close(peer)
         self._performer.forget(peer)
         if agent is not None:
-            self._muster.note("agent link lost", agent=agent, reason=reason)
+            self._muster.note("agent disconnected", agent=agent, reason=reason)
             self._probe.agent_lost(agent)
             self._probe.links(*self._sessions.counts)
             self._submit(AgentUnlinked(agent, number), None, OWED)
 
     def leader_changed(self, peer: Link, leader: Leader) -> None:
-        raise Malformed("an agent does not know who leads")
+        raise Malformed("unexpected leader announcement from an agent")
 
     def received(self, peer: Link, payload: bytes, epoch: int) -> None:
         """Take one message. Raises: Malformed."""
@@ -157,7 +157,7 @@ class AgentReceiver:
                     if message.knows_slack:
                         self._submit(ReportSlack(agent, message.slack))
             case _:
-                raise Malformed(f"{type(message).__name__} from an agent")
+                raise Malformed(f"unexpected {type(message).__name__} from an agent")
 
     def _register(self, peer: Link, registration: Registration, size_bytes: int) -> None:
         if registration.agent_id != peer.name:
@@ -171,7 +171,7 @@ class AgentReceiver:
         def answer(outcome: Outcome) -> None:
             if isinstance(outcome, NotLeader):
                 return
-            if isinstance(outcome, (Refused, Fault)):
+            if isinstance(outcome, (Refused, QuorateError)):
                 self._refuse(peer, outcome)
             elif isinstance(outcome, ToBeContinued):
                 if peer.is_open:
@@ -183,7 +183,7 @@ class AgentReceiver:
 
         self._submit(command, answer, size_bytes)
 
-    def _refuse(self, peer: Link, outcome: Refused | Fault) -> None:
+    def _refuse(self, peer: Link, outcome: Refused | QuorateError) -> None:
         reason, text = reason_of(outcome)
         log.warning("agent not admitted", agent=peer.name, reason=reason, text=text)
         if isinstance(outcome, Refused):
@@ -221,12 +221,12 @@ class FrameworkReceiver:
         self._portions.forget(peer)
         self._spaces.disconnected(peer)
         if framework is not None:
-            log.info("framework link lost", framework=framework, reason=reason)
+            log.info("framework disconnected", framework=framework, reason=reason)
             self._probe.links(*self._sessions.counts)
             self._submit(FrameworkUnlinked(framework, number), None, OWED)
 
     def leader_changed(self, peer: Link, leader: Leader) -> None:
-        raise Malformed("a framework does not know who leads")
+        raise Malformed("unexpected leader announcement from a framework")
 
     def received(self, peer: Link, payload: bytes, epoch: int) -> None:
         """Take one call. Raises: Malformed."""
@@ -284,7 +284,7 @@ class FrameworkReceiver:
 
     def _answer(self, peer: Link, message: FrameworkMessage, outcome: Outcome) -> None:
         number = getattr(message, "call", 0)
-        if isinstance(outcome, (Refused, Fault)):
+        if isinstance(outcome, (Refused, QuorateError)):
             self._performer.say(peer, CallDone(number, *reason_of(outcome)))
         elif isinstance(outcome, Transacted):
             self._performer.say(peer, outcome)
@@ -335,4 +335,4 @@ def command_of(framework: FrameworkId, message: FrameworkMessage) -> Command:
         case Leave():
             return LeaveFramework(framework)
         case _:
-            raise Malformed(f"{type(message).__name__} from a framework")
+            raise Malformed(f"unexpected {type(message).__name__} from a framework")

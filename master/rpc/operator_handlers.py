@@ -21,7 +21,7 @@ from master.metrics_hooks import MasterProbe
 from master.rpc.operator_commands import command_of
 from master.rpc.sessions import Link
 from protocol.codecs.operator import decode_operator_message, encode_operator_message
-from protocol.errors import Fault, Malformed
+from protocol.errors import Malformed, QuorateError
 from protocol.messages.link import Leader
 from protocol.messages.operator import (
     Agents,
@@ -98,7 +98,9 @@ class Query(Protocol):
     """`rlog.apply.loop.Loop.query`."""
 
     def __call__(
-        self, view: Callable[[State], Sequence[Any]], done: Callable[[Sequence[Any] | Fault], None]
+        self,
+        view: Callable[[State], Sequence[Any]],
+        done: Callable[[Sequence[Any] | QuorateError], None],
     ) -> None: ...
 
 
@@ -148,7 +150,7 @@ class OperatorReceiver:
         self._desk.forget(peer)
 
     def leader_changed(self, peer: Link, leader: Leader) -> None:
-        raise Malformed("an operator does not know who leads")
+        raise Malformed("unexpected leader announcement from an operator")
 
     def received(self, peer: Link, payload: bytes, epoch: int) -> None:
         """Take one request. Raises: Malformed."""
@@ -166,13 +168,13 @@ class OperatorReceiver:
             case _ if isinstance(request, LogQuestion):
                 self._desk.answer(request, peer, partial(_send, peer))
             case _:
-                raise Malformed(f"{type(request).__name__} to a master")
+                raise Malformed(f"unexpected {type(request).__name__} from an operator")
 
     def _show_as_known(self, peer: Link, request: AskMember) -> None:
         """Answer with what is applied here. Raises: Malformed."""
         question = decode_operator_message(request.question)
         if not isinstance(question, Look):
-            raise Malformed(f"{type(question).__name__} is for the leading master")
+            raise Malformed(f"{type(question).__name__} must be sent to the leader")
         self._show(_Envelope(peer, request.call, self._answers.as_of), question, self._answers.look)
 
     def _show(self, peer: Asker, request: Look, query: Query) -> None:
@@ -187,8 +189,8 @@ class OperatorReceiver:
                 self._answer_list(peer, request, query)
 
     def _answer_list(self, peer: Asker, request: List, query: Query) -> None:
-        def answer(views: Sequence[Any] | Fault) -> None:
-            if isinstance(views, Fault):
+        def answer(views: Sequence[Any] | QuorateError) -> None:
+            if isinstance(views, QuorateError):
                 _send(peer, _failed(request.call, views))
             else:
                 _send_page(peer, request, views)
@@ -197,8 +199,8 @@ class OperatorReceiver:
         query(lambda state: list_views(state, request, excludes, now_ns()), answer)
 
     def _answer_why(self, peer: Asker, request: Explain, query: Query) -> None:
-        def answer(findings: Sequence[Any] | Fault) -> None:
-            if isinstance(findings, Fault):
+        def answer(findings: Sequence[Any] | QuorateError) -> None:
+            if isinstance(findings, QuorateError):
                 _send(peer, _failed(request.call, findings))
             else:
                 _send(peer, Explanation(request.call, tuple(findings)))
@@ -206,8 +208,8 @@ class OperatorReceiver:
         query(lambda state: self._answers.explain(state, request), answer)
 
     def _answer_guard(self, peer: Asker, request: ShowGuard, query: Query) -> None:
-        def answer(views: Sequence[Any] | Fault) -> None:
-            if isinstance(views, Fault):
+        def answer(views: Sequence[Any] | QuorateError) -> None:
+            if isinstance(views, QuorateError):
                 _send(peer, _failed(request.call, views))
             else:
                 _send(peer, replace(views[0], call=request.call))
@@ -215,8 +217,8 @@ class OperatorReceiver:
         query(lambda state: (self._answers.guard(state),), answer)
 
     def _answer_need(self, peer: Asker, request: ShowNeed, query: Query) -> None:
-        def answer(texts: Sequence[Any] | Fault) -> None:
-            if isinstance(texts, Fault):
+        def answer(texts: Sequence[Any] | QuorateError) -> None:
+            if isinstance(texts, QuorateError):
                 _send(peer, _failed(request.call, texts))
             else:
                 _send(peer, Done(request.call, texts[0]))
@@ -226,13 +228,13 @@ class OperatorReceiver:
 
     def _change(self, peer: Link, request: Change, token: str = "") -> None:
         def answer(outcome: Outcome) -> None:
-            if isinstance(outcome, (Refused, Fault)):
+            if isinstance(outcome, (Refused, QuorateError)):
                 _send(peer, _failed(request.call, outcome))
             else:
                 _send(peer, Done(request.call, outcome.text if isinstance(outcome, Said) else ""))
 
-        def answer_plan(outcomes: Sequence[Any] | Fault) -> None:
-            answer(outcomes if isinstance(outcomes, Fault) else outcomes[0])
+        def answer_plan(outcomes: Sequence[Any] | QuorateError) -> None:
+            answer(outcomes if isinstance(outcomes, QuorateError) else outcomes[0])
 
         command = command_of(request, peer)
         if getattr(request, "plan", False):
@@ -337,11 +339,11 @@ def _change_in(request: ChangeOnce) -> Change:
     """Return what is asked for under a token. Raises: Malformed."""
     change = decode_operator_message(request.change)
     if not isinstance(change, Change):
-        raise Malformed(f"{type(change).__name__} under a token")
+        raise Malformed(f"{type(change).__name__} cannot have an idempotency token")
     return replace(change, call=request.call)
 
 
-def _failed(call: int, outcome: Refused | Fault) -> Failed:
+def _failed(call: int, outcome: Refused | QuorateError) -> Failed:
     if isinstance(outcome, Refused):
         return Failed(call, *reason_of(outcome))
     return failed(call, outcome)

@@ -7,7 +7,7 @@ from master.core.effects import TellRest
 from master.core.machine import Command
 from master.core.tasks.lifecycle import ReconcileTasks
 from master.rpc.sessions import Link, Sessions
-from protocol.errors import Fault
+from protocol.errors import QuorateError
 from protocol.support.decision import Refused
 from rlog.apply.command_queue import OWED
 from rlog.apply.replies import Outcome, Submit
@@ -49,7 +49,7 @@ class Portions:
         del waiting[after]
 
         def answer(outcome: Outcome) -> None:
-            if isinstance(outcome, (Refused, Fault)):
+            if isinstance(outcome, (Refused, QuorateError)):
                 self.forget(link)
             else:
                 self._await_room(link)

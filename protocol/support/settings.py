@@ -11,12 +11,12 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from protocol.errors import Fault
+from protocol.errors import QuorateError
 
 S = TypeVar("S", bound=msgspec.Struct)
 
 
-class ConfigError(Fault):
+class ConfigError(QuorateError):
     """A setting that cannot be used; its text is one line for the operator."""
 
 

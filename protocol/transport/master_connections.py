@@ -10,7 +10,7 @@ from protocol.security.handshake import LinkIdentity
 from protocol.support.library_logging import log
 from protocol.transport.connection import Peer
 from protocol.transport.leader_tracker import Leadership
-from protocol.transport.reconnecting_client import Link, LinkPace
+from protocol.transport.reconnecting_client import ConnectionTimeouts, Link
 
 LINKS_MAX = 32  # to masters, those given and those told of
 DOUBT_S = 3.0  # a leader that too few masters name is believed after so long
@@ -40,7 +40,7 @@ class MasterLinks:
         identity: LinkIdentity,
         receiver: LinksReceiver,
         rng: random.Random,
-        pace: LinkPace | None = None,
+        pace: ConnectionTimeouts | None = None,
         *,
         origin: str = "",
     ) -> None:

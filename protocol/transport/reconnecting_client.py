@@ -1,4 +1,4 @@
-"""The calling side of a link: one that is kept open, and opened again whenever it is lost."""
+"""An outgoing connection that reconnects with exponential backoff."""
 
 import asyncio
 import random
@@ -10,30 +10,37 @@ from protocol.support.library_logging import log
 from protocol.transport.connection import Peer, Receiver
 from protocol.transport.keepalive import Watch
 
-STEADY_S = 1.0  # a link that lived this long starts its retries from the first delay again
-STOP_S = 1.0  # a stopped link waits this long for what is queued to leave
-EXPONENT_MAX = 30  # keeps the doubled delay a small number; the bound is retry_max_s
+STEADY_S = 1.0  # A connection that lasted this long resets the backoff.
+STOP_S = 1.0  # How long `stop` waits for queued data to be sent.
+EXPONENT_MAX = 30  # Prevents overflow of the backoff; the effective limit is `retry_max_s`.
 
 
 @dataclass(frozen=True, slots=True)
-class LinkPace:
-    """How a link is kept: between tries a random time up to a doubling bound (full jitter)."""
+class ConnectionTimeouts:
+    """Timeouts and reconnection backoff of a client's connections, in seconds.
+
+    The delay before a reconnection is random (full jitter). It is at least `retry_first_s`, and its
+    upper bound doubles with each failure up to `retry_max_s`. A connection on which nothing arrives
+    for `silence_s` is closed.
+    """
 
     retry_first_s: float = 0.1
     retry_max_s: float = 5.0
-    connect_s: float = 5.0  # for the connection, and again for the greeting
-    refused_s: float = 0.0  # at least so long after a final no
+    connect_s: float = 5.0  # Timeout for the TCP connection, and again for the handshake.
+    # After a permanent refusal, the delay is 50-100% of this or of `retry_max_s`, whichever is
+    # larger.
+    refused_s: float = 0.0
     silence_s: float = 10.0
 
     def delay_s(self, failures: int, rng: random.Random) -> float:
-        """How long to wait after this many failures in a row, at least one."""
+        """Return the delay after `failures` consecutive failures, which must be at least 1."""
         assert failures >= 1
         bound_s = self.retry_first_s * 2 ** min(failures, EXPONENT_MAX)
         return rng.uniform(self.retry_first_s, min(bound_s, self.retry_max_s))
 
 
 class Link:
-    """One outgoing link, opened again whenever it is lost, until stopped."""
+    """One outgoing connection that is reopened whenever it closes, until `stop` is called."""
 
     def __init__(
         self,
@@ -41,40 +48,40 @@ class Link:
         identity: LinkIdentity,
         receiver: Receiver,
         rng: random.Random,
-        pace: LinkPace | None = None,
+        pace: ConnectionTimeouts | None = None,
         *,
         on_ended: Callable[["Link"], None] | None = None,
     ) -> None:
-        """Raises ValueError when the address is not `host:port`.
+        """`on_ended` is called after each attempt, whether it failed or connected and later closed.
 
-        `on_ended` is called after each try, whether it came to a link that was lost or to none.
+        Raises: ValueError if the address is not `host:port`.
         """
         self.address = address
-        self.peer: Peer | None = None  # set while the link is open
-        self.failures = 0  # tries in a row that came to nothing
-        self.failure = ""  # what the last of them said
-        self.refusal: tuple[str, str] | None = None  # its code and text, if it was a final no
+        self.peer: Peer | None = None  # Set while the connection is open.
+        self.failures = 0  # Consecutive failed attempts.
+        self.failure = ""  # The reason for the last failure.
+        self.refusal: tuple[str, str] | None = None  # Code and text of a permanent refusal.
         self._host, self._port = parse_address(address)
         self._identity = identity
         self._receiver = receiver
         self._rng = rng
-        self._pace = pace or LinkPace()
+        self._pace = pace or ConnectionTimeouts()
         self._on_ended = on_ended
         self._task: asyncio.Task[None] | None = None
         self._watch: Watch | None = None
         self._gone: asyncio.Future[str] | None = None
-        self._opened_s: float | None = None  # when the try at hand came to a link
-        self._rest: asyncio.Future[None] | None = None  # between two tries
-        self._reported: set[str] = set()  # the kinds of failure logged since the last link
+        self._opened_s: float | None = None  # When the current attempt completed its handshake.
+        self._rest: asyncio.Future[None] | None = None  # Pending during the backoff delay.
+        self._reported: set[str] = set()  # Kinds of failure logged since the last connection.
 
     def start(self) -> None:
-        """Begin to keep the link."""
+        """Start connecting in the background."""
         assert self._task is None
         self._watch = Watch(min(1.0, self._pace.silence_s / 4), self._pace.connect_s)
         self._task = asyncio.get_running_loop().create_task(self._keep())
 
     async def stop(self) -> None:
-        """Close the link and try no more."""
+        """Close the connection and stop reconnecting."""
         task, self._task = self._task, None
         if task is None:
             return
@@ -84,28 +91,28 @@ class Link:
         await self._watch.end_all("closed here", STOP_S)
 
     def hurry(self) -> None:
-        """Try again soon: there is more reason to call than there was when the last try failed."""
+        """Cut the current backoff short, because the server is now likely to be reachable."""
         if self._rest is not None and self.refusal is None:
             self.failures = 0
             delay_s = self._rng.uniform(0.0, self._pace.retry_first_s)
             asyncio.get_running_loop().call_later(delay_s, _settle, self._rest)
 
     def opened(self, peer: Peer) -> None:
-        """Watch a connection that stands."""
+        """Start keepalive checks on a new TCP connection."""
         assert self._watch is not None
         self._watch.add(peer)
 
     def welcomed(self, peer: Peer) -> Receiver:
-        """Count the link as open."""
+        """Mark the connection as open after the handshake."""
         self.peer = peer
         self._opened_s = asyncio.get_running_loop().time()
-        if self.refusal is None:  # or it is refused again in a moment
+        if self.refusal is None:  # After a refusal another is likely, so do not log each attempt.
             self._reported.clear()
             log.info("link open", address=self.address, peer=peer.name)
         return self._receiver
 
     def closed(self, peer: Peer, reason: str) -> None:
-        """Count the connection as gone."""
+        """Mark the connection as closed."""
         assert self._watch is not None
         self.peer = None
         self._watch.discard(peer)
@@ -134,7 +141,7 @@ class Link:
             self._rest = None
 
     async def _try(self) -> Peer | None:
-        """Open the link and stay until it is gone; None when nobody answered."""
+        """Connect and wait until the connection closes. Return None if connecting failed."""
         loop = asyncio.get_running_loop()
         gone: asyncio.Future[str] = loop.create_future()
         self._gone = gone
@@ -144,12 +151,13 @@ class Link:
                 _, peer = await loop.create_connection(self._make_peer, self._host, self._port)
         except TimeoutError:
             self.failure = "no answer"
-            self._drop_all()  # it may have come about in the very turn it was given up
+            # The connection may have been established in the same iteration as the timeout.
+            self._drop_all()
             return None
         except asyncio.CancelledError:
             self._drop_all()
             raise
-        except (OSError, UnicodeError) as error:  # a host may be no name at all
+        except (OSError, UnicodeError) as error:  # An invalid host name raises UnicodeError.
             self.failure = explain_failure(error)
             return None
         self.failure = await gone
@@ -162,11 +170,12 @@ class Link:
         assert self._watch is not None
         for peer in tuple(self._watch.peers):
             peer.drop(self.failure)
-            # uvloop says nothing of a connection that stood when its making was given up.
+            # uvloop does not call `connection_lost` if connecting was cancelled just as it
+            # succeeded.
             peer.connection_lost(None)
 
     def _judge(self, peer: Peer | None) -> None:
-        """Learn from a try that has ended how patient to be."""
+        """Update the backoff state after an attempt has ended."""
         refusal = None if peer is None else peer.refusal
         is_final = refusal is not None and not refusal.is_retryable
         self.refusal = (refusal.code, refusal.text) if refusal is not None and is_final else None
@@ -175,7 +184,7 @@ class Link:
         self.failures = 0 if is_steady else self.failures + 1
 
     def _report(self) -> None:
-        """Tell of a try that has ended, once for each kind of failure since the last link."""
+        """Log the end of an attempt, once per kind of failure since the last connection."""
         is_lost = self._opened_s is not None
         kind = "refused" if self.refusal else "lost" if is_lost else "no answer"
         if kind == "lost":
@@ -196,9 +205,9 @@ def _settle(rest: "asyncio.Future[None]") -> None:
 
 
 def parse_address(address: str) -> tuple[str, int]:
-    """Host and port of `host:port` or `[ipv6]:port`.
+    """Split `host:port` or `[ipv6]:port` into host and port.
 
-    Raises: ValueError saying what is expected.
+    Raises: ValueError if the address has another form.
     """
     host, _, port = address.rpartition(":")
     host = host.removeprefix("[").removesuffix("]")
@@ -208,9 +217,12 @@ def parse_address(address: str) -> tuple[str, int]:
 
 
 def explain_failure(error: OSError | UnicodeError) -> str:
-    """A few words for why no connection came about."""
+    """Return a short description of a failure to connect."""
     if isinstance(error, ConnectionRefusedError):
         return "connection refused"
     if isinstance(error, UnicodeError):
         return "not a host's name"
     return (error.strerror or str(error) or type(error).__name__).lower()
+
+
+LinkPace = ConnectionTimeouts  # Alias for programs that use the earlier name.

@@ -318,10 +318,10 @@ def main() -> None:
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
         raise SystemExit(1) from None
     except Exception as error:
-        from protocol.errors import Fault
+        from protocol.errors import QuorateError
         from quorate.cli.target import CommandError, MisuseError
 
-        if not isinstance(error, (Fault, CommandError, OSError)):
+        if not isinstance(error, (QuorateError, CommandError, OSError)):
             raise
         text = f"{error.filename}: {error.strerror}" if _names_file(error) else error
         sys.stderr.write(f"quorate: {text}\n")

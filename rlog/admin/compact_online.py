@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from protocol.errors import Fault, Overloaded, TimedOut, Unavailable
+from protocol.errors import Overloaded, QuorateError, TimedOut, Unavailable
 from rlog.raft.node import Raft
 from rlog.replicated_log import ReplicatedLog
 
@@ -23,7 +23,7 @@ class Cleared:
     used_bytes: int  # of the file, which keeps its size and fills what has become free
 
 
-Outcome = Cleared | Fault
+Outcome = Cleared | QuorateError
 
 
 class Clearing:
@@ -44,7 +44,7 @@ class Clearing:
         outcome: Outcome
         try:
             outcome = await self._clear()
-        except Fault as error:
+        except QuorateError as error:
             outcome = error
         self._task = None
         done(outcome)

@@ -5,7 +5,7 @@ from dataclasses import astuple
 from typing import Protocol, TypeAlias
 
 from protocol.codecs.operator import decode_operator_message, encode_operator_message
-from protocol.errors import Fault, Malformed, NotLeader, TimedOut
+from protocol.errors import Malformed, NotLeader, QuorateError, TimedOut
 from protocol.messages.link import Leader
 from protocol.messages.operator import (
     AddMaster,
@@ -53,7 +53,7 @@ class Copier(Protocol):
 
     def forget(self, caller: Caller) -> None: ...
 
-    def compact(self, done: Callable[[Cleared | Fault], None]) -> None: ...
+    def compact(self, done: Callable[[Cleared | QuorateError], None]) -> None: ...
 
 
 class ChangeMembers(Protocol):
@@ -92,8 +92,8 @@ class LogDesk:
         self._copier.forget(caller)
 
     def _compact(self, request: CompactLog, send: Send) -> None:
-        def answer(outcome: Cleared | Fault) -> None:
-            if isinstance(outcome, Fault):
+        def answer(outcome: Cleared | QuorateError) -> None:
+            if isinstance(outcome, QuorateError):
                 send(failed(request.call, outcome))
             else:
                 send(LogCompacted(request.call, *astuple(outcome)))
@@ -194,7 +194,7 @@ def _answer_to(call: int, outcome: Outcome) -> Done | Failed:
             return failed(call, outcome)
 
 
-def failed(call: int, fault: Fault) -> Failed:
+def failed(call: int, fault: QuorateError) -> Failed:
     """Return how an operator is told of a fault."""
     leader = fault.leader if isinstance(fault, NotLeader) else ""
     return Failed(call, *reason_of(fault), leader)

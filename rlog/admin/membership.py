@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Callable
 
-from protocol.errors import Fault, NotLeader, Overloaded, TimedOut
+from protocol.errors import NotLeader, Overloaded, QuorateError, TimedOut
 from rlog.config import LogConfig
 from rlog.raft.base import Role
 from rlog.raft.conf_change import ChangeRefused, MemberView
@@ -15,7 +15,7 @@ WAITING_MAX = 16  # changes that wait at once
 PATIENCE = 8  # election timeouts that a change may take to be final, or a successor to lead
 
 Verb = Callable[[Raft, str], int]
-Outcome = ChangeRefused | Fault | None
+Outcome = ChangeRefused | QuorateError | None
 VERBS: dict[str, Verb] = {
     "add": Raft.add_learner,
     "promote": Raft.promote,
@@ -54,7 +54,7 @@ class Roster:
                 await self.change(verb, name)
         except ChangeRefused as refusal:
             done(refusal if await self._is_leading() else NotLeader(self._log.leader))
-        except Fault as error:
+        except QuorateError as error:
             done(error)
         else:
             done(None)

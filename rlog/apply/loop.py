@@ -9,7 +9,7 @@ from typing import Generic, TypeVar
 
 import structlog
 
-from protocol.errors import Broken, Diverged, Fault, NotLeader, Overloaded
+from protocol.errors import Broken, Diverged, NotLeader, Overloaded, QuorateError
 from protocol.support.decision import Refused
 from rlog.apply.applied_state import Flight, Fold
 from rlog.apply.clock import StampClock
@@ -77,7 +77,7 @@ class Decider(Generic[S, C, E, F, R]):
         text = repr(queued.command)[:TEXT_CHARS_MAX]
         log.error("a command failed in our own code", stage=stage, command=text, exc_info=error)
         self._probe.faulted(stage)
-        return Answer(queued.done, Fault(f"INTERNAL: {stage} failed: {error!r}"))
+        return Answer(queued.done, QuorateError(f"INTERNAL: {stage} failed: {error!r}"))
 
 
 T = TypeVar("T")
@@ -169,7 +169,7 @@ class Loop(Generic[S, C, E, F, R]):
         """Have a command decided in order; never answers before it returns.
 
         `done` gets the reply (or None) or a `Refused` once what it rests on is committed, and it
-        is proven that we still led when it was decided; or a `Fault`: `Overloaded` surely without
+        is proven that we still led when it was decided; or a `QuorateError`: `Overloaded` surely without
         effect, `NotLeader` with unknown outcome, others when our own code failed. `size_bytes` is
         what the command weighs in queue and batch; one that is `OWED` is never turned away.
         """
@@ -181,7 +181,7 @@ class Loop(Generic[S, C, E, F, R]):
             self._probe.overloaded()
             self._answer_soon(done, Overloaded("too many commands wait"))
 
-    def query(self, view: Callable[[S], T], done: Callable[[T | Fault], None]) -> None:
+    def query(self, view: Callable[[S], T], done: Callable[[T | QuorateError], None]) -> None:
         """Answer with a linearizable view; it must not share what `apply` changes in place."""
         if self._queries >= self._limits.queue_commands_max:
             self._probe.overloaded()
@@ -312,7 +312,7 @@ class Loop(Generic[S, C, E, F, R]):
     def _is_revealing(self, answer: Answer[F]) -> bool:
         """Whether somebody else is told of the state."""
         is_own = self._mode is _Mode.TAKING_OVER or answer.done in (None, self._ticked)
-        return not (is_own or isinstance(answer.reply, Fault))
+        return not (is_own or isinstance(answer.reply, QuorateError))
 
     def _prove(self, number: int, is_proven: bool) -> None:
         if is_proven:  # if not, everything is answered when we follow
@@ -352,17 +352,17 @@ class Loop(Generic[S, C, E, F, R]):
         if not is_proven or self._mode not in (_Mode.TAKING_OVER, _Mode.SERVING):
             self._outbox.answer(done, NotLeader(self._log.leader))
             return
-        reply: T | Fault
+        reply: T | QuorateError
         try:
             reply = view(self._fold.state)
         except Exception as error:
             log.exception("a view failed")
             self._probe.faulted("view")
-            reply = Fault(f"INTERNAL: view failed: {error!r}")
+            reply = QuorateError(f"INTERNAL: view failed: {error!r}")
         self._outbox.put(self._fold.head, [Answer(done, reply)])
         self._outbox.release(self._fold.committed)
 
-    def _answer_soon(self, done: Done | None, fault: Fault) -> None:
+    def _answer_soon(self, done: Done | None, fault: QuorateError) -> None:
         asyncio.get_running_loop().call_soon(self._outbox.answer, done, fault)
 
     # Leadership.
@@ -376,7 +376,7 @@ class Loop(Generic[S, C, E, F, R]):
     def _taken_over(self, reply: object) -> None:
         if self._mode is not _Mode.TAKING_OVER:
             return
-        if isinstance(reply, Refused | Fault):
+        if isinstance(reply, Refused | QuorateError):
             self._break("leadership cannot be taken over", Diverged(str(reply)))
             return
         self._mode = _Mode.SERVING
@@ -432,7 +432,7 @@ class Loop(Generic[S, C, E, F, R]):
         self.on_broken(broken)
         return broken
 
-    def _fail_waiting(self, fault: Fault) -> None:
+    def _fail_waiting(self, fault: QuorateError) -> None:
         self._outbox.fail(fault)
         for queued in self._queue.take_all():
             self._outbox.answer(queued.done, fault)
@@ -448,7 +448,7 @@ class Loop(Generic[S, C, E, F, R]):
 
     def _ticked(self, reply: object) -> None:
         self._is_ticking = False
-        if isinstance(reply, Fault):
+        if isinstance(reply, QuorateError):
             self._ticker.back_off()
         self._schedule_turn()
 

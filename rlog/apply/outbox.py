@@ -6,7 +6,7 @@ from typing import Generic
 
 import structlog
 
-from protocol.errors import Fault
+from protocol.errors import QuorateError
 from protocol.support.records import record
 from rlog.apply.command_queue import Done
 from rlog.core.state_machine import F
@@ -68,7 +68,7 @@ class Outbox(Generic[F]):
                     log.exception("performing an effect failed", effect=repr(effect)[:500])
                     self._probe.faulted("perform")
 
-    def fail(self, fault: Fault) -> None:
+    def fail(self, fault: QuorateError) -> None:
         """Answer everything held with a fault; its effects never leave."""
         answers, self._answers = self._answers, deque()
         for _, _, answer in answers:

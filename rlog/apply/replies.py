@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from typing import Any, Protocol, TypeAlias, TypeVar
 
-from protocol.errors import Fault, NotLeader, Overloaded
+from protocol.errors import NotLeader, Overloaded, QuorateError
 from protocol.support.decision import Refused
 
 Outcome: TypeAlias = object  # a reply, None, Refused or a Fault
@@ -18,7 +18,7 @@ class Submit(Protocol[C_contra]):
     ) -> None: ...
 
 
-def reason_of(outcome: Refused | Fault) -> tuple[str, str]:
+def reason_of(outcome: Refused | QuorateError) -> tuple[str, str]:
     """Return the name and the text of a no."""
     match outcome:
         case Refused():

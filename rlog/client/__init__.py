@@ -1,10 +1,14 @@
-"""A client of a log that runs by itself: keys, transactions, watches, leases and journals in it."""
+"""Client for the key-value store of a replicated log: keys, watches, leases and journals.
 
-from protocol.errors import Denied, TimedOut
+Use `connect` for a standalone log (`quorate rlog`). A scheduler that stores its state in the
+masters' log uses `schedulers.keeper.StateClient`, which has the same methods.
+"""
+
+from protocol.errors import Denied, QuorateError, TimedOut
 from rlog.client.connection import Connection, connect
 from rlog.client.election import Election, Leadership
 from rlog.client.journal import Journal, Writer
-from rlog.client.keeper import Held, Keeper
+from rlog.client.keeper import Held, HeldLease, Keeper, StateClient
 from rlog.client.mirror import Mirror
 from rlog.client.requests import Refusal
 from rlog.kv.messages import Change, Condition
@@ -16,11 +20,14 @@ __all__ = [
     "Denied",
     "Election",
     "Held",
+    "HeldLease",
     "Journal",
     "Keeper",
     "Leadership",
     "Mirror",
+    "QuorateError",
     "Refusal",
+    "StateClient",
     "TimedOut",
     "Writer",
     "connect",

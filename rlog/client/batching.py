@@ -1,4 +1,4 @@
-"""Groups: questions of many callers that travel as one request, and are answered one by one."""
+"""Combine the calls of many callers into one request and give each caller its own result."""
 
 import asyncio
 from collections import deque
@@ -6,151 +6,151 @@ from collections.abc import Callable, Coroutine, Hashable, Sequence
 from functools import partial
 from typing import Any, Generic, TypeAlias, TypeVar
 
-from protocol.errors import Fault, Overloaded
+from protocol.errors import Overloaded, QuorateError
 
-UNDER_WAY_MAX = 8  # groups; while so many are asked, what comes gathers in those that wait
-WAITING_MAX = 65_536  # questions of one kind that wait; more only makes answers late
+IN_FLIGHT_MAX = 8  # Batches in flight. Further items accumulate in queued batches.
+WAITING_MAX = 65_536  # Queued items per batcher. A longer queue would only add latency.
 
 Q = TypeVar("Q")
 A = TypeVar("A")
 
-Told: TypeAlias = Callable[[Sequence[A] | BaseException], None]
-Ask: TypeAlias = Callable[[Sequence[Q], Told[A]], None]
-_Asked: TypeAlias = list[tuple[Q, asyncio.Future[A]]]  # each with its answer to come
+ResultCallback: TypeAlias = Callable[[Sequence[A] | BaseException], None]
+SendBatch: TypeAlias = Callable[[Sequence[Q], ResultCallback[A]], None]
+_Entries: TypeAlias = list[tuple[Q, asyncio.Future[A]]]  # Each item with the future of its result.
 
 
-def in_task(ask: Callable[[Sequence[Q]], Coroutine[Any, Any, Sequence[A]]]) -> Ask[Q, A]:
-    """Return how a coroutine asks: what it returns or raises is told."""
-    tasks: set[asyncio.Task[None]] = set()  # nobody else holds them
+def run_as_task(send: Callable[[Sequence[Q]], Coroutine[Any, Any, Sequence[A]]]) -> SendBatch[Q, A]:
+    """Adapt a coroutine function to `SendBatch`: its result or exception goes to the callback."""
+    tasks: set[asyncio.Task[None]] = set()  # The event loop holds only weak references to tasks.
 
-    async def run(questions: Sequence[Q], told: Told[A]) -> None:
+    async def run(items: Sequence[Q], on_result: ResultCallback[A]) -> None:
         outcome: Sequence[A] | BaseException
         try:
-            outcome = await ask(questions)
+            outcome = await send(items)
         except asyncio.CancelledError as error:
-            told(error)
+            on_result(error)
             raise
         except Exception as error:
             outcome = error
-        told(outcome)
+        on_result(outcome)
 
-    def begin(questions: Sequence[Q], told: Told[A]) -> None:
-        task = asyncio.get_running_loop().create_task(run(questions, told))
+    def begin(items: Sequence[Q], on_result: ResultCallback[A]) -> None:
+        task = asyncio.get_running_loop().create_task(run(items, on_result))
         tasks.add(task)
         task.add_done_callback(tasks.discard)
 
     return begin
 
 
-class _Group(Generic[Q, A]):
-    """Questions that are to be asked together."""
+class _Batch(Generic[Q, A]):
+    """Items that will be sent in one request."""
 
     def __init__(self) -> None:
-        self.asked: _Asked[Q, A] = []
-        self.marks: set[Hashable] = set()
+        self.entries: _Entries[Q, A] = []
+        self.keys: set[Hashable] = set()
         self.size_bytes = 0
 
 
-class Grouping(Generic[Q, A]):
-    """Asks together what is asked in one turn of the event loop, and while others are under way.
+class Batcher(Generic[Q, A]):
+    """Batch the items that arrive in one event-loop iteration or while earlier batches are in
+    flight.
 
-    A request costs every master a message, a decision and its part of a write, whatever it holds.
-    Groups are asked in the order of their questions. One that is refused is asked again question
-    by question, for each to have its own answer.
+    Each request costs every member a message, a decision and a share of a disk write, regardless of
+    its size. Batches are sent in submission order. If a batch is refused, its items are retried one
+    at a time so that each gets its own result.
     """
 
     def __init__(
         self,
-        ask: Ask[Q, A],
-        refusal: type[Fault],
+        send: SendBatch[Q, A],
+        refusal: type[QuorateError],
         *,
-        questions_max: int,
+        items_max: int,
         bytes_max: int,
     ) -> None:
-        """`ask` begins to ask some questions, and tells the answers once it has them, or an error.
+        """`send` starts a request and later passes the results or an exception to its callback.
 
-        That is a `refusal` when all of them were refused and nothing has changed.
+        An exception of type `refusal` means that the whole batch was refused and had no effect.
         """
-        self._ask = ask
+        self._send_batch = send
         self._refusal = refusal
-        self._questions_max = questions_max
+        self._items_max = items_max
         self._bytes_max = bytes_max
-        self._groups: deque[_Group[Q, A]] = deque()
+        self._batches: deque[_Batch[Q, A]] = deque()
         self._waiting = 0
-        self._under_way = 0
-        self._is_due = False
+        self._in_flight = 0
+        self._is_send_scheduled = False
 
-    def ask(
-        self, question: Q, size_bytes: int, mark: Hashable | None = None
-    ) -> "asyncio.Future[A]":
-        """Return the answer to come. Questions of one `mark` are not asked in one group.
+    def submit(self, item: Q, size_bytes: int, key: Hashable | None = None) -> "asyncio.Future[A]":
+        """Queue an item and return the future of its result.
 
-        Raises: Overloaded.
+        Two items with the same `key` are never sent in the same batch.
+        Raises: Overloaded if `WAITING_MAX` items are already queued.
         """
         if self._waiting >= WAITING_MAX:
-            raise Overloaded(f"{WAITING_MAX} questions wait to be asked already")
+            raise Overloaded(f"{WAITING_MAX} requests are already queued")
         loop = asyncio.get_running_loop()
         future: asyncio.Future[A] = loop.create_future()
-        group = self._group_for(size_bytes, mark)
-        group.asked.append((question, future))
-        group.size_bytes += size_bytes
-        if mark is not None:
-            group.marks.add(mark)
+        batch = self._batch_for(size_bytes, key)
+        batch.entries.append((item, future))
+        batch.size_bytes += size_bytes
+        if key is not None:
+            batch.keys.add(key)
         self._waiting += 1
-        if not self._is_due and self._under_way < UNDER_WAY_MAX:
-            self._is_due = True
+        if not self._is_send_scheduled and self._in_flight < IN_FLIGHT_MAX:
+            self._is_send_scheduled = True
             loop.call_soon(self._send)
         return future
 
-    def _group_for(self, size_bytes: int, mark: Hashable | None) -> _Group[Q, A]:
-        if self._groups:
-            newest = self._groups[-1]
+    def _batch_for(self, size_bytes: int, key: Hashable | None) -> _Batch[Q, A]:
+        if self._batches:
+            newest = self._batches[-1]
             is_full = (
-                len(newest.asked) >= self._questions_max
+                len(newest.entries) >= self._items_max
                 or newest.size_bytes + size_bytes > self._bytes_max
             )
-            if not is_full and (mark is None or mark not in newest.marks):
+            if not is_full and (key is None or key not in newest.keys):
                 return newest
-        self._groups.append(_Group())
-        return self._groups[-1]
+        self._batches.append(_Batch())
+        return self._batches[-1]
 
     def _send(self) -> None:
-        self._is_due = False
-        while self._groups and self._under_way < UNDER_WAY_MAX:
-            group = self._groups.popleft()
-            self._waiting -= len(group.asked)
-            self._under_way += 1
-            self._ask_next(deque([group.asked]))
+        self._is_send_scheduled = False
+        while self._batches and self._in_flight < IN_FLIGHT_MAX:
+            batch = self._batches.popleft()
+            self._waiting -= len(batch.entries)
+            self._in_flight += 1
+            self._send_next_part(deque([batch.entries]))
 
-    def _ask_next(self, parts: deque[_Asked[Q, A]]) -> None:
-        """Ask what is left of a group, one part after the other."""
+    def _send_next_part(self, parts: deque[_Entries[Q, A]]) -> None:
+        """Send the remaining parts of a batch, one at a time."""
         if parts:
             part = parts.popleft()
-            told = partial(self._answer, parts, part)
+            on_result = partial(self._complete, parts, part)
             try:
-                self._ask([question for question, _ in part], told)
+                self._send_batch([item for item, _ in part], on_result)
             except Exception as error:
-                asyncio.get_running_loop().call_soon(told, error)
+                asyncio.get_running_loop().call_soon(on_result, error)
             return
-        self._under_way -= 1
-        if self._groups and not self._is_due:
-            self._is_due = True
+        self._in_flight -= 1
+        if self._batches and not self._is_send_scheduled:
+            self._is_send_scheduled = True
             asyncio.get_running_loop().call_soon(self._send)
 
-    def _answer(
+    def _complete(
         self,
-        parts: deque[_Asked[Q, A]],
-        part: _Asked[Q, A],
+        parts: deque[_Entries[Q, A]],
+        part: _Entries[Q, A],
         outcome: Sequence[A] | BaseException,
     ) -> None:
         if isinstance(outcome, self._refusal) and len(part) > 1:
             parts.extend([each] for each in part)
         elif isinstance(outcome, BaseException):
             for _, future in part:
-                if not future.done():  # who asked may have given up
+                if not future.done():  # The caller may have been cancelled.
                     future.set_exception(outcome)
         else:
             for (_, future), answer in zip(part, outcome, strict=True):
                 if not future.done():
                     future.set_result(answer)
-        self._ask_next(parts)
+        self._send_next_part(parts)

@@ -1,4 +1,4 @@
-"""Many keys as they were at one revision, though no answer holds them all."""
+"""Read many keys at one revision, even if they do not fit in one response."""
 
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from itertools import accumulate, takewhile
@@ -19,115 +19,125 @@ from rlog.kv.messages import (
 )
 from rlog.kv.packed import pack_names, unpack, unpack_names, unpack_numbers
 
-KEYS_MAX = 1000  # named in one request
-CHARS_MAX = 128 << 10  # of their names, beyond the first: half a MiB at most
-TRIES = 10  # until a picture is given up; each fails where more is written than the log keeps
-NAMED = Item()  # of a key that was listed and not fetched
+KEYS_MAX = 1000  # Keys per fetch request.
+CHARS_MAX = 128 << 10  # Characters of the keys after the first; at most 512 KiB in UTF-8.
+ATTEMPTS_MAX = 10  # An attempt fails if concurrent writes overflow the watch history.
+UNFETCHED = Item()  # Placeholder for a key that was listed but not fetched.
 
 A = TypeVar("A")
 
 
-class Ask(Protocol):
-    """`Asking.ask`, or the same with more patience."""
+class RequestFunction(Protocol):
+    """The signature of `RequestClient.request` and `RequestClient.request_without_deadline`."""
 
     async def __call__(self, request: SpaceRequest, kind: type[A]) -> A: ...
 
 
-def items_of(answer: Fetched) -> list[Item]:
-    """Return what was found, however it travelled."""
-    keys, versions = unpack_names(answer.keys), unpack_numbers(answer.versions)
-    plain = zip(keys, unpack(answer.values), versions, strict=True)
-    return [*answer.items, *(Item(*one) for one in plain)]
+def items_of(response: Fetched) -> list[Item]:
+    """Return the items of a response, from both its list and its packed columns."""
+    keys, versions = unpack_names(response.keys), unpack_numbers(response.versions)
+    plain = zip(keys, unpack(response.values), versions, strict=True)
+    return [*response.items, *(Item(*one) for one in plain)]
 
 
 def changes_of(revision: Revision) -> tuple[Change, ...]:
-    """Return all that a revision changed, however it travelled."""
+    """Return the changes of a revision, from both its list and its key and value columns."""
     stored = zip(revision.keys, revision.values, strict=True)
     return (*revision.changes, *(Change(*one) for one in stored))
 
 
-async def fetch_parts(ask: Ask, space: str, keys: Sequence[str]) -> AsyncIterator[Fetched]:
-    """Yield what there is of some keys, in as many answers as it needs; each as of its own time."""
+async def fetch_parts(
+    ask: RequestFunction, space: str, keys: Sequence[str]
+) -> AsyncIterator[Fetched]:
+    """Fetch `keys` in as many requests as needed. Each response has its own revision."""
     while keys:
         sizes = accumulate(map(len, keys[1:KEYS_MAX]))
         count = 1 + sum(1 for _ in takewhile(CHARS_MAX.__ge__, sizes))
-        answer = await ask(Fetch(0, space, pack_names(keys[:count])), Fetched)
-        yield answer
-        keys = keys[max(1, answer.considered) :]
+        response = await ask(Fetch(0, space, pack_names(keys[:count])), Fetched)
+        yield response
+        keys = keys[max(1, response.considered) :]
 
 
-class Picture:
-    """Keys of a space, those of a prefix or some; all as of `revision`.
+class ConsistentRead:
+    """Keys of a space as they were at one revision. `StateClient.read` returns one.
 
-    What has changed since the answer before is taken in with each answer, so it matters only what
-    is written between two of them. When the log does not keep even that, reading raises COMPACTED.
+    `items` maps each key to its `Item`, and `revision` is the revision at which all of them were
+    current. `refresh` advances both.
+
+    A large read takes several requests. After each response, the reader applies the changes made
+    since the previous one. The watch history therefore only has to cover the time between two
+    responses; if it does not, the read raises `Refusal` COMPACTED.
     """
 
-    def __init__(self, ask: Ask, space: str, prefix: str = "") -> None:
+    def __init__(self, ask: RequestFunction, space: str, prefix: str = "") -> None:
         self.items: dict[str, Item] = {}
         self.revision = 0
-        self._ask, self._space, self._prefix = ask, space, prefix
-        self._wanted: frozenset[str] | None = None  # None: all
-        self._is_begun = False
+        self._request, self._space, self._prefix = ask, space, prefix
+        self._wanted: frozenset[str] | None = None  # None selects every key with the prefix.
+        self._has_revision = False
 
     async def read_names(self) -> None:
-        """Have all keys of the prefix, without what they hold."""
+        """Read all keys with the prefix, without their values."""
         after, is_more = "", True
         while is_more:
             request = ListNames(0, self._space, self._prefix, after)
-            answer = await self._ask(request, Names)
-            await self._add(dict.fromkeys(answer.names, NAMED), answer.revision)
-            is_more = answer.is_more
-            after = answer.names[-1] if is_more else ""
+            response = await self._request(request, Names)
+            await self._add(dict.fromkeys(response.names, UNFETCHED), response.revision)
+            is_more = response.is_more
+            after = response.names[-1] if is_more else ""
 
     async def read_all(self) -> None:
-        """Have all keys of the prefix, and what they hold."""
+        """Read all keys with the prefix and their values."""
         await self.read_names()
         await self._fetch(tuple(self.items))
 
     async def read_some(self, keys: Sequence[str]) -> None:
-        """Have those of the keys that there are."""
+        """Read the given keys. Keys that do not exist are left out."""
         self._wanted = frozenset(keys)
         self._prefix = _prefix_of(keys) if keys else ""
         await self._fetch(keys)
 
     async def refresh(self) -> None:
-        """Take in all that has changed since."""
-        while await self._take_news():
+        """Apply all changes made since `revision`.
+
+        Raises: Refusal COMPACTED if those changes are no longer in the watch history.
+        """
+        while await self._apply_next_changes():
             pass
 
     async def _fetch(self, keys: Sequence[str]) -> None:
-        async for answer in fetch_parts(self._ask, self._space, keys):
-            await self._add({item.key: item for item in items_of(answer)}, answer.revision)
+        async for response in fetch_parts(self._request, self._space, keys):
+            await self._add({item.key: item for item in items_of(response)}, response.revision)
 
     async def _add(self, found: dict[str, Item], revision: int) -> None:
-        """Add what is true at a later revision, and then make all changes until there.
+        """Add items that were read at a later revision, then apply all changes up to that revision.
 
-        Of each key the last change counts, so it does no harm to make one that was seen already.
+        The last change of each key wins, so applying a change that `found` already reflects is
+        safe.
         """
         self.items |= found
-        if not self._is_begun:
-            self._is_begun, self.revision = True, revision
-        is_there = revision >= self.revision
-        while is_there and self.revision < revision:
+        if not self._has_revision:
+            self._has_revision, self.revision = True, revision
+        is_same_space = revision >= self.revision
+        while is_same_space and self.revision < revision:
             before = self.revision
-            await self._take_news()
-            is_there = self.revision > before
-        if not is_there:
+            await self._apply_next_changes()
+            is_same_space = self.revision > before
+        if not is_same_space:
             raise Refusal("COMPACTED", f"space {self._space} was removed while it was read")
 
-    async def _take_news(self) -> bool:
-        """Make the next changes; return whether there are more."""
+    async def _apply_next_changes(self) -> bool:
+        """Apply the next page of changes and return whether more remain."""
         request = ReadChanges(0, self._space, self._prefix, self.revision)
-        news = await self._ask(request, Changes)
-        for revision in news.revisions:
+        response = await self._request(request, Changes)
+        for revision in response.revisions:
             for change in changes_of(revision):
                 if self._wanted is None or change.key in self._wanted:
-                    self._take(change, revision.number)
-        self.revision = news.revision
-        return news.is_more
+                    self._apply(change, revision.number)
+        self.revision = response.revision
+        return response.is_more
 
-    def _take(self, change: Change, version: int) -> None:
+    def _apply(self, change: Change, version: int) -> None:
         if change.is_expunged:
             self.items.pop(change.key, None)
         else:
@@ -135,23 +145,30 @@ class Picture:
 
 
 def _prefix_of(keys: Sequence[str]) -> str:
-    """Return what all of the keys begin with."""
+    """Return the longest common prefix of the keys."""
     alike = takewhile(lambda pair: pair[0] == pair[1], zip(min(keys), max(keys), strict=False))
     return "".join(char for char, _ in alike)
 
 
-async def see(make: Callable[[], Picture], read: Callable[[Picture], Awaitable[None]]) -> Picture:
-    """Return a picture that was read, begun anew when more has changed than the log keeps.
+async def read_with_retries(
+    make: Callable[[], ConsistentRead], read: Callable[[ConsistentRead], Awaitable[None]]
+) -> ConsistentRead:
+    """Run a consistent read, restarting it if concurrent writes overflow the watch history.
 
-    Raises: Refusal COMPACTED when that was in vain so often.
+    Raises: Refusal COMPACTED after `ATTEMPTS_MAX` failed attempts.
     """
     tries = 0
     while True:
-        picture, tries = make(), tries + 1
+        view, tries = make(), tries + 1
         try:
-            await read(picture)
+            await read(view)
         except Refusal as refusal:
-            if refusal.reason != "COMPACTED" or tries == TRIES:
+            if refusal.reason != "COMPACTED" or tries == ATTEMPTS_MAX:
                 raise
         else:
-            return picture
+            return view
+
+
+# Aliases for programs that use the earlier names.
+Picture = ConsistentRead
+Ask = RequestFunction

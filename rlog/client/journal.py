@@ -1,11 +1,11 @@
-"""Journals: records that one writer appends in order, and anybody of its owner reads."""
+"""Client for journals: append-only sequences of records with a single writer."""
 
 import asyncio
 from collections.abc import AsyncIterator, Iterable, Sequence
 from dataclasses import dataclass
 
-from rlog.client.batching import Grouping, in_task
-from rlog.client.keeper import GROUP_BYTES_MAX, WAIT_NS, Held, Keeper, Pace
+from rlog.client.batching import Batcher, run_as_task
+from rlog.client.keeper import BATCH_BYTES_MAX, WAIT_NS, HeldLease, PollThrottle, StateClient
 from rlog.client.requests import Refusal
 from rlog.kv.messages import (
     Appended,
@@ -21,116 +21,141 @@ from rlog.kv.messages import (
 )
 from rlog.kv.packed import count, join, pack, unpack
 
-GROUP_MAX = 256  # appends in one request
-RECORD_BYTES_MIN = GROUP_BYTES_MAX // 1024  # counted of each: a request has that many at most
-FOR_ALL = frozenset({"FENCED", "OTHER_OWNER"})  # refusals that whatever we append would meet
+BATCH_MAX = 256  # Appends per request.
+# Minimum size counted per record, which limits a batch to the server's 1,024 records.
+RECORD_BYTES_MIN = BATCH_BYTES_MAX // 1024
+WRITER_REFUSALS = frozenset({"FENCED", "OTHER_OWNER"})  # These refuse every append of the writer.
 
 
 @dataclass(frozen=True, slots=True)
 class Record:
-    """One record and its position, which no other record of the journal ever had."""
+    """A journal record and its position. A journal never reuses a position."""
 
     position: int
     content: bytes
 
 
 class Journal:
-    """One journal of a space, to be read; `claim` it to write."""
+    """An append-only log of byte records, identified by `name` within a space.
 
-    def __init__(self, keeper: Keeper, name: str) -> None:
+    Any client of the space's owner can read the journal. To write, call `claim`, which also creates
+    the journal. The caller owns the client and keeps it open while the journal is in use. The
+    methods can also raise the errors listed for `StateClient`.
+    """
+
+    def __init__(self, keeper: StateClient, name: str) -> None:
         self.name = name
-        self._keeper = keeper
+        self._client = keeper
 
     async def claim(self, writer: str) -> "Writer":
-        """Become the only writer: earlier ones are refused from now on, whatever they still send.
+        """Become the journal's only writer, creating the journal if needed.
 
+        `writer` is a label for operators. The claim starts a new epoch: all later appends by
+        earlier writers are refused with FENCED, including appends that are already in flight. To
+        recover state, claim first and then read up to `Writer.next`.
         Raises: Refusal OTHER_OWNER, TOO_MANY, BAD_NAME.
         """
-        token = self._keeper.token()
-        request = ClaimJournal(0, self._keeper.space, token, self.name, writer)
-        claimed = await self._keeper.asking.ask(request, Claimed)
-        return Writer(self._keeper, self.name, claimed.epoch, claimed.next)
+        token = self._client.token()
+        request = ClaimJournal(0, self._client.space, token, self.name, writer)
+        claimed = await self._client.requests.request(request, Claimed)
+        return Writer(self._client, self.name, claimed.epoch, claimed.next)
 
     async def page(self, position: int = 0) -> Records:
-        """Return the records from a position on that fit in one answer, and the journal's ends.
+        """Return one response's worth of records from `position` on, and the journal's bounds.
 
-        Position 0: from the first that there is. One that nobody claimed has epoch 0.
-        Raises: Refusal COMPACTED when it was truncated or removed, WRONG_POSITION beyond its end.
+        Position 0 means the first retained record. A journal that was never claimed has epoch 0.
+        Raises: Refusal COMPACTED if the position was truncated or the journal was removed;
+        WRONG_POSITION if the position is beyond the end.
         """
-        request = ReadRecords(0, self._keeper.space, self.name, position)
-        return await self._keeper.asking.ask(request, Records)
+        request = ReadRecords(0, self._client.space, self.name, position)
+        return await self._client.requests.request(request, Records)
 
     async def read(self, position: int = 0, end: int | None = None) -> AsyncIterator[Record]:
-        """Yield the records from a position on, up to `end` or what is there when it is reached.
+        """Yield the records from `position` up to, but not including, `end`.
 
-        Raises: Refusal COMPACTED, WRONG_POSITION.
+        Position 0 means the first retained record. Iteration also stops at the journal's current
+        end.
+        Raises: Refusal COMPACTED, WRONG_POSITION, as for `page`.
         """
         while end is None or position < end:
             page = await self.page(position)
-            for place, content in enumerate(unpack(page.records), page.position):
-                if end is not None and place >= end:
+            for record_position, content in enumerate(unpack(page.records), page.position):
+                if end is not None and record_position >= end:
                     return
-                yield Record(place, content)
+                yield Record(record_position, content)
             position = page.position + count(page.records)
             if position >= page.next:
                 return
 
     async def tail(self, position: int = 0) -> AsyncIterator[Record]:
-        """Yield the records from a position on, and those to come, over leader changes too.
+        """Yield the records from `position` on, then each new record as it is appended.
 
-        To resume, begin after the last position seen. Raises: Refusal COMPACTED, WRONG_POSITION.
+        The iterator never ends and never times out; it continues across failovers. To resume, pass
+        the last position seen plus one.
+        Raises: Refusal COMPACTED, WRONG_POSITION, as for `page`.
         """
         while True:
-            pace = Pace()
-            request = ReadRecords(0, self._keeper.space, self.name, position, WAIT_NS)
-            page = await self._keeper.asking.ask_patiently(request, Records)
+            throttle = PollThrottle()
+            request = ReadRecords(0, self._client.space, self.name, position, WAIT_NS)
+            page = await self._client.requests.request_without_deadline(request, Records)
             records = unpack(page.records)
-            for place, content in enumerate(records, page.position):
-                yield Record(place, content)
+            for record_position, content in enumerate(records, page.position):
+                yield Record(record_position, content)
             position = page.position + len(records)
-            await pace.rest(is_news=bool(records))
+            await throttle.wait(has_changes=bool(records))
 
 
 class Writer:
-    """The right to write a journal, until somebody else claims it."""
+    """The exclusive right to write a journal, returned by `Journal.claim`.
 
-    def __init__(self, keeper: Keeper, name: str, epoch: int, following: int) -> None:
+    It is valid until the next claim and needs no release. `epoch` identifies the claim. `next` is
+    the position of the next record, counting only appends that have been acknowledged.
+    """
+
+    def __init__(self, keeper: StateClient, name: str, epoch: int, following: int) -> None:
         self.epoch = epoch
-        self.next = following  # position of the next record, as far as we know
+        self.next = following
         self._name = name
-        self._keeper = keeper
-        self._appends: Grouping[Packed, int | Refusal] = Grouping(
-            in_task(self._append_all), Refusal, questions_max=GROUP_MAX, bytes_max=GROUP_BYTES_MAX
+        self._client = keeper
+        self._appends: Batcher[Packed, int | Refusal] = Batcher(
+            run_as_task(self._append_all), Refusal, items_max=BATCH_MAX, bytes_max=BATCH_BYTES_MAX
         )
-        self._newest = asyncio.Event()  # set once the newest group has its answers
+        self._newest = asyncio.Event()  # Set when the newest batch has completed.
         self._newest.set()
-        self._sent = 0  # records of all groups
-        self._offset = following  # from how many were sent before a group to its first position
+        self._sent = 0  # Records in all batches so far.
+        self._offset = following  # Added to `_sent`, gives the next batch's expected position.
 
     async def append(
-        self, records: Sequence[bytes], held: Iterable[Held] = (), position: int = 0
+        self, records: Sequence[bytes], held: Iterable[HeldLease] = (), position: int = 0
     ) -> int:
-        """Append all records, if the leases are held and the first gets this position (0: any).
+        """Append the records atomically and return the position of the last one.
 
-        Return the position of the last. Told again over a change of leader, it happens once.
-        What is appended at once without conditions follows in the order of the calls.
-        Raises: Refusal FENCED, WRONG_POSITION, OVER_QUOTA, TOO_MANY.
+        The records are committed when this returns. The append requires every lease in `held` to be
+        held still and, unless `position` is 0, the first record to get that position. A retry after
+        a failover does not append twice. Concurrent appends without `held` or `position` are
+        batched and keep the order of the calls. After `TimedOut`, read the journal to learn whether
+        the records were appended.
+
+        By default, one append holds at most 1,024 records and 512 KiB.
+        Raises: Refusal FENCED if another writer claimed the journal or a lease ended;
+        WRONG_POSITION; OVER_QUOTA; TOO_MANY.
         """
         fences = tuple(Fence(each.name, each.token) for each in held)
         if fences or position:
             return await self._append(pack(records), fences, position)
         packed = pack(records)
         size_bytes = max(len(packed.contents), RECORD_BYTES_MIN * len(records))
-        answer = await self._appends.ask(packed, size_bytes)
-        if isinstance(answer, Refusal):
-            raise answer
-        return answer
+        response = await self._appends.submit(packed, size_bytes)
+        if isinstance(response, Refusal):
+            raise response
+        return response
 
     async def _append_all(self, appends: Sequence[Packed]) -> Sequence[int | Refusal]:
-        """Append the records of all in one request; return each one's last position, or why not.
+        """Send several appends in one request and return each one's last position or refusal.
 
-        Several groups are under way at once, and one that is told to come again would be overtaken.
-        So each says at which position it expects to go on, and who is too early waits for its turn.
+        Several batches are in flight at once, so a batch that has to be retried could be overtaken.
+        Each batch therefore states its expected position, and a refused batch waits for its
+        predecessor before it tries again.
         """
         before, self._newest = self._newest, asyncio.Event()
         mine, sent, records = self._newest, self._sent, join(appends)
@@ -140,12 +165,12 @@ class Writer:
                 try:
                     last = await self._append(records, position=position)
                 except Refusal as refusal:
-                    if refusal.reason in FOR_ALL:
+                    if refusal.reason in WRITER_REFUSALS:
                         return [refusal] * len(appends)
                     await before.wait()
                 else:
                     self._offset = last + 1 - sent - count(records)
-                    return _spread(appends, last)
+                    return _last_positions(appends, last)
             return [await self._append_one(each) for each in appends]
         finally:
             mine.set()
@@ -159,21 +184,25 @@ class Writer:
     async def _append(
         self, records: Packed, fences: tuple[Fence, ...] = (), position: int = 0
     ) -> int:
-        token = self._keeper.token()
-        where = (self._keeper.space, token, self._name, self.epoch, position)
+        token = self._client.token()
+        where = (self._client.space, token, self._name, self.epoch, position)
         request = AppendRecords(0, *where, fences, records)
-        last = (await self._keeper.asking.ask(request, Appended)).last
+        last = (await self._client.requests.request(request, Appended)).last
         self.next = max(self.next, last + 1)
         return last
 
     async def truncate(self, first: int) -> None:
-        """Drop all records before a position. Raises: Refusal FENCED, WRONG_POSITION."""
-        request = TruncateJournal(0, self._keeper.space, self._name, self.epoch, first)
-        await self._keeper.asking.ask(request, Transacted)
+        """Delete all records before position `first`. Later records keep their positions.
+
+        Raises: Refusal FENCED if another writer claimed the journal; WRONG_POSITION if `first` is
+        beyond the end.
+        """
+        request = TruncateJournal(0, self._client.space, self._name, self.epoch, first)
+        await self._client.requests.request(request, Transacted)
 
 
-def _spread(appends: Sequence[Packed], last: int) -> list[int]:
-    """Return the last position of each of some appends that follow each other up to this one."""
+def _last_positions(appends: Sequence[Packed], last: int) -> list[int]:
+    """Return the last position of each of some consecutive appends that end at `last`."""
     lasts = []
     for records in reversed(appends):
         lasts.append(last)

@@ -1,38 +1,38 @@
-"""A copy of a space's keys in this process, that is as new as any read of it needs."""
+"""An in-process cache of a space's keys that serves linearizable reads."""
 
 import asyncio
 import contextlib
 
-from rlog.client.consistent_read import Picture
-from rlog.client.keeper import Keeper
+from rlog.client.consistent_read import ConsistentRead
+from rlog.client.keeper import StateClient
 from rlog.client.requests import Refusal
 from rlog.kv.messages import Item
 
 
-class _Question:
-    """What is new? Many wait for the one answer: a future for each would cost more than that."""
+class _Refresh:
+    """One refresh that many readers await. They share a future, which is cheaper than one each."""
 
-    __slots__ = ("_error", "_is_over", "answer")
+    __slots__ = ("_error", "_is_over", "future")
 
     def __init__(self) -> None:
         self._is_over = False
         self._error: BaseException | None = None
-        self.answer = _make_future()
+        self.future = _make_future()
 
     def end(self, error: BaseException | None = None) -> None:
-        """Let all go on, or fail."""
+        """Wake all readers, with `error` if the refresh failed."""
         self._is_over, self._error = True, error
-        if self.answer.cancelled():
+        if self.future.cancelled():
             return
         if error is None:
-            self.answer.set_result(None)
+            self.future.set_result(None)
         else:
-            self.answer.set_exception(error)
+            self.future.set_exception(error)
 
-    async def outlast(self) -> None:
-        """Wait on after the answer was cancelled: who gave up may have been somebody else.
+    async def wait_after_cancellation(self) -> None:
+        """Keep waiting after the shared future was cancelled, which another reader may have caused.
 
-        Raises: CancelledError when it was us, and what the question ended with.
+        Raises: CancelledError if the current task was cancelled; otherwise the refresh's error.
         """
         task = asyncio.current_task()
         while task is not None and not task.cancelling():
@@ -40,10 +40,10 @@ class _Question:
                 if self._error is not None:
                     raise self._error
                 return
-            if self.answer.cancelled():
-                self.answer = _make_future()
+            if self.future.cancelled():
+                self.future = _make_future()
             with contextlib.suppress(asyncio.CancelledError):
-                await self.answer
+                await self.future
                 return
         raise asyncio.CancelledError
 
@@ -53,51 +53,55 @@ def _make_future() -> "asyncio.Future[None]":
 
 
 class Mirror:
-    """All keys of a space that begin with a prefix, and reads of them that are linearizable.
+    """An in-memory copy of the keys that start with `prefix`, with linearizable reads.
 
-    A read asks the leader what is new, once for all reads that begin meanwhile, and is answered
-    from the copy: any number of keys costs one small request. The copy takes as much memory here
-    as the keys and values have bytes.
+    The first read loads all the keys. Each later read requests the changes since the previous one
+    and is then served from the copy. Concurrent reads share that request, so any number of reads
+    costs one small round trip. The copy holds every key and value in memory.
+
+    `items` maps each key to its `Item` as of `revision`; do not modify it. The mirror does not
+    update between reads and needs no closing. The caller owns the client and keeps it open.
     """
 
-    def __init__(self, keeper: Keeper, prefix: str = "") -> None:
-        self.items: dict[str, Item] = {}  # as of `revision`; to look at, never to change
+    def __init__(self, keeper: StateClient, prefix: str = "") -> None:
+        self.items: dict[str, Item] = {}
         self.revision = 0
-        self._keeper, self._prefix = keeper, prefix
-        self._copy: Picture | None = None  # None: all is to be read anew
-        self._next: _Question | None = None  # for those who came after the newest question
-        self._asking: asyncio.Task[None] | None = None
+        self._client, self._prefix = keeper, prefix
+        self._copy: ConsistentRead | None = None  # None means that a full read is needed.
+        # For readers that arrived after the last request was sent.
+        self._next: _Refresh | None = None
+        self._task: asyncio.Task[None] | None = None
 
     async def fetch(self, key: str) -> Item | None:
-        """Return a key as of now; None: there is none.
+        """Refresh the copy and return the key's `Item`, or None if the key does not exist.
 
-        Raises: what `refresh` raises.
+        Raises: the same errors as `refresh`.
         """
-        question = self._next or self._begin()
+        refresh = self._next or self._schedule_refresh()
         try:
-            await question.answer
+            await refresh.future
         except asyncio.CancelledError:
-            await question.outlast()
+            await refresh.wait_after_cancellation()
         return self.items.get(key)
 
     async def refresh(self) -> None:
-        """Have everything in `items` that was stored before this call.
+        """Update `items` to include every write that completed before this call.
 
-        Raises: TimedOut when nobody leads for too long, Refusal OTHER_OWNER, and what
-        `Keeper.fetch_all` raises.
+        Raises: TimedOut if no leader responds before the deadline; Refusal OTHER_OWNER; the errors
+        of `StateClient.fetch_all`.
         """
         await self.fetch("")
 
-    def _begin(self) -> _Question:
-        """Return what ends when everything that is stored now is there."""
-        self._next = _Question()
-        if self._asking is None:
-            self._asking = asyncio.get_running_loop().create_task(self._ask())
+    def _schedule_refresh(self) -> _Refresh:
+        """Schedule a refresh that will include every write completed so far."""
+        self._next = _Refresh()
+        if self._task is None:
+            self._task = asyncio.get_running_loop().create_task(self._run_refreshes())
         return self._next
 
-    async def _ask(self) -> None:
-        """Ask for news as long as anybody waits for some."""
-        await asyncio.sleep(0)  # for all that ask in this turn
+    async def _run_refreshes(self) -> None:
+        """Run refreshes until no reader is waiting."""
+        await asyncio.sleep(0)  # Collect the other readers of this event-loop iteration.
         while (waiting := self._next) is not None:
             self._next = None
             try:
@@ -105,21 +109,21 @@ class Mirror:
             except Exception as error:
                 waiting.end(error)
             except asyncio.CancelledError:
-                waiting.end(TimeoutError("the event loop ends"))
+                waiting.end(TimeoutError("the event loop is shutting down"))
                 raise
             else:
                 waiting.end()
-            await asyncio.sleep(0)  # those who were answered may ask at once
-        self._asking = None
+            await asyncio.sleep(0)  # Let the woken readers join the next refresh.
+        self._task = None
 
     async def _catch_up(self) -> None:
         if self._copy is not None:
             try:
                 await self._copy.refresh()
             except Refusal as refusal:
-                if refusal.reason != "COMPACTED":  # what changed since is not kept: read all anew
+                if refusal.reason != "COMPACTED":  # After COMPACTED, fall back to a full read.
                     raise
                 self._copy = None
         if self._copy is None:
-            self._copy = await self._keeper.read(self._prefix)
+            self._copy = await self._client.read(self._prefix)
         self.items, self.revision = self._copy.items, self._copy.revision

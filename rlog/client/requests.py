@@ -1,4 +1,4 @@
-"""Questions to whichever member of a log leads, asked again until one has answered."""
+"""Send key-value requests to the log's leader and retry them across failovers."""
 
 import asyncio
 import random
@@ -8,30 +8,32 @@ from functools import partial
 from math import inf
 from typing import Any, TypeAlias, TypeVar
 
-from protocol.errors import Denied, Disconnected, Fault, TimedOut
+from protocol.errors import Denied, Disconnected, QuorateError, TimedOut
 from protocol.security.handshake import LinkIdentity
 from protocol.transport.connection import Peer
 from protocol.transport.master_connections import MasterLinks
-from protocol.transport.reconnecting_client import LinkPace
+from protocol.transport.reconnecting_client import ConnectionTimeouts
 from rlog.kv.messages import SpaceAnswer, SpaceRefused, SpaceRequest
 from rlog.server.kv_fast_codec import decode_answer, encode_request
 
 DEADLINE_S = 10.0
-AGAIN_S = 0.1  # after a member said that it is too busy, or does not lead
+RETRY_S = 0.1  # Delay before a retry when a member is overloaded or is not the leader.
 PENDING_MAX = 1024
-REQUEST_BYTES_MAX = 768 << 10  # with what surrounds it well within a frame of 1 MiB
-AGAIN_TIMES_MAX = 10  # who asks for too much comes back later each time, up to so many times that
-PASSING = frozenset({"NOT_LEADER", "OVERLOADED", "OVER_RATE", "INTERNAL"})
+REQUEST_BYTES_MAX = 768 << 10  # Leaves room for the envelope within a frame of 1 MiB.
+BACKOFF_FACTOR_MAX = 10  # A rate-limited request backs off linearly, up to this many `RETRY_S`.
+RETRYABLE = frozenset({"NOT_LEADER", "OVERLOADED", "OVER_RATE", "INTERNAL"})
 
 A = TypeVar("A")
-S = TypeVar("S", bound="Asking")
-Done: TypeAlias = Callable[[SpaceAnswer | Fault], None]
+S = TypeVar("S", bound="RequestClient")
+Done: TypeAlias = Callable[[SpaceAnswer | QuorateError], None]
 
 
-class Refusal(Fault):
-    """The space said no: `reason` is CONFLICT, FENCED, HELD, OVER_QUOTA, … Nothing has changed.
+class Refusal(QuorateError):  # noqa: N818 - public name
+    """The log refused a request, and this attempt had no effect.
 
-    `is_repeated`: it was asked more than once, and may have been granted before.
+    `reason` is a code such as CONFLICT, FENCED, HELD, OVER_QUOTA or COMPACTED. `is_repeated` is
+    true if the request was sent more than once, in which case an earlier attempt may have
+    succeeded.
     """
 
     def __init__(self, reason: str, text: str, *, is_repeated: bool = False) -> None:
@@ -40,210 +42,239 @@ class Refusal(Fault):
 
 
 @dataclass(slots=True)
-class _Question:
-    """A request on its way, who is told of its answer, and until when there may be one."""
+class _PendingRequest:
+    """A request that awaits its response, with its callback and deadline."""
 
     content: bytes
     done: Done
     until_s: float
-    times_asked: int = 0
-    why: str = ""  # it waits, if that is our own doing
+    attempts: int = 0
+    delay_reason: str = ""  # Set while the request is rate limited; reported if it times out.
 
-    def put(self, peer: Peer) -> None:
-        self.times_asked += 1
+    def send(self, peer: Peer) -> None:
+        self.attempts += 1
         peer.send(self.content)
 
 
-def plain(content: bytes) -> bytes:
-    """Return a request or an answer as a link of the role keeper carries it."""
+def identity_bytes(content: bytes) -> bytes:
+    """Return `content` unchanged: a connection with the role `keeper` uses no envelope."""
     return content
 
 
 @dataclass(frozen=True, slots=True)
-class Door:
-    """Where a log's members are, who we are to them, and how requests and answers travel there."""
+class Endpoint:
+    """The addresses of a log's members, the client's identity, and the envelope for messages."""
 
     addresses: tuple[str, ...]
     identity: LinkIdentity
-    wrap: Callable[[bytes], bytes] = plain
-    unwrap: Callable[[bytes], bytes | None] = plain  # None: a message that is not for us
+    wrap: Callable[[bytes], bytes] = identity_bytes
+    # Returns None for an unrelated message.
+    unwrap: Callable[[bytes], bytes | None] = identity_bytes
 
 
-class Asking:
-    """Links to all members; `async with` it. Any number of requests may wait for an answer."""
+class RequestClient:
+    """Connections to all members of a log, with requests routed to the leader.
+
+    Open it with `async with`. Up to 1,024 requests can be pending. Each is sent again after a
+    failover or a transient refusal, until it gets a response or its deadline passes.
+    """
 
     def __init__(
         self,
-        door: Door,
+        door: Endpoint,
         *,
         deadline_s: float = DEADLINE_S,
         rng: random.Random | None = None,
-        pace: LinkPace | None = None,
+        timeouts: ConnectionTimeouts | None = None,
+        pace: ConnectionTimeouts | None = None,  # Alias of `timeouts`.
     ) -> None:
-        """Raises: ValueError when an address cannot be used."""
-        self._door = door
+        """Raises: ValueError if an address is invalid."""
+        self._endpoint = door
         self._deadline_s = deadline_s
-        self._links = MasterLinks(door.addresses, door.identity, self, rng or random.Random(), pace)
+        self._connections = MasterLinks(
+            door.addresses, door.identity, self, rng or random.Random(), timeouts or pace
+        )
         self._peer: Peer | None = None
         self._is_open = False
         self._calls = 0
-        self._waiting: dict[int, _Question] = {}
-        self._timer: asyncio.TimerHandle | None = None  # one for all: they wait equally long
+        self._waiting: dict[int, _PendingRequest] = {}
+        # One timer suffices, because all requests have the same timeout.
+        self._timer: asyncio.TimerHandle | None = None
         self._refused: dict[str, Denied] = {}
 
     async def __aenter__(self: S) -> S:
-        self._links.start()
+        self._connections.start()
         self._is_open = True
         return self
 
     async def __aexit__(self, *what: object) -> None:
         self._is_open = False
-        await self._links.stop()
-        self._fail_all(Disconnected("closed here"))
+        await self._connections.stop()
+        self._fail_all(Disconnected("closed locally"))
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
 
-    # What the links say
+    # Callbacks from the connections
 
     def leader_found(self, peer: Peer, epoch: int) -> None:
-        """Ask the new leader everything that nobody has answered."""
+        """Send every pending request to the new leader."""
         self._peer = peer
         self._refused.clear()
-        for question in self._waiting.values():
-            question.put(peer)
+        for pending in self._waiting.values():
+            pending.send(peer)
 
     def leader_lost(self) -> None:
-        """Wait for the next."""
+        """Hold requests until a leader is found."""
         self._peer = None
 
     def refused(self, address: str, code: str, text: str) -> None:
-        """When no member lets us in, waiting is over."""
-        self._refused[address] = Denied(code, f"{text} (said {address})")
-        if set(self._refused) >= set(self._door.addresses):
+        """Record a rejected handshake, and fail all requests if every member has rejected it."""
+        self._refused[address] = Denied(code, f"{text} (from {address})")
+        if set(self._refused) >= set(self._endpoint.addresses):
             self._fail_all(self._refused[address])
 
     def received(self, payload: bytes, epoch: int) -> None:
-        """Take one answer."""
-        content = self._door.unwrap(payload)
+        """Complete or retry the request that a response belongs to."""
+        content = self._endpoint.unwrap(payload)
         if content is None:
             return
-        answer = decode_answer(content)
-        question = self._waiting.get(answer.call)
-        if question is None:
+        response = decode_answer(content)
+        pending = self._waiting.get(response.call)
+        if pending is None:
             return
-        if not isinstance(answer, SpaceRefused):
-            del self._waiting[answer.call]
-            question.done(answer)
-        elif answer.reason in PASSING:
-            is_ours = answer.reason == "OVER_RATE"
-            question.why = answer.text if is_ours else ""
-            times = min(question.times_asked, AGAIN_TIMES_MAX) if is_ours else 1
+        if not isinstance(response, SpaceRefused):
+            del self._waiting[response.call]
+            pending.done(response)
+        elif response.reason in RETRYABLE:
+            is_rate_limited = response.reason == "OVER_RATE"
+            pending.delay_reason = response.text if is_rate_limited else ""
+            times = min(pending.attempts, BACKOFF_FACTOR_MAX) if is_rate_limited else 1
             loop = asyncio.get_running_loop()
-            loop.call_later(times * AGAIN_S, self._ask_again, answer.call)
+            loop.call_later(times * RETRY_S, self._retry, response.call)
         else:
-            del self._waiting[answer.call]
-            is_repeated = question.times_asked > 1
-            question.done(Refusal(answer.reason, answer.text, is_repeated=is_repeated))
+            del self._waiting[response.call]
+            is_repeated = pending.attempts > 1
+            pending.done(Refusal(response.reason, response.text, is_repeated=is_repeated))
 
-    # Asking
+    # Requests
 
-    async def ask(self, request: SpaceRequest, kind: type[A]) -> A:
-        """Return the answer to a request, from whichever member leads.
+    async def request(self, request: SpaceRequest, kind: type[A]) -> A:
+        """Send a request to the leader and return its response, which has the type `kind`.
 
-        Raises: Refusal; TimedOut with the outcome unknown; Denied.
+        Raises: Refusal; TimedOut, in which case the outcome is unknown; Denied; Disconnected.
         """
-        return await self._ask(request, kind, self._deadline_s)
+        return await self._request(request, kind, self._deadline_s)
 
-    async def ask_patiently(self, request: SpaceRequest, kind: type[A]) -> A:
-        """Return the answer however long nobody leads. Raises: Refusal, Denied."""
-        return await self._ask(request, kind, None)
+    async def request_without_deadline(self, request: SpaceRequest, kind: type[A]) -> A:
+        """Like `request`, but wait for a leader indefinitely. Raises: Refusal, Denied,
+        Disconnected.
+        """
+        return await self._request(request, kind, None)
 
-    def number(self) -> int:
-        """Return what no other request has for its `call`."""
+    def next_call_id(self) -> int:
+        """Return an unused value for a request's `call` field."""
         self._calls += 1
         return self._calls
 
-    def begin(self, request: SpaceRequest, done: Done) -> None:
-        """Ask what has its `number`, and leave it to `done` what becomes of that.
+    def submit(self, request: SpaceRequest, done: Done) -> None:
+        """Send a request whose `call` is already set, and pass its response or error to `done`.
 
-        It leaves at once: who has many asks them together. Raises: what `ask` raises.
+        The connection is flushed immediately, so the caller should do its own batching.
+        Raises: Refusal or Denied if the request cannot be sent.
         """
-        self._put(request, done, self._deadline_s)
+        self._send(request, done, self._deadline_s)
         if self._peer is not None:
             self._peer.flush()
 
-    async def _ask(self, request: SpaceRequest, kind: type[A], deadline_s: float | None) -> A:
-        call = self.number()
+    # Aliases for programs that use the earlier names.
+    ask = request
+    ask_patiently = request_without_deadline
+    number = next_call_id
+    begin = submit
+
+    async def _request(self, request: SpaceRequest, kind: type[A], deadline_s: float | None) -> A:
+        call = self.next_call_id()
         named: Any = replace(request, call=call)
         future: asyncio.Future[SpaceAnswer] = asyncio.get_running_loop().create_future()
-        self._put(named, partial(_settle, future), deadline_s)
+        self._send(named, partial(_settle, future), deadline_s)
         try:
-            answer = await future
+            response = await future
         finally:
             self._waiting.pop(call, None)
-        assert isinstance(answer, kind)
-        return answer
+        assert isinstance(response, kind)
+        return response
 
-    def _put(self, request: SpaceRequest, done: Done, deadline_s: float | None) -> None:
+    def _send(self, request: SpaceRequest, done: Done, deadline_s: float | None) -> None:
         if self._peer is None and not self._is_open:
-            raise RuntimeError("the connection is not open: ask within its `async with`")
+            raise RuntimeError(
+                "the connection is not open: send requests inside its `async with` block"
+            )
         if len(self._waiting) >= PENDING_MAX:
-            raise Refusal("TOO_MANY", f"{PENDING_MAX} requests wait for answers already")
-        if self._refused and set(self._refused) >= set(self._door.addresses):
-            raise self._refused[self._door.addresses[0]]
-        content = self._door.wrap(encode_request(request))
+            raise Refusal("TOO_MANY", f"{PENDING_MAX} requests are already pending")
+        if self._refused and set(self._refused) >= set(self._endpoint.addresses):
+            raise self._refused[self._endpoint.addresses[0]]
+        content = self._endpoint.wrap(encode_request(request))
         if len(content) > REQUEST_BYTES_MAX:
-            text = f"a request of {len(content)} bytes, at most {REQUEST_BYTES_MAX}"
+            text = f"the request has {len(content)} bytes; the limit is {REQUEST_BYTES_MAX}"
             raise Refusal("OVER_QUOTA", text)
         until_s = inf
         if deadline_s is not None:
             until_s = asyncio.get_running_loop().time() + deadline_s
             if self._timer is None:
                 self._wake_at(until_s)
-        question = self._waiting[request.call] = _Question(content, done, until_s)
+        pending = self._waiting[request.call] = _PendingRequest(content, done, until_s)
         if self._peer is not None:
-            question.put(self._peer)
+            pending.send(self._peer)
 
     def _wake_at(self, until_s: float) -> None:
-        self._timer = asyncio.get_running_loop().call_at(until_s, self._give_up, until_s)
+        self._timer = asyncio.get_running_loop().call_at(until_s, self._expire, until_s)
 
-    def _give_up(self, now_s: float) -> None:
-        """Tell those who have waited until now that they do so in vain."""
+    def _expire(self, now_s: float) -> None:
+        """Fail the requests whose deadline has passed with `TimedOut`."""
         self._timer = None
         late = [call for call, each in self._waiting.items() if each.until_s <= now_s]
-        questions = [self._waiting.pop(call) for call in late]
+        expired = [self._waiting.pop(call) for call in late]
         until_s = min((each.until_s for each in self._waiting.values()), default=inf)
         if until_s < inf:
             self._wake_at(until_s)
-        text = self._explain()
-        for question in questions:  # who hears it may ask anew
-            why = question.why or text
-            question.done(TimedOut(f"no answer in {self._deadline_s:g} s: {why}"))
+        text = self._describe_timeout()
+        for pending in expired:  # A callback may submit a new request.
+            delay_reason = pending.delay_reason or text
+            pending.done(TimedOut(f"no response in {self._deadline_s:g} s: {delay_reason}"))
 
-    def _ask_again(self, call: int) -> None:
-        question = self._waiting.get(call)
-        if question is not None and self._peer is not None:
-            question.put(self._peer)
+    def _retry(self, call: int) -> None:
+        pending = self._waiting.get(call)
+        if pending is not None and self._peer is not None:
+            pending.send(self._peer)
 
-    def _explain(self) -> str:
+    def _describe_timeout(self) -> str:
         if self._peer is not None:
-            return f"{self._peer.name} leads, and is busy or cannot commit"
-        silent = ", ".join(f"{name} ({why})" for name, why in self._links.silent.items())
+            return f"the leader {self._peer.name} is busy or cannot commit"
+        silent = ", ".join(
+            f"{name} ({delay_reason})" for name, delay_reason in self._connections.silent.items()
+        )
         if not silent:
-            return "nobody leads, though all can be reached: `quorate masters` says why"
-        return f"nobody leads; silent are {silent}"
+            return (
+                "no leader, although all members are reachable; run `quorate masters` for details"
+            )
+        return f"no leader; unreachable: {silent}"
 
-    def _fail_all(self, error: Fault) -> None:
+    def _fail_all(self, error: QuorateError) -> None:
         waiting, self._waiting = self._waiting, {}
-        for question in waiting.values():
-            question.done(error)
+        for pending in waiting.values():
+            pending.done(error)
 
 
-def _settle(future: "asyncio.Future[SpaceAnswer]", outcome: SpaceAnswer | Fault) -> None:
-    if future.done():  # who asked has given up in this very turn
+def _settle(future: "asyncio.Future[SpaceAnswer]", outcome: SpaceAnswer | QuorateError) -> None:
+    if future.done():  # The caller was cancelled in this event-loop iteration.
         return
-    if isinstance(outcome, Fault):
+    if isinstance(outcome, QuorateError):
         future.set_exception(outcome)
     else:
         future.set_result(outcome)
+
+
+# Aliases for programs that use the earlier names.
+Asking = RequestClient
+Door = Endpoint

@@ -1,17 +1,17 @@
-"""The life of a process that is a member of a log: begun, ended by a signal or a broken log."""
+"""The process of a log member, from start-up until a signal or a fatal log error."""
 
 import asyncio
 import contextlib
 import os
 import signal
 import sys
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable
 from typing import Any, NoReturn, Protocol
 
 import structlog
 import uvloop
 
-from protocol.errors import Broken, CorruptLog, Fault, NewerLog
+from protocol.errors import Broken, CorruptLog, NewerLog, QuorateError
 from protocol.support.settings import ConfigError
 from rlog.server.config import MemberConfig
 from rlog.server.malloc_tuning import keep_memory
@@ -20,13 +20,13 @@ from rlog.snapshots.gc_freeze import keep_looks_short
 from rlog.storage.data_dir import DATA
 from rlog.storage.integrity.quarantine import prepare
 
-BIG_BYTES = 512 << 20  # of a data file: some seconds' reading
+LARGE_FILE_BYTES = 512 << 20  # a data file of this size takes several seconds to verify
 
 log = structlog.get_logger()
 
 
 class Exporter(Protocol):
-    """A page of metrics that is served."""
+    """A running metrics endpoint."""
 
     async def stop(self) -> None: ...
 
@@ -35,56 +35,47 @@ Export = Callable[[], Awaitable[Exporter]]
 Serve = Callable[[], Awaitable[None]]
 
 
-def flags_of(kind: type[MemberConfig], given: Mapping[str, Any]) -> dict[str, object]:
-    """Return what was given on a command line of the settings of this kind."""
-    return {
-        key: given[key]
-        for key in kind.__struct_fields__
-        if key in given and given[key] not in ("", False)
-    }
-
-
 def run_member(command: str, config: MemberConfig, serve: Serve) -> None:
-    """Serve until the end; troubles are one line on stderr and the exit status 1."""
+    """Run the member until it stops. An error prints one line to stderr and exits with status 1."""
     for warning in config.warnings():
         log.warning("unlikely setting", warning=warning)
     keep_memory()
     keep_looks_short()
     try:
         os.makedirs(config.data_dir, mode=0o700, exist_ok=True)
-        _serve_on_sound_data(config, serve)
+        _serve_with_repair(config, serve)
     except NewerLog as error:
-        give_up(command, f"{config.data_dir}: {error}", 1)
-    except (Fault, ConfigError) as error:
-        give_up(command, str(error), 1)
+        exit_with_error(command, f"{config.data_dir}: {error}", 1)
+    except (QuorateError, ConfigError) as error:
+        exit_with_error(command, str(error), 1)
     except OSError as error:
         text = error.strerror or str(error)
-        give_up(command, f"{error.filename}: {text}" if error.filename else text, 1)
+        exit_with_error(command, f"{error.filename}: {text}" if error.filename else text, 1)
 
 
-def _serve_on_sound_data(config: MemberConfig, serve: Serve) -> None:
-    """Serve; begin anew when the data file turns out to be damaged, and was repaired.
+def _serve_with_repair(config: MemberConfig, serve: Serve) -> None:
+    """Run the member, and restart it if its data file turns out to be damaged and is quarantined.
 
-    Raises: Fault, ConfigError, OSError with a text for the operator.
+    Raises: Fault, ConfigError or OSError, with a message for the operator.
     """
     is_repairing = config.repair == "auto"
-    met: CorruptLog | None = None
+    corruption: CorruptLog | None = None
     while True:
-        _tell_of_big_file(config.data_dir)
+        _log_large_file(config.data_dir)
         is_new = prepare(config.data_dir, config.name, config.cluster, is_repairing=is_repairing)
-        if met is not None and not is_new:
-            raise met  # the file is whole: it is not the disk that is wrong
+        if corruption is not None and not is_new:
+            raise corruption  # the file verifies, so restarting would not help
         try:
             return uvloop.run(_await(serve))
         except CorruptLog as error:
-            met = error
+            corruption = error
 
 
-def _tell_of_big_file(directory: str) -> None:
-    """Say why nothing else is said for a while."""
+def _log_large_file(directory: str) -> None:
+    """Log why start-up will pause, if the data file is large."""
     with contextlib.suppress(OSError):
         size = os.stat(os.path.join(directory, DATA)).st_blocks * 512
-        if size >= BIG_BYTES:
+        if size >= LARGE_FILE_BYTES:
             log.info("reading all of the data file first", directory=directory, bytes=size)
 
 
@@ -95,9 +86,9 @@ async def _await(serve: Serve) -> None:
 async def serve_until_stopped(
     member: ServedMember[Any], config: MemberConfig, export: Export | None = None
 ) -> None:
-    """Run a member until a signal comes or its log cannot be trusted any more.
+    """Run a member until SIGTERM, SIGINT or a fatal error of its log.
 
-    Raises: Fault, OSError with a text for the operator.
+    Raises: Fault or OSError, with a message for the operator.
     """
     noun = config.NOUN
     loop = asyncio.get_running_loop()
@@ -124,9 +115,9 @@ async def serve_until_stopped(
             await exporter.stop()
 
 
-def give_up(command: str, text: str, code: int) -> NoReturn:
-    """End with one line for the operator."""
-    print(f"{command}: {text}", file=sys.stderr)  # noqa: T201 – the operator's one line
+def exit_with_error(command: str, text: str, code: int) -> NoReturn:
+    """Print one line for the operator and exit."""
+    print(f"{command}: {text}", file=sys.stderr)  # noqa: T201 - the message is for the operator
     sys.exit(code)
 
 

@@ -7,7 +7,7 @@ from typing import Any, Protocol
 
 import structlog
 
-from protocol.errors import Fault
+from protocol.errors import QuorateError
 from protocol.support.decision import Refused
 from rlog.apply.replies import Outcome, Submit, reason_of
 from rlog.kv.commands import ChangeSpace
@@ -125,7 +125,7 @@ class SpaceReceiver:
 
 
 def _answer_of(request: SpaceRequest, outcome: Any) -> SpaceAnswer:
-    if isinstance(outcome, Refused | Fault):
+    if isinstance(outcome, Refused | QuorateError):
         return SpaceRefused(request.call, *reason_of(outcome))
     answer: SpaceAnswer = outcome  # what the core replies and the views are
     return answer

@@ -5,7 +5,7 @@ import sys
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 
-from protocol.errors import Denied, Fault
+from protocol.errors import Denied, QuorateError
 from protocol.messages.operator import FileChunk, ReadFile
 from protocol.model.file_chunks import Pieces
 from protocol.security.handshake import LinkIdentity
@@ -88,7 +88,7 @@ class AgentOutput:
                 return None
             try:
                 answer = await client.ask(question, ANSWER_S)
-            except Fault as fault:
+            except QuorateError as fault:
                 await self._drop(client, fault, source)
                 return None
         # The sandbox is made a moment after the task is accepted; what stays is given up later.
@@ -111,11 +111,11 @@ class AgentOutput:
                         self._address, self._identity, PATIENCE_S
                     )
                     self.is_denied = False
-                except Fault as fault:
+                except QuorateError as fault:
                     await self._recover(fault, source)
             return self._client
 
-    async def _drop(self, client: OperatorClient, fault: Fault, source: Source) -> None:
+    async def _drop(self, client: OperatorClient, fault: QuorateError, source: Source) -> None:
         """Close a link that does not answer, unless another read has done so."""
         async with self._opening:
             if self._client is client:
@@ -123,7 +123,7 @@ class AgentOutput:
                 await client.close()
                 await self._recover(fault, source)
 
-    async def _recover(self, fault: Fault, source: Source) -> None:
+    async def _recover(self, fault: QuorateError, source: Source) -> None:
         """Go where the agent is now; when it is nowhere else, say what is wrong and pause."""
         address = await self._locate(source)
         if address and address != self._address:

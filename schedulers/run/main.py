@@ -8,9 +8,9 @@ import structlog
 import typer
 import uvloop
 
-from protocol.errors import Fault
+from protocol.errors import QuorateError
 from protocol.messages.framework import Revocable
-from schedulers.framework import DEFAULT_MASTERS, Framework, load_secrets
+from schedulers.identity import DEFAULT_MASTERS, Framework, load_secrets
 from schedulers.run.errors import JobError
 from schedulers.run.group_file import GroupFile
 from schedulers.run.job import make_job
@@ -320,7 +320,7 @@ def run(
     except (JobError, ValueError) as error:
         screen.warn(str(error))
         raise SystemExit(2) from None
-    except Fault as fault:
+    except QuorateError as fault:
         screen.warn(str(fault))
         raise SystemExit(1) from None
     except KeyboardInterrupt:  # while it waited for others

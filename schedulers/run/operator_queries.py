@@ -2,7 +2,7 @@
 
 from collections.abc import Collection
 
-from protocol.errors import Fault
+from protocol.errors import QuorateError
 from protocol.messages.operator import (
     Explain,
     Explanation,
@@ -67,5 +67,5 @@ async def _ask(
             return await client.ask(question, ANSWER_S)
         finally:
             await client.close()
-    except Fault:
+    except QuorateError:
         return None

@@ -10,14 +10,14 @@ import socket
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from dataclasses import replace
 
-from protocol.errors import Denied, Fault, TimedOut
+from protocol.errors import Denied, QuorateError, TimedOut
 from protocol.messages.values import TaskStatus
 from rlog.client.election import Election, Leadership
 from rlog.client.journal import Journal
 from rlog.client.requests import Refusal
-from schedulers.driver import Driver
-from schedulers.framework import Framework, Scheduler
-from schedulers.keeper import Keeper
+from schedulers.driver import Driver, Scheduler
+from schedulers.identity import Framework
+from schedulers.keeper import StateClient
 from schedulers.run.errors import JobError, TakenOver
 from schedulers.run.job import Job
 from schedulers.run.progress import Screen
@@ -45,7 +45,7 @@ class Replica:
         self._name, self._framework, self._screen = name, framework, screen
         self._order = None if job is None else Order.of(job, framework)
         self._is_in_touch = True  # else a run may have ended, and we would begin it again
-        self._keeper = Keeper(framework, f"{SPACE}{name}", deadline_s=ANSWER_S)
+        self._keeper = StateClient(framework, f"{SPACE}{name}", deadline_s=ANSWER_S)
         who = f"{getpass.getuser()}@{socket.gethostname()}"
         self._who = f"{who} pid {os.getpid()}"
         self._me = f"{self._who}, {secrets.token_hex(4)}"
@@ -123,7 +123,7 @@ class Replica:
                     if not won.done():
                         won.set_result(leadership.token)
                     await leadership.lost.wait()
-        except Fault as fault:
+        except QuorateError as fault:
             if not won.done():
                 won.set_exception(fault)
 
@@ -192,7 +192,7 @@ class Replica:
 
     async def _tidy(self) -> None:
         """Leave nothing in the log, unless others are still to learn how it ended."""
-        with contextlib.suppress(Fault):
+        with contextlib.suppress(QuorateError):
             if not await self._list_waiting():
                 await self._keeper.remove_space()
 

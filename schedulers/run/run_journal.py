@@ -17,9 +17,9 @@ from protocol.errors import TimedOut
 from protocol.messages.framework import Revocable
 from protocol.messages.values import TaskStatus
 from rlog.client.journal import Journal, Writer
-from rlog.client.keeper import Keeper
+from rlog.client.keeper import StateClient
 from rlog.client.requests import Refusal
-from schedulers.framework import Framework
+from schedulers.identity import Framework
 from schedulers.run.errors import NotKept, TakenOver
 from schedulers.run.job import Job, Member
 
@@ -108,7 +108,7 @@ class Story:
                 self.over = self.over or entry
 
 
-async def read_story(keeper: Keeper) -> Story:
+async def read_story(keeper: StateClient) -> Story:
     """Return how far the run is; empty when there is none. Raises: Fault."""
     story = Story()
     async for record in Journal(keeper, JOURNAL).read():

@@ -15,7 +15,7 @@ from quorate.cli.client import ask_every_master
 from quorate.cli.dev.processes import Child, free_ports, stop_all
 from quorate.cli.target import Target
 from rlog.client import Connection, Election, connect
-from rlog.client.keeper import Held
+from rlog.client.keeper import HeldLease
 from rlog.kv.messages import Fetch, Fetched
 from tests.support.clusters import COMMAND_S_MAX, wait_for
 
@@ -60,7 +60,7 @@ class LoneLog:
         async def ask() -> None:
             where = ",".join(addresses or self.addresses)
             async with asyncio.timeout(PATIENCE_S), connect(where, str(self.credentials)) as log:
-                await log.ask_patiently(Fetch(space="settled"), Fetched)
+                await log.request_without_deadline(Fetch(space="settled"), Fetched)
 
         asyncio.run(ask())
 
@@ -113,7 +113,7 @@ class LoneLog:
 
 async def fail_over(
     log: Connection, other: Connection, end: Callable[[], None], ttl_s: float = 1.5
-) -> tuple[Held, int, float]:
+) -> tuple[HeldLease, int, float]:
     """Lead by one connection, renew that a last time, and do `end`; another one stands by.
 
     Return the first lease, the token of the next, and how many seconds later that led.

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from types import MappingProxyType
 from typing import IO, Any, Self
 
-from protocol.errors import Fault
+from protocol.errors import QuorateError
 
 if sys.version_info >= (3, 14):
     from compression.zstd import ZstdError, ZstdFile
@@ -47,7 +47,7 @@ UNREADABLE = (
 )
 
 
-class BadArchive(Fault):
+class BadArchive(QuorateError):
     """The archive breaks a rule; the text says which member and why."""
 
 

@@ -9,7 +9,7 @@ import time
 from collections.abc import Sequence
 from pathlib import Path
 
-from protocol.errors import Fault
+from protocol.errors import QuorateError
 from protocol.messages.operator import (
     Done,
     ListAgents,
@@ -96,7 +96,7 @@ class EmbeddedCluster:
                     raise CommandError(f"{child.name} has ended by itself:\n{child.tail()}")
             try:
                 missing = await self._find_missing()
-            except Fault as error:
+            except QuorateError as error:
                 missing = str(error)
             if not missing:
                 return
@@ -127,7 +127,7 @@ class EmbeddedCluster:
     async def stop(self) -> None:
         """End all tasks, agents and masters, and leave no process or cgroup behind."""
         # What does not end within the time is killed below.
-        with contextlib.suppress(Fault, CommandError, TimeoutError):
+        with contextlib.suppress(QuorateError, CommandError, TimeoutError):
             await asyncio.wait_for(self._end_tasks(), DRAIN_S_MAX)
         self.stop_now()
 

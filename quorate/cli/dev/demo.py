@@ -16,7 +16,7 @@ import uvloop
 from rich.console import Console
 from rich.markup import escape
 
-from protocol.errors import Fault, Unavailable
+from protocol.errors import QuorateError, Unavailable
 from protocol.messages.operator import ListTasks, MasterView, TaskView
 from protocol.support.text import count_of
 from protocol.transport.operator_client import OperatorClient
@@ -65,7 +65,7 @@ async def _play(masters: int, agents: int) -> int:
     except asyncio.CancelledError:
         console.print("\n[bold]interrupted[/]: ending everything")
         return 1 if console.quiet else 130
-    except (CommandError, Fault, TimeoutError) as error:
+    except (CommandError, QuorateError, TimeoutError) as error:
         console.print(f"\n[bold red]This is not as it should be:[/] {escape(str(error))}")
         console.print(escape(cluster.tails()), highlight=False)
         return 1

@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 import msgspec
 import structlog
 
-from protocol.errors import CorruptLog, DamagedLog, Fault
+from protocol.errors import CorruptLog, DamagedLog, QuorateError
 from rlog.raft.membership import CONFIGURATION, Configuration, kind_of, members_of
 from rlog.storage.data_dir import DATA, LogDirectory, how_to_repair
 from rlog.storage.integrity.verify import Say, ask_child, examine
@@ -69,7 +69,7 @@ def _repair(directory: str, name: str, cluster: str, damage: DamagedLog) -> str:
         if objection := _find_no_room(directory):
             return objection
         kept = _set_aside(directory, proof)
-    except (OSError, Fault) as error:
+    except (OSError, QuorateError) as error:
         return f"it cannot be set aside: {error}"
     log.error(
         "the data file is damaged and was set aside; the others fill this one anew",

@@ -27,7 +27,7 @@ from protocol.messages.link import LinkRole
 from protocol.messages.values import TaskState, TaskStatus
 from protocol.resources import parse_resources
 from protocol.security.handshake import LinkIdentity
-from protocol.transport.reconnecting_client import LinkPace
+from protocol.transport.reconnecting_client import ConnectionTimeouts
 from quorate.cli.target import Target
 
 RESOURCES = parse_resources("cpus:64;mem:256GiB")
@@ -138,7 +138,7 @@ async def host(
         name = f"host-{number:05}"
         identity = LinkIdentity(LinkRole.AGENT, name, "agent", credentials, CLUSTER)
         probe = RegistrationProbe(registered)
-        session = Session(target.masters, identity, rng, LinkPace(), probe)
+        session = Session(target.masters, identity, rng, ConnectionTimeouts(), probe)
         hosts.append(Host(name, session, do_tasks_stay=do_tasks_stay))
         sessions.append(session)
         session.start()

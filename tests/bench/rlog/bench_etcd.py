@@ -14,7 +14,7 @@ from quorate.cli.dev.cluster import EmbeddedCluster
 from rlog.client.journal import Journal
 from rlog.client.mirror import Mirror
 from rlog.kv.messages import Change, Fetch, Fetched
-from schedulers.keeper import Keeper
+from schedulers.keeper import StateClient
 from tests.bench.etcd.clientv3 import PROGRAM, ClientV3
 from tests.bench.etcd.etcd import BINARY, Client, Etcd, etcd
 from tests.bench.etcd.interleave import Contender, Shape, Verb, calls, describe, head, measure, run
@@ -54,7 +54,7 @@ class Stand:
         client: Client,
         theirs: ClientV3 | None,
         rival_pids: Sequence[int],
-        keeper: Keeper,
+        keeper: StateClient,
         pids: Sequence[int],
         tape: Tape,
     ) -> None:
@@ -147,8 +147,8 @@ async def compare(
     pids = [child.pid for child in masters.masters]
     framework = introduce(masters, "bench")
     async with (
-        Keeper(framework, "keys", deadline_s=PATIENCE_S) as keeper,
-        Keeper(framework, "events", deadline_s=PATIENCE_S) as events,
+        StateClient(framework, "keys", deadline_s=PATIENCE_S) as keeper,
+        StateClient(framework, "events", deadline_s=PATIENCE_S) as events,
     ):
         tape = Tape(await Journal(events, "events").claim("bench"))
         for part in parts:

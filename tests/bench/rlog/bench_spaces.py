@@ -9,7 +9,7 @@ import structlog
 
 from quorate.cli.dev.cluster import EmbeddedCluster
 from rlog.client.journal import Journal
-from schedulers.keeper import Keeper
+from schedulers.keeper import StateClient
 from tests.bench.etcd.interleave import Contender, Verb, calls, measure
 from tests.bench.measure import describe_place, median
 from tests.bench.places import bench_directory
@@ -31,7 +31,7 @@ async def measure_all(cluster: EmbeddedCluster, rounds: int) -> None:
     """Print a line for each verb and number outstanding."""
     framework = introduce(cluster, "bench")
     pids = [child.pid for child in cluster.masters]
-    async with Keeper(framework, "keys") as keeper, Keeper(framework, "events") as events:
+    async with StateClient(framework, "keys") as keeper, StateClient(framework, "events") as events:
         tape = Tape(await Journal(events, "events").claim("bench"))
         verbs: dict[str, Verb] = {
             "put": lambda number: keeper.store(f"key-{number % KEYS}", VALUE),

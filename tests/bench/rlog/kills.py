@@ -5,7 +5,7 @@ import time
 from pathlib import Path
 
 from quorate.cli.dev.cluster import EmbeddedCluster
-from schedulers.keeper import Keeper
+from schedulers.keeper import StateClient
 from tests.bench.etcd.etcd import TERM, Client, Etcd, etcd, number_in
 from tests.bench.measure import percentile
 from tests.faults.harness.cluster import find_leader, staged, until_whole
@@ -49,7 +49,7 @@ async def _kill_once(cluster: Etcd) -> float | None:
         cluster.start(leader)
 
 
-async def kill_master(cluster: EmbeddedCluster, keeper: Keeper) -> float:
+async def kill_master(cluster: EmbeddedCluster, keeper: StateClient) -> float:
     """Return the seconds from the kill of the leader to the first commit of what came after."""
     victim = cluster.masters[await find_leader(cluster)]
     try:
@@ -67,7 +67,7 @@ async def kill_in_turn(
 ) -> dict[str, list[float]]:
     """Kill each one's leader once a round; return the seconds of each."""
     found: dict[str, list[float]] = {name: [] for name in (*rivals, "ours")}
-    async with Keeper(introduce(cluster, "bench"), "bench", deadline_s=60.0) as keeper:
+    async with StateClient(introduce(cluster, "bench"), "bench", deadline_s=60.0) as keeper:
         await keeper.store("key", VALUE)
         for _ in range(rounds):
             for name, rival in rivals.items():

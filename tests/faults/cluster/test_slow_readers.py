@@ -14,7 +14,7 @@ from protocol.messages.operator import ReadEntries
 from protocol.security.handshake import LinkIdentity
 from protocol.transport.frames import Payload
 from quorate.cli.dev.cluster import EmbeddedCluster
-from schedulers.keeper import Keeper
+from schedulers.keeper import StateClient
 from tests.faults.harness.cluster import play, staged, until
 from tests.faults.harness.stray_processes import count_lines
 from tests.faults.programs.crowd import introduce
@@ -33,7 +33,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EmbeddedCluste
 
 def test_hundred_followers_who_never_read_are_dropped(cluster: EmbeddedCluster) -> None:
     async def scene() -> None:
-        async with Keeper(introduce(cluster, "writer"), "large") as keeper:
+        async with StateClient(introduce(cluster, "writer"), "large") as keeper:
             for number in range(4):
                 await keeper.store(f"k{number}", bytes(200 << 10))
         links = [await follow(cluster) for _ in range(DEAF)]

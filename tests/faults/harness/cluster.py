@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from agent.containerizer.linux.processes import read_stat
-from protocol.errors import Fault
+from protocol.errors import QuorateError
 from protocol.messages.operator import MasterView
 from quorate.cli.client import ask_every_master
 from quorate.cli.dev.cluster import EmbeddedCluster
@@ -79,7 +79,7 @@ async def until_answered(is_true: Callable[[], Awaitable[bool]], what: str) -> N
     """Return once the cluster says that something is so; it may be silent meanwhile."""
     deadline_s = time.monotonic() + DEADLINE_S
     while True:
-        with contextlib.suppress(Fault):
+        with contextlib.suppress(QuorateError):
             if await is_true():
                 return
         assert time.monotonic() < deadline_s, f"not in {DEADLINE_S:.0f} s: {what}"

@@ -16,7 +16,7 @@ from protocol.resources import parse_resources
 from rlog.client.election import Election, Leadership
 from rlog.kv.messages import Change, Condition
 from schedulers import Driver, Framework, Scheduler
-from schedulers.keeper import Keeper, Refusal
+from schedulers.keeper import Refusal, StateClient
 from tests.faults.programs.crowd import note_run
 
 NEED = parse_resources("cpus:0.05;mem:32MiB")
@@ -31,7 +31,7 @@ class Jobs(Scheduler):
     closed when they take the subscription of the next.
     """
 
-    def __init__(self, keeper: Keeper, leadership: Leadership) -> None:
+    def __init__(self, keeper: StateClient, leadership: Leadership) -> None:
         self._keeper, self._leadership = keeper, leadership
         self.begun: dict[str, None] = {}
         self.waiting: dict[str, None] = {}
@@ -105,7 +105,7 @@ async def main(masters: str, credentials: str, holder: str, jobs: int) -> None:
         failover_timeout_s=FAILOVER_S,
     )
     async with (
-        Keeper(framework, "elected") as keeper,
+        StateClient(framework, "elected") as keeper,
         Election(keeper, "leader", holder).leading() as leadership,
     ):
         scheduler = Jobs(keeper, leadership)

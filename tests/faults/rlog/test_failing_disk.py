@@ -10,7 +10,7 @@ import pytest
 
 from quorate.cli.client import quieten
 from quorate.cli.dev.processes import stop_all
-from rlog.client import Keeper
+from rlog.client import StateClient
 from tests.faults.harness.cluster import until
 from tests.faults.harness.shim import failing_disk
 from tests.support.standalone_log import LoneLog
@@ -50,7 +50,7 @@ def frail(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Frail]:
 class Counter:
     """Counts in the log, each step from the last; remembers what was acknowledged."""
 
-    def __init__(self, space: Keeper) -> None:
+    def __init__(self, space: StateClient) -> None:
         self._space = space
         self.acknowledged = 0
 

@@ -12,7 +12,7 @@ import pytest
 
 from quorate.cli.dev.cluster import EmbeddedCluster
 from rlog.kv.messages import Change, Condition
-from schedulers.keeper import Keeper, Refusal
+from schedulers.keeper import Refusal, StateClient
 from tests.faults.harness.cluster import find_leader, play, staged, until, until_whole
 from tests.faults.programs.crowd import find_runs, introduce
 from tests.faults.programs.elected import AHEAD
@@ -34,7 +34,7 @@ def test_counter_counts_every_acknowledged_step_once(cluster: EmbeddedCluster) -
     async def scene() -> None:
         framework = introduce(cluster, "counting")
         is_over = asyncio.Event()
-        async with Keeper(framework, "counter") as keeper:
+        async with StateClient(framework, "counter") as keeper:
             await keeper.store("steps", b"0", 0)
             seen: list[int] = []
             watching = asyncio.create_task(watch(keeper, seen))
@@ -63,7 +63,7 @@ async def until_longer(seen: list[int], more: int) -> None:
     await until(lambda: len(seen) > before + more, "counting goes on again")
 
 
-async def count(keeper: Keeper, is_over: asyncio.Event) -> int:
+async def count(keeper: StateClient, is_over: asyncio.Event) -> int:
     """Add one again and again; return how often that was acknowledged."""
     steps = 0
     while not is_over.is_set():
@@ -80,7 +80,7 @@ async def count(keeper: Keeper, is_over: asyncio.Event) -> int:
     return steps
 
 
-async def watch(keeper: Keeper, seen: list[int]) -> None:
+async def watch(keeper: StateClient, seen: list[int]) -> None:
     async for revision in keeper.watch("steps", after=1):
         seen.extend(int(change.value) for change in revision.changes)
 

@@ -11,7 +11,7 @@ from protocol.credentials import load_credentials
 from rlog.client.journal import Journal, Writer
 from rlog.kv.messages import Item
 from schedulers import Framework
-from schedulers.keeper import Keeper, Refusal
+from schedulers.keeper import Refusal, StateClient
 from tests.support.clusters import Cluster, running_cluster
 
 
@@ -27,10 +27,10 @@ def cluster(shared: Cluster) -> Iterator[Cluster]:
     shared.settle()
 
 
-def open_keeper(cluster: Cluster, space: str) -> Keeper:
+def open_keeper(cluster: Cluster, space: str) -> StateClient:
     target = cluster.embedded.target
     secrets = load_credentials(target.credentials)
-    return Keeper(Framework("journal", ",".join(target.masters), credentials=secrets), space)
+    return StateClient(Framework("journal", ",".join(target.masters), credentials=secrets), space)
 
 
 async def kill_leader(cluster: Cluster) -> None:

@@ -16,7 +16,7 @@ import pytest
 from protocol.credentials import load_credentials
 from quorate.cli.dev.demo_framework import Onlooker
 from schedulers import Framework
-from schedulers.keeper import Keeper
+from schedulers.keeper import StateClient
 from tests.support.clusters import SLEEPER, Cluster, is_alive, running_cluster, wait_for
 from tests.support.containers import needs_root
 
@@ -185,7 +185,7 @@ def find_leader(cluster: Cluster) -> int:
     framework = Framework("looker", ",".join(target.masters), credentials=secrets)
 
     async def look() -> dict[str, int]:
-        async with Keeper(framework, "run/kept") as keeper:
+        async with StateClient(framework, "run/kept") as keeper:
             leases = (await keeper.describe()).leases
             return {each.name: int(re.findall(r" pid (\d+)", each.holder)[0]) for each in leases}
 

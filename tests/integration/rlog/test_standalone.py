@@ -11,7 +11,7 @@ import pytest
 
 from quorate.cli.client import quieten
 from quorate.cli.dev.processes import free_ports
-from rlog.client import Journal, Keeper
+from rlog.client import Journal, StateClient
 from rlog.client.requests import Refusal
 from rlog.kv.messages import Change, Condition
 from tests.support.clusters import wait_for
@@ -106,7 +106,7 @@ async def until_seen(seen: list[int], count: int) -> None:
         await asyncio.sleep(0.01)
 
 
-async def count(space: Keeper, is_over: asyncio.Event) -> int:
+async def count(space: StateClient, is_over: asyncio.Event) -> int:
     """Add one again and again; return how often that was acknowledged."""
     steps = 0
     while not is_over.is_set():
@@ -121,7 +121,7 @@ async def count(space: Keeper, is_over: asyncio.Event) -> int:
     return steps
 
 
-async def watch(space: Keeper, after: int, seen: list[int]) -> None:
+async def watch(space: StateClient, after: int, seen: list[int]) -> None:
     async for revision in space.watch("steps", after):
         seen.extend(int(change.value) for change in revision.changes)
 

@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Sequence
 
 from master.core.state import State
-from protocol.errors import Fault
+from protocol.errors import QuorateError
 from protocol.messages.framework import Offer
 from protocol.messages.values import TaskDescription, TaskStatus
 from schedulers.driver import STOP_S_MAX, Driver
@@ -94,7 +94,7 @@ class FleetingHost(ClientHost):
             scheduler = FleetingScheduler(rng)
             try:
                 await Driver(framework, scheduler, rng=rng).run()
-            except Fault:
+            except QuorateError:
                 continue
             if loop.time() - scheduler.left_s < STOP_S_MAX - 0.1:  # else it gave up waiting
                 self._left.append(name)

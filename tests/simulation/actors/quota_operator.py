@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from master.allocator.quota_tracker import Quota
 from master.core.state import State, weight_of
 from protocol.credentials import Credentials
-from protocol.errors import Fault
+from protocol.errors import QuorateError
 from protocol.messages.link import LinkRole
 from protocol.messages.operator import (
     Done,
@@ -81,7 +81,7 @@ class OperatorHost(ClientHost):
                 client = await OperatorClient.connect(
                     self.cluster.addresses, identity, ANSWER_S, self._rng
                 )
-            except Fault:
+            except QuorateError:
                 continue
             await self._work(client)
 
@@ -132,7 +132,7 @@ class OperatorHost(ClientHost):
         """Return the answer, None when there is none; count what was done by its kind."""
         try:
             answer = await client.ask(request)
-        except Fault:
+        except QuorateError:
             self._seen["operators' calls without an answer"] += 1
             return None
         if isinstance(answer, Failed):

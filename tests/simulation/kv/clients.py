@@ -8,13 +8,13 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import TypeAlias, TypeVar
 
-from protocol.errors import Fault
+from protocol.errors import QuorateError
 from rlog.client.election import Election, Leadership
 from rlog.client.journal import Journal, Writer
 from rlog.client.mirror import Mirror
 from rlog.kv.messages import Change, Condition, Item
 from schedulers.framework import Framework
-from schedulers.keeper import Held, Keeper, Refusal
+from schedulers.keeper import HeldLease, Refusal, StateClient
 from tests.simulation.cluster.checkers import BrokenPromiseError
 from tests.simulation.cluster.client import ClientHost
 from tests.simulation.cluster.cluster import Cluster
@@ -76,10 +76,10 @@ class KeeperHost(ClientHost):
     def go_on(self) -> None:
         self.steps_left = 3
 
-    def keeper(self) -> Keeper:
+    def keeper(self) -> StateClient:
         """Return a keeper of the space that all of them use."""
         framework = Framework(self.name, masters=",".join(self.cluster.addresses))
-        return Keeper(framework, SPACE, rng=self.rng)
+        return StateClient(framework, SPACE, rng=self.rng)
 
     async def run(self) -> None:
         self.starts += 1
@@ -99,7 +99,7 @@ class KeeperHost(ClientHost):
 
     # Keys
 
-    async def _use_keys(self, keeper: Keeper, mirror: Mirror) -> None:
+    async def _use_keys(self, keeper: StateClient, mirror: Mirror) -> None:
         while True:
             await self._rest()
             keys = self.rng.sample(KEYS, self.rng.choice((1, 1, 2, 3)))
@@ -119,14 +119,14 @@ class KeeperHost(ClientHost):
         called = self.ledger.call("fetch", ())
         try:
             items = await fetch(*keys)
-        except Fault:
+        except QuorateError:
             return None, {}
         found = tuple((key, items[key].value if key in items else None) for key in keys)
         self.ledger.close(called, found)
         return found, {key: items[key].version if key in items else 0 for key in keys}
 
     async def _transact(
-        self, keeper: Keeper, bound: Found, versions: dict[str, int], written: Sequence[str]
+        self, keeper: StateClient, bound: Found, versions: dict[str, int], written: Sequence[str]
     ) -> None:
         changes = tuple(
             (key, None if self.rng.random() < 0.1 else self._make_value(0)) for key in written
@@ -141,7 +141,7 @@ class KeeperHost(ClientHost):
             if refusal.reason != "CONFLICT":
                 raise
             self.ledger.close(called, Transaction(bound, changes, is_done=False))
-        except Fault:
+        except QuorateError:
             self.ledger.seen["outcome unknown"] += 1
         else:
             self.ledger.close(called, Transaction(bound, changes, is_done=True))
@@ -149,7 +149,7 @@ class KeeperHost(ClientHost):
 
     # Who leads
 
-    async def _lead(self, keeper: Keeper, holder: str) -> None:
+    async def _lead(self, keeper: StateClient, holder: str) -> None:
         process = self.process
         assert process is not None
         while True:
@@ -161,12 +161,12 @@ class KeeperHost(ClientHost):
                     await self._reign(keeper, leadership)
             except Refusal as refusal:
                 self._expect(refusal, "FENCED")
-            except Fault:
+            except QuorateError:
                 pass
             if leadership is not None and self.rng.random() < 0.5:
                 await self._try(self._change_led(keeper, leadership.held))  # in vain, or before all
 
-    async def _reign(self, keeper: Keeper, leadership: Leadership) -> None:
+    async def _reign(self, keeper: StateClient, leadership: Leadership) -> None:
         writer = await Journal(keeper, JOURNAL).claim(self.name)
         while not leadership.lost.is_set() and self.rng.random() < 0.93:
             await self._change_led(keeper, leadership.held)
@@ -174,7 +174,7 @@ class KeeperHost(ClientHost):
             await self._append(writer, held)
             await self._rest()
 
-    async def _change_led(self, keeper: Keeper, held: Held) -> None:
+    async def _change_led(self, keeper: StateClient, held: HeldLease) -> None:
         value = self._make_value(held.token)
         revision = await keeper.transact((Change(LED, value),), (), (held,))
         self.ledger.fenced.append(Fenced(held.token, value, revision))
@@ -182,19 +182,19 @@ class KeeperHost(ClientHost):
 
     # The journal
 
-    async def _write_unled(self, keeper: Keeper) -> None:
+    async def _write_unled(self, keeper: StateClient) -> None:
         """Claim the journal now and then though somebody else leads."""
         while True:
             await asyncio.sleep(self.rng.expovariate(1 / (20 * PAUSE_S)))
             await self._try(self._write_some(keeper))
 
-    async def _write_some(self, keeper: Keeper) -> None:
+    async def _write_some(self, keeper: StateClient) -> None:
         writer = await Journal(keeper, JOURNAL).claim(self.name)
         for _ in range(self.rng.randrange(4)):
             await self._rest()
             await self._append(writer, ())
 
-    async def _append(self, writer: Writer, held: tuple[Held, ...]) -> None:
+    async def _append(self, writer: Writer, held: tuple[HeldLease, ...]) -> None:
         count = self.rng.choice((1, 1, 3))
         records = tuple(self._make_value(writer.epoch) for _ in range(count))
         position = writer.next if self.rng.random() < 0.5 else 0
@@ -206,7 +206,7 @@ class KeeperHost(ClientHost):
         if self.rng.random() < TRUNCATE:
             await writer.truncate(max(1, last - 20))
 
-    async def _read_journal(self, keeper: Keeper) -> None:
+    async def _read_journal(self, keeper: StateClient) -> None:
         journal, position = Journal(keeper, JOURNAL), 0
         while True:
             await self._rest()
@@ -217,7 +217,7 @@ class KeeperHost(ClientHost):
             except Refusal as refusal:
                 self._expect(refusal, "COMPACTED")
                 position = 0
-            except Fault:
+            except QuorateError:
                 continue
 
     # What may be refused
@@ -227,7 +227,7 @@ class KeeperHost(ClientHost):
             await act
         except Refusal as refusal:
             self._expect(refusal, "FENCED", "WRONG_POSITION")
-        except Fault:
+        except QuorateError:
             return
 
     def _expect(self, refusal: Refusal, *reasons: str) -> None:
@@ -252,14 +252,14 @@ class Onlooker(KeeperHost):
             group.create_task(self._look_up(keeper))
             group.create_task(self._confirm(keeper))
 
-    async def _look_up(self, keeper: Keeper) -> None:
+    async def _look_up(self, keeper: StateClient) -> None:
         while True:
             await self._rest()
             found, versions = await self._fetch(keeper.fetch, [self.rng.choice(KEYS)])
             if found is not None:
                 self._known = found, versions
 
-    async def _confirm(self, keeper: Keeper) -> None:
+    async def _confirm(self, keeper: StateClient) -> None:
         while True:
             await asyncio.sleep(self.rng.expovariate(1 / CONFIRM_S))
             await self._transact(keeper, *self._known, ())

@@ -4,7 +4,7 @@ import os
 import random
 from contextlib import ExitStack
 
-from protocol.errors import Fault, NotLeader, Overloaded
+from protocol.errors import NotLeader, Overloaded, QuorateError
 from rlog.config import LogConfig
 from rlog.raft.base import Role
 from tests.simulation.cluster.cluster import listen_to_logs
@@ -190,7 +190,7 @@ def run_log_seed(seed: int) -> Outcome:
     world = World(plan)
     try:
         world.run()
-    except (Violation, AssertionError, Fault) as error:
+    except (Violation, AssertionError, QuorateError) as error:
         outcome.broken = f"at {world.agenda.now_s:.3f}: {error!r}"
     outcome.seen, outcome.virtual_s = world.ledger.seen, world.agenda.now_s
     outcome.story = [repr(plan), repr(dict(world.ledger.seen))]

@@ -10,11 +10,11 @@ from structlog.testing import capture_logs
 
 from protocol.messages.framework import ClusterView, InverseOffer, Offer, Recall, Transacted
 from protocol.messages.values import OperationStatus, TaskDescription, TaskState, TaskStatus
-from protocol.transport.reconnecting_client import LinkPace
+from protocol.transport.reconnecting_client import ConnectionTimeouts
 from schedulers import Driver, Framework, Scheduler
 from tests.unit.schedulers.fake_master import FakeMaster
 
-PACE = LinkPace(retry_first_s=0.01, retry_max_s=0.05)
+PACE = ConnectionTimeouts(retry_first_s=0.01, retry_max_s=0.05)
 TASK = TaskDescription(task_id="t1", command=("true",))
 
 

@@ -6,7 +6,7 @@ import sys
 from itertools import islice
 from typing import IO, Any
 
-from protocol.errors import Fault, NewerLog
+from protocol.errors import NewerLog, QuorateError
 from quorate.cli.commands.log.format import lines_of, plain
 from quorate.cli.commands.log.log_types import kind_of_archive
 from quorate.cli.commands.log.replay import Replay, open_masters_log
@@ -53,7 +53,7 @@ def _verify_here(directory: str) -> int:
     except NewerLog as error:
         print(f"{directory}: {error}", flush=True)  # noqa: T201 – the finding
         return UNREADABLE
-    except (Fault, OSError) as error:
+    except (QuorateError, OSError) as error:
         print(error, flush=True)  # noqa: T201 – the finding
         return 1
     except BaseException as error:

@@ -9,7 +9,7 @@ from typing import Annotated, Literal
 
 import typer
 
-from protocol.errors import Fault
+from protocol.errors import QuorateError
 from protocol.support.flags import Yes, confirm
 from protocol.support.stdout import do_while_read
 from quorate.cli.commands.state.connect import Reach, on_log, read_content, run_work
@@ -21,8 +21,8 @@ from quorate.cli.commands.state.output import (
     print_things,
 )
 from quorate.cli.commands.state.transaction_file import read_transaction
-from rlog.client import Keeper
-from rlog.client.keeper import Held
+from rlog.client import StateClient
+from rlog.client.keeper import HeldLease
 from rlog.kv.messages import Change
 
 app = typer.Typer(
@@ -41,22 +41,22 @@ Version = Annotated[
 ]
 
 
-def parse_held(word: str) -> Held:
+def parse_held(word: str) -> HeldLease:
     """Return the lease that `NAME:TOKEN` says; until when it is held is not known here."""
     name, _, token = word.rpartition(":")
     if not name or not token.isdecimal():
         raise typer.BadParameter(f"{word!r} must be the lease's name and token, as in leader:17")
-    return Held(name, int(token), 0.0)
+    return HeldLease(name, int(token), 0.0)
 
 
 Lease = Annotated[
-    Held,
+    HeldLease,
     typer.Argument(
         parser=parse_held, metavar="NAME:TOKEN", help="Of a lease, as `acquire` printed the token."
     ),
 ]
 Fences = Annotated[
-    list[Held] | None,
+    list[HeldLease] | None,
     typer.Option(
         "--held",
         parser=parse_held,
@@ -81,11 +81,11 @@ def get(
 ) -> None:
     """Print values; a key that there is not is an error."""
 
-    async def work(keeper: Keeper) -> None:
+    async def work(keeper: StateClient) -> None:
         found = await keeper.fetch(*keys)
         for key in keys:
             if key not in found:
-                raise Fault(f"there is no key {key} in space {space}")
+                raise QuorateError(f"there is no key {key} in space {space}")
         print_items([found[key] for key in keys], output)
 
     run_work(work, space, reach)
@@ -104,7 +104,7 @@ def put(
     """Store a value, and print its version."""
     content = read_content(value)
 
-    async def work(keeper: Keeper) -> None:
+    async def work(keeper: StateClient) -> None:
         print_line(str(await keeper.store(key, content, version, held or ())))
 
     run_work(work, space, reach)
@@ -121,7 +121,7 @@ def delete(
 ) -> None:
     """Remove a key."""
 
-    async def work(keeper: Keeper) -> None:
+    async def work(keeper: StateClient) -> None:
         await keeper.expunge(key, version, held or ())
 
     run_work(work, space, reach)
@@ -141,7 +141,7 @@ def transact(
     A null value deletes, `version` is what the key must have before; without a value it stays.
     """
 
-    async def work(keeper: Keeper) -> None:
+    async def work(keeper: StateClient) -> None:
         print_line(str(await keeper.transact(*read_transaction(lines), held or ())))
 
     run_work(work, space, reach)
@@ -157,7 +157,7 @@ def list_names(
 ) -> None:
     """Print the keys, a line each; as a table or JSON with versions and values."""
 
-    async def work(keeper: Keeper) -> None:
+    async def work(keeper: StateClient) -> None:
         if output == "text":
             for name in await keeper.names(prefix):
                 print_line(name)
@@ -184,7 +184,7 @@ def acquire(
 ) -> None:
     """Take a lease that nobody else holds, and print its token: later holders' are higher."""
 
-    async def work(keeper: Keeper) -> None:
+    async def work(keeper: StateClient) -> None:
         print_line(str((await keeper.acquire(lease, holder or name_call(), ttl_s)).token))
 
     run_work(work, space, reach)
@@ -195,7 +195,7 @@ def acquire(
 def renew(reach: Reach, space: Space, lease: Lease) -> None:
     """Hold a lease for its whole time anew; an error when it has ended."""
 
-    async def work(keeper: Keeper) -> None:
+    async def work(keeper: StateClient) -> None:
         await keeper.renew(lease)
 
     run_work(work, space, reach)
@@ -206,7 +206,7 @@ def renew(reach: Reach, space: Space, lease: Lease) -> None:
 def release(reach: Reach, space: Space, lease: Lease) -> None:
     """Give a lease back, and delete the keys that end with it."""
 
-    async def work(keeper: Keeper) -> None:
+    async def work(keeper: StateClient) -> None:
         await keeper.release(lease)
 
     run_work(work, space, reach)
@@ -221,7 +221,7 @@ def list_leases(
 ) -> None:
     """Print who holds which lease."""
 
-    async def work(keeper: Keeper) -> None:
+    async def work(keeper: StateClient) -> None:
         print_things(LEASE_COLUMNS, (await keeper.describe()).leases, output)
 
     run_work(work, space, reach)
@@ -239,7 +239,7 @@ def watch(
 ) -> None:
     """Print changes as lines of JSON as they happen, until ctrl-C."""
 
-    async def show(keeper: Keeper) -> None:
+    async def show(keeper: StateClient) -> None:
         async for revision in keeper.watch(prefix, after):
             for change in revision.changes:
                 print_line(json.dumps({"revision": revision.number, **_plain_change(change)}))
@@ -257,7 +257,7 @@ def remove(
     """Remove a space with all its keys, journals and leases."""
     confirm(f"remove space {space} and all that is in it?", is_agreed=yes)
 
-    async def work(keeper: Keeper) -> None:
+    async def work(keeper: StateClient) -> None:
         await keeper.remove_space()
 
     run_work(work, space, reach)

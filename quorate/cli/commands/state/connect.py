@@ -11,12 +11,12 @@ import structlog
 import typer
 import uvloop
 
-from protocol.errors import Fault
+from protocol.errors import QuorateError
 from protocol.support.flags import gathered_by
-from rlog.client import Keeper, connect
-from rlog.client.requests import Asking
-from schedulers.framework import DEFAULT_MASTERS, Framework, load_secrets
-from schedulers.keeper import door_of
+from rlog.client import StateClient, connect
+from rlog.client.requests import RequestClient
+from schedulers.identity import DEFAULT_MASTERS, Framework, load_secrets
+from schedulers.keeper import endpoint_of
 
 VALUE_BYTES_MAX = 1 << 20  # read from stdin; masters take less, and say how much
 
@@ -42,7 +42,7 @@ class Reach:
     principal: Principal = ""
     insecure: Insecure = False
 
-    def connect(self) -> Asking:
+    def connect(self) -> RequestClient:
         """Return how to ask, not begun. Raises: ValueError."""
         secrets = load_secrets(self.credentials, is_insecure=self.insecure)
         if self.log:
@@ -51,7 +51,7 @@ class Reach:
         framework = Framework(
             "state", masters=masters, principal=self.principal, credentials=secrets
         )
-        return Asking(door_of(framework))
+        return RequestClient(endpoint_of(framework))
 
 
 on_log = gathered_by(Reach)
@@ -62,7 +62,9 @@ def read_content(word: str) -> bytes:
     return sys.stdin.buffer.read(VALUE_BYTES_MAX) if word == "-" else os.fsencode(word)
 
 
-def run_work(work: Callable[[Keeper], Coroutine[Any, Any, None]], space: str, reach: Reach) -> None:
+def run_work(
+    work: Callable[[StateClient], Coroutine[Any, Any, None]], space: str, reach: Reach
+) -> None:
     """Do the work with a keeper of the space; troubles end with one line and a status."""
     # A person reads the answer, not what links say of themselves.
     structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(logging.CRITICAL))
@@ -70,15 +72,15 @@ def run_work(work: Callable[[Keeper], Coroutine[Any, Any, None]], space: str, re
         uvloop.run(_work(work, reach, space))
     except ValueError as error:
         give_up(str(error), 2)
-    except Fault as error:
+    except QuorateError as error:
         give_up(str(error), 1)
 
 
 async def _work(
-    work: Callable[[Keeper], Coroutine[Any, Any, None]], reach: Reach, space: str
+    work: Callable[[StateClient], Coroutine[Any, Any, None]], reach: Reach, space: str
 ) -> None:
     async with reach.connect() as asking:
-        await work(Keeper(asking, space))
+        await work(StateClient(asking, space))
 
 
 def give_up(text: str, code: int) -> NoReturn:

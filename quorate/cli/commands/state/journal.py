@@ -5,7 +5,7 @@ from typing import Annotated, Literal
 
 import typer
 
-from protocol.errors import Fault
+from protocol.errors import QuorateError
 from quorate.cli.commands.state.commands import Fences, Form, Output, Space, name_caller
 from quorate.cli.commands.state.connect import Reach, on_log, read_content, run_work
 from quorate.cli.commands.state.output import (
@@ -14,7 +14,7 @@ from quorate.cli.commands.state.output import (
     print_records,
     print_things,
 )
-from rlog.client import Journal, Keeper, Writer
+from rlog.client import Journal, StateClient, Writer
 
 app = typer.Typer(
     help="Read and write journals that are kept in the masters' log, or in a log by itself.",
@@ -41,7 +41,7 @@ def claim(
 ) -> None:
     """Become the journal's only writer, and print the epoch; any other writer is fenced."""
 
-    async def work(keeper: Keeper) -> None:
+    async def work(keeper: StateClient) -> None:
         writer = await Journal(keeper, name).claim(name_caller())
         print_line(str(writer.epoch))
 
@@ -62,7 +62,7 @@ def append(
     """Append a record, and print its position."""
     content = read_content(record)
 
-    async def work(keeper: Keeper) -> None:
+    async def work(keeper: StateClient) -> None:
         print_line(str(await Writer(keeper, name, epoch, 0).append((content,), held or ())))
 
     run_work(work, space, reach)
@@ -77,7 +77,7 @@ def list_journals(
 ) -> None:
     """Print the journals of a space, and who writes them."""
 
-    async def work(keeper: Keeper) -> None:
+    async def work(keeper: StateClient) -> None:
         print_things(JOURNAL_COLUMNS, (await keeper.describe()).journals, output)
 
     run_work(work, space, reach)
@@ -94,10 +94,10 @@ def read(
 ) -> None:
     """Print the records that there are; a journal that there is not is an error."""
 
-    async def work(keeper: Keeper) -> None:
+    async def work(keeper: StateClient) -> None:
         journal = Journal(keeper, name)
         if not (await journal.page()).epoch:
-            raise Fault(f"there is no journal {name} in space {space}")
+            raise QuorateError(f"there is no journal {name} in space {space}")
         if output == "table":
             print_records([each async for each in journal.read(begin)], output)
             return
@@ -118,7 +118,7 @@ def tail(
 ) -> None:
     """Print the records that there are, and those to come, until ctrl-C."""
 
-    async def work(keeper: Keeper) -> None:
+    async def work(keeper: StateClient) -> None:
         async for record in Journal(keeper, name).tail(begin):
             print_records((record,), output)
 
@@ -137,7 +137,7 @@ def truncate(
 ) -> None:
     """Drop all records before a position."""
 
-    async def work(keeper: Keeper) -> None:
+    async def work(keeper: StateClient) -> None:
         await Writer(keeper, name, epoch, 0).truncate(first)
 
     run_work(work, space, reach)

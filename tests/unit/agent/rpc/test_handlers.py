@@ -19,7 +19,7 @@ from protocol.messages.link import LinkRole
 from protocol.messages.values import TaskReason, TaskState, TaskStatus
 from protocol.security.handshake import LinkIdentity
 from protocol.support.decision import Decision
-from protocol.transport.reconnecting_client import LinkPace
+from protocol.transport.reconnecting_client import ConnectionTimeouts
 from rlog.apply.loop import Loop
 from tests.unit.agent.core.lives import SECOND_NS, Life, launch_of
 from tests.unit.rlog.apply.memory_log import MemoryLog
@@ -31,7 +31,7 @@ class Ear(Session):
 
     def __init__(self) -> None:
         identity = LinkIdentity(LinkRole.AGENT, "a1", "p", Credentials.insecure(), "c")
-        super().__init__(("m1:1",), identity, random.Random(1), LinkPace(), SilentProbe())
+        super().__init__(("m1:1",), identity, random.Random(1), ConnectionTimeouts(), SilentProbe())
         self.registrations: list[list[int]] = []
 
     def register(self, registration: RegisterAgent) -> None:

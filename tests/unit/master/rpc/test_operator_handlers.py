@@ -19,7 +19,7 @@ from master.core.tasks.lifecycle import KillByOperator
 from master.metrics_hooks import SilentMasterProbe
 from master.rpc.operator_handlers import Answers, AsOf, OperatorReceiver, page_of
 from protocol.codecs.operator import decode_operator_message, encode_operator_message
-from protocol.errors import Fault, Malformed, NotLeader, TimedOut
+from protocol.errors import Malformed, NotLeader, QuorateError, TimedOut
 from protocol.messages.framework import Reserve
 from protocol.messages.operator import ActivateAgent as ActivateCall
 from protocol.messages.operator import (
@@ -76,7 +76,7 @@ MASTERS = (MasterView("m1:7000", "leader", is_reachable=True),)
 class Desk:
     """An operator's receiver whose loop is the test."""
 
-    views: Sequence[Any] | Fault = ()
+    views: Sequence[Any] | QuorateError = ()
     known: Sequence[Any] = ()  # by a master that does not lead
     outcome: Any = None
     submitted: list[Any] = field(default_factory=list)
@@ -109,7 +109,7 @@ class Desk:
         self.submitted.append((verb, name))
         done(self.outcome)
 
-    def query(self, view: Any, done: Callable[[Sequence[Any] | Fault], None]) -> None:
+    def query(self, view: Any, done: Callable[[Sequence[Any] | QuorateError], None]) -> None:
         done(self.views)
 
     def answer(self, request: ReadSnapshot | ReadEntries, caller: Caller, say: Say) -> None:

@@ -17,7 +17,7 @@ from protocol.security.handshake import ClientHandshake, LinkIdentity
 from protocol.transport.connection import Peer, Receiver
 from protocol.transport.frames import Body, Frame, decode_frame, encode_frame
 from protocol.transport.framing import FRAME_BYTES_HARD_MAX, Splitter
-from protocol.transport.reconnecting_client import Link, LinkPace
+from protocol.transport.reconnecting_client import ConnectionTimeouts, Link
 from protocol.transport.server import Server, ServerConfig
 
 PATIENCE_S = 30.0  # only ever spent by a test that fails
@@ -28,7 +28,7 @@ CREDENTIALS = Credentials(
         "root": Credential("open-sesame"),
     }
 )
-QUICK = LinkPace(retry_first_s=0.01, retry_max_s=0.05)
+QUICK = ConnectionTimeouts(retry_first_s=0.01, retry_max_s=0.05)
 T = TypeVar("T")
 
 
@@ -165,7 +165,7 @@ def call(
     address: str,
     identity: LinkIdentity | None = None,
     recorder: Recorder | None = None,
-    pace: LinkPace = QUICK,
+    pace: ConnectionTimeouts = QUICK,
 ) -> Calling:
     received, ended = recorder or Recorder(), Changes()
     link = Link(

@@ -13,7 +13,7 @@ from protocol.credentials import Credentials
 from protocol.messages.link import Leader
 from protocol.transport.connection import Peer
 from protocol.transport.master_connections import MasterLinks
-from protocol.transport.reconnecting_client import Link, LinkPace, parse_address
+from protocol.transport.reconnecting_client import ConnectionTimeouts, Link, parse_address
 from tests.unit.protocol.transport.loopback import (
     CREDENTIALS,
     HOST,
@@ -146,7 +146,7 @@ def test_host_that_is_no_name_is_a_failure_and_not_the_end() -> None:
 
 
 def test_delays_grow_from_the_first_to_the_most() -> None:
-    pace, rng = LinkPace(retry_first_s=0.1, retry_max_s=5.0), random.Random(3)
+    pace, rng = ConnectionTimeouts(retry_first_s=0.1, retry_max_s=5.0), random.Random(3)
     for failures in (1, 2, 5, 10, 1_000_000):
         delays = [pace.delay_s(failures, rng) for _ in range(200)]
         assert min(delays) >= 0.1
@@ -261,7 +261,7 @@ class Patience(random.Random):
 def test_master_that_was_away_is_called_at_once_when_the_leader_is_lost() -> None:
     async def main() -> None:
         leader, port = await listen(name="m1"), free_port()
-        heard, pace = LinksRecorder(), LinkPace(retry_first_s=600, retry_max_s=3600)
+        heard, pace = LinksRecorder(), ConnectionTimeouts(retry_first_s=600, retry_max_s=3600)
         addresses = (leader.address, f"{HOST}:{port}")
         links = WatchedLinks(addresses, make_identity(), heard, Patience(), pace)
         links.start()

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from protocol.errors import Broken, Fault, Overloaded
+from protocol.errors import Broken, Overloaded, QuorateError
 from rlog.admin.compact_offline import compact, rewrite
 from rlog.admin.compact_online import Cleared, Clearing
 from rlog.messages import Entry
@@ -29,11 +29,11 @@ def three(tmp_path: Path) -> Iterator[Cluster]:
     made.close()
 
 
-def clear(cluster: Cluster, site: Site, times: int = 1) -> list[Cleared | Fault]:
+def clear(cluster: Cluster, site: Site, times: int = 1) -> list[Cleared | QuorateError]:
     """Return what comes of asking so many times at once."""
 
-    async def ask() -> list[Cleared | Fault]:
-        outcomes: list[Cleared | Fault] = []
+    async def ask() -> list[Cleared | QuorateError]:
+        outcomes: list[Cleared | QuorateError] = []
         clearing = Clearing(site.log)
         for _ in range(times):
             clearing.begin(outcomes.append)
@@ -41,7 +41,7 @@ def clear(cluster: Cluster, site: Site, times: int = 1) -> list[Cleared | Fault]
             await asyncio.sleep(0.1)
         return outcomes
 
-    found: list[Cleared | Fault] = cluster.run(ask(), site)
+    found: list[Cleared | QuorateError] = cluster.run(ask(), site)
     return found
 
 

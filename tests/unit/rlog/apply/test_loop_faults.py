@@ -2,7 +2,7 @@
 
 import pytest
 
-from protocol.errors import Broken, Diverged, Fault, NotLeader
+from protocol.errors import Broken, Diverged, NotLeader, QuorateError
 from protocol.support.decision import Refused
 from rlog.log import Committed
 from tests.unit.rlog.apply.counter import Add, Fail, Lend, Reason
@@ -21,7 +21,7 @@ def test_loop_isolates_a_failing_decide(house: House) -> None:
     house.lead()
     house.submit(Lend(9), Add(1), Fail("decide"), Add(2))
     house.commit()
-    assert types_of(house.taken()) == [int, int, Fault, int]
+    assert types_of(house.taken()) == [int, int, QuorateError, int]
     assert house.total == 3 and house.loop.state.soft == [9]
     assert house.probe.faults == ["decide"]
 
@@ -33,7 +33,7 @@ def test_loop_keeps_a_failing_apply_out_of_the_log(house: House) -> None:
     house.commit()
     house.commit()
     taken = house.taken()
-    assert types_of(taken) == [int, Fault, int]
+    assert types_of(taken) == [int, QuorateError, int]
     assert ("effect", 666) not in taken
     assert house.total == 3 and house.loop.state == house.folded()
 
@@ -55,7 +55,7 @@ def test_loop_finds_the_command_that_cannot_be_encoded(house: House) -> None:
     house.submit(Add(1), Fail("encode"), Add(2))
     for _ in range(5):
         house.commit()
-    assert types_of(house.taken()) == [int, Fault, int]
+    assert types_of(house.taken()) == [int, QuorateError, int]
     assert house.total == 3 and house.loop.state == house.folded()
 
 
@@ -137,4 +137,4 @@ def test_loop_answers_a_failing_view_with_a_fault(house: House) -> None:
     house.lead()
     house.io.call(house.loop.query, lambda state: 1 // state.total, house.done)
     house.io.call(house.log.prove)
-    assert types_of(house.taken()) == [Fault]
+    assert types_of(house.taken()) == [QuorateError]

@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule
 from structlog.testing import capture_logs
 
-from protocol.errors import Fault, NotLeader
+from protocol.errors import NotLeader, QuorateError
 from rlog.apply.command_queue import LoopLimits
 from rlog.apply.loop import Loop
 from tests.unit.rlog.apply.counter import Add, Command, Count, Counter, Event, Fail, Lend
@@ -95,7 +95,7 @@ class LoopOverLog(RuleBasedStateMachine):
     def fail(self, stage: str) -> None:
         replies: list[Any] = []
         self.io.call(self.loop.submit, Fail(stage), replies.append)
-        assert all(isinstance(reply, Fault) for reply in replies)
+        assert all(isinstance(reply, QuorateError) for reply in replies)
 
     @rule(count=st.integers(1, 3))
     def commit(self, count: int) -> None:

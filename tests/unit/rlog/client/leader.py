@@ -22,7 +22,7 @@ class SpaceLeader:
         self.asked: list[type] = []
         self.is_silent = False
 
-    async def ask(self, request: Any, kind: type) -> Any:
+    async def request(self, request: Any, kind: type) -> Any:
         await asyncio.sleep(0)
         self.asked.append(type(request))
         if self.is_silent:
@@ -33,19 +33,21 @@ class SpaceLeader:
         await asyncio.sleep(0)
         return answer
 
-    def number(self) -> int:
+    def next_call_id(self) -> int:
         self._calls += 1
         return self._calls
 
-    def begin(self, request: Any, done: Callable[[Any], None]) -> None:
+    def submit(self, request: Any, done: Callable[[Any], None]) -> None:
         def tell(task: "asyncio.Task[Any]") -> None:
             done(task.exception() or task.result())
 
-        asyncio.get_running_loop().create_task(self.ask(request, object)).add_done_callback(tell)
+        asyncio.get_running_loop().create_task(self.request(request, object)).add_done_callback(
+            tell
+        )
 
-    async def ask_patiently(self, request: Any, kind: type) -> Any:
+    async def request_without_deadline(self, request: Any, kind: type) -> Any:
         """Nobody waits here for what there is not yet."""
-        return await self.ask(request, kind)
+        return await self.request(request, kind)
 
     def answer(self, request: Any) -> Any:
         """Return what is committed at once, or `Refused`."""

@@ -6,12 +6,12 @@ from typing import Any
 
 import pytest
 
-from protocol.errors import Disconnected, Fault, Overloaded
+from protocol.errors import Disconnected, Overloaded, QuorateError
 from rlog.client import batching as grouping
-from rlog.client.batching import UNDER_WAY_MAX, Grouping, in_task
+from rlog.client.batching import IN_FLIGHT_MAX, Batcher, run_as_task
 
 
-class No(Fault):
+class No(QuorateError):
     """The answer to a group that holds a question that is refused."""
 
 
@@ -22,7 +22,7 @@ class Oracle:
         self.groups: list[list[int]] = []
         self.is_free = asyncio.Event()
         self.is_free.set()
-        self.error: Fault | None = None
+        self.error: QuorateError | None = None
 
     async def answer(self, numbers: Sequence[int]) -> list[int]:
         self.groups.append(list(numbers))
@@ -33,8 +33,8 @@ class Oracle:
             raise No(f"{min(numbers)} is negative")
         return [number**2 for number in numbers]
 
-    def grouping(self, questions_max: int = 4, bytes_max: int = 1000) -> Grouping[int, int]:
-        return Grouping(in_task(self.answer), No, questions_max=questions_max, bytes_max=bytes_max)
+    def grouping(self, items_max: int = 4, bytes_max: int = 1000) -> Batcher[int, int]:
+        return Batcher(run_as_task(self.answer), No, items_max=items_max, bytes_max=bytes_max)
 
 
 def play(scene: Callable[[Oracle], Coroutine[Any, Any, None]]) -> None:
@@ -51,8 +51,8 @@ def gather(*asked: Awaitable[int]) -> Awaitable[list[int | BaseException]]:
 def test_questions_of_one_turn_are_asked_together_and_answered_each() -> None:
     async def scene(oracle: Oracle) -> None:
         group = oracle.grouping()
-        assert await gather(*(group.ask(number, 1) for number in (3, 1, 2))) == [9, 1, 4]
-        assert await group.ask(5, 1) == 25
+        assert await gather(*(group.submit(number, 1) for number in (3, 1, 2))) == [9, 1, 4]
+        assert await group.submit(5, 1) == 25
         assert oracle.groups == [[3, 1, 2], [5]]
 
     play(scene)
@@ -61,10 +61,12 @@ def test_questions_of_one_turn_are_asked_together_and_answered_each() -> None:
 def test_full_groups_are_followed_by_others_in_order() -> None:
     async def scene(oracle: Oracle) -> None:
         by_number, by_size = oracle.grouping(2), oracle.grouping(9, 10)
-        await gather(*(by_number.ask(number, 1) for number in range(5)))
+        await gather(*(by_number.submit(number, 1) for number in range(5)))
         assert oracle.groups == [[0, 1], [2, 3], [4]]
         oracle.groups.clear()
-        await gather(by_size.ask(1, 6), by_size.ask(2, 4), by_size.ask(3, 1), by_size.ask(4, 99))
+        await gather(
+            by_size.submit(1, 6), by_size.submit(2, 4), by_size.submit(3, 1), by_size.submit(4, 99)
+        )
         assert oracle.groups == [[1, 2], [3], [4]]
 
     play(scene)
@@ -73,7 +75,7 @@ def test_full_groups_are_followed_by_others_in_order() -> None:
 def test_questions_of_one_mark_are_never_in_one_group() -> None:
     async def scene(oracle: Oracle) -> None:
         group = oracle.grouping()
-        await gather(group.ask(1, 1, "a"), group.ask(2, 1, "b"), group.ask(3, 1, "a"))
+        await gather(group.submit(1, 1, "a"), group.submit(2, 1, "b"), group.submit(3, 1, "a"))
         assert oracle.groups == [[1, 2], [3]]
 
     play(scene)
@@ -84,14 +86,14 @@ def test_questions_gather_while_as_many_groups_as_may_be_are_under_way() -> None
         group = oracle.grouping(4)
         oracle.is_free.clear()
         asked = []
-        for number in range(UNDER_WAY_MAX + 3):
-            asked.append(group.ask(number, 1))
+        for number in range(IN_FLIGHT_MAX + 3):
+            asked.append(group.submit(number, 1))
             await asyncio.sleep(0)
             await asyncio.sleep(0)
-        assert oracle.groups == [[number] for number in range(UNDER_WAY_MAX)]
+        assert oracle.groups == [[number] for number in range(IN_FLIGHT_MAX)]
         oracle.is_free.set()
-        assert await gather(*asked) == [number**2 for number in range(UNDER_WAY_MAX + 3)]
-        assert oracle.groups[-1] == [UNDER_WAY_MAX, UNDER_WAY_MAX + 1, UNDER_WAY_MAX + 2]
+        assert await gather(*asked) == [number**2 for number in range(IN_FLIGHT_MAX + 3)]
+        assert oracle.groups[-1] == [IN_FLIGHT_MAX, IN_FLIGHT_MAX + 1, IN_FLIGHT_MAX + 2]
 
     play(scene)
 
@@ -99,7 +101,7 @@ def test_questions_gather_while_as_many_groups_as_may_be_are_under_way() -> None
 def test_refused_group_is_asked_again_one_by_one() -> None:
     async def scene(oracle: Oracle) -> None:
         group = oracle.grouping()
-        answers = await gather(group.ask(2, 1), group.ask(-1, 1), group.ask(3, 1))
+        answers = await gather(group.submit(2, 1), group.submit(-1, 1), group.submit(3, 1))
         assert (answers[0], str(answers[1]), answers[2]) == (4, "-1 is negative", 9)
         assert oracle.groups == [[2, -1, 3], [2], [-1], [3]]
 
@@ -109,7 +111,7 @@ def test_refused_group_is_asked_again_one_by_one() -> None:
 def test_group_whose_outcome_is_unknown_is_not_asked_again() -> None:
     async def scene(oracle: Oracle) -> None:
         group, oracle.error = oracle.grouping(), Disconnected("closed")
-        assert await gather(group.ask(1, 1), group.ask(2, 1)) == [oracle.error] * 2
+        assert await gather(group.submit(1, 1), group.submit(2, 1)) == [oracle.error] * 2
         assert oracle.groups == [[1, 2]]
 
     play(scene)
@@ -118,7 +120,7 @@ def test_group_whose_outcome_is_unknown_is_not_asked_again() -> None:
 def test_caller_that_gives_up_takes_nothing_from_the_others() -> None:
     async def scene(oracle: Oracle) -> None:
         group = oracle.grouping()
-        impatient, patient = group.ask(1, 1), group.ask(2, 1)
+        impatient, patient = group.submit(1, 1), group.submit(2, 1)
         impatient.cancel()
         assert await patient == 4
 
@@ -130,10 +132,10 @@ def test_questions_that_wait_have_a_bound(monkeypatch: pytest.MonkeyPatch) -> No
 
     async def scene(oracle: Oracle) -> None:
         group = oracle.grouping()
-        asked = [group.ask(1, 1), group.ask(2, 1)]
+        asked = [group.submit(1, 1), group.submit(2, 1)]
         with pytest.raises(Overloaded):
-            group.ask(3, 1)
+            group.submit(3, 1)
         assert await gather(*asked) == [1, 4]
-        assert await group.ask(3, 1) == 9
+        assert await group.submit(3, 1) == 9
 
     play(scene)

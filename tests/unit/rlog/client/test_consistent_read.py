@@ -7,9 +7,9 @@ from typing import Any, cast
 
 import pytest
 
-from rlog.client import Keeper, Refusal
-from rlog.client.consistent_read import TRIES
-from rlog.client.requests import Asking
+from rlog.client import Refusal, StateClient
+from rlog.client.consistent_read import ATTEMPTS_MAX
+from rlog.client.requests import RequestClient
 from rlog.kv import reads as views
 from rlog.kv.messages import Change, ListNames, Transact
 from rlog.kv.watch_history import HISTORY_MAX
@@ -49,10 +49,10 @@ def change(*changes: Change) -> Any:
     return Transact(1, "s", changes=changes)
 
 
-def play(act: Callable[[Witness, Keeper], Awaitable[None]]) -> None:
+def play(act: Callable[[Witness, StateClient], Awaitable[None]]) -> None:
     async def main() -> None:
         leader = Witness()
-        await act(leader, Keeper(cast(Asking, leader), "s"))
+        await act(leader, StateClient(cast(RequestClient, leader), "s"))
 
     loop = VirtualLoop()
     try:
@@ -68,7 +68,7 @@ def small_answers(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(views, "KEYS_MAX", 3)
 
 
-async def write(keeper: Keeper, rng: random.Random, times: int) -> None:
+async def write(keeper: StateClient, rng: random.Random, times: int) -> None:
     """Change some keys at once, time after time; now and then begin with nothing."""
     for number in range(times):
         keys = rng.sample(KEYS, rng.choice((1, 2, 5)))
@@ -84,7 +84,7 @@ async def write(keeper: Keeper, rng: random.Random, times: int) -> None:
 def test_what_is_read_was_there_at_one_moment(seed: int) -> None:
     rng = random.Random(seed)
 
-    async def act(leader: Witness, keeper: Keeper) -> None:
+    async def act(leader: Witness, keeper: StateClient) -> None:
         writing = asyncio.create_task(write(keeper, rng, 400))
         reads = 0
         while not writing.done():
@@ -110,12 +110,12 @@ def test_what_is_read_was_there_at_one_moment(seed: int) -> None:
 
 
 def test_read_is_given_up_when_more_is_written_than_is_kept() -> None:
-    async def act(leader: Witness, keeper: Keeper) -> None:
+    async def act(leader: Witness, keeper: StateClient) -> None:
         await keeper.transact([Change(key, b"") for key in KEYS])
         leader.before_answer = leader.overrun
         with pytest.raises(Refusal, match="COMPACTED"):
             await keeper.names()
-        assert leader.asked.count(ListNames) == 2 * TRIES
+        assert leader.asked.count(ListNames) == 2 * ATTEMPTS_MAX
         assert len(await keeper.fetch("xa", "xb")) == 2  # in one answer
 
     play(act)
@@ -126,7 +126,7 @@ def test_who_follows_has_what_the_space_has(seed: int) -> None:
     """Over removals of the space, and when more was written than is kept."""
     rng = random.Random(seed)
 
-    async def act(leader: Witness, keeper: Keeper) -> None:
+    async def act(leader: Witness, keeper: StateClient) -> None:
         writing = asyncio.create_task(write(keeper, rng, 200))
         known: dict[str, bytes] = {}
         numbers = []
@@ -152,7 +152,7 @@ def test_who_follows_has_what_the_space_has(seed: int) -> None:
 
 
 def test_who_follows_what_is_not_there_yet_is_told_so_first() -> None:
-    async def act(leader: Witness, keeper: Keeper) -> None:
+    async def act(leader: Witness, keeper: StateClient) -> None:
         following = keeper.follow()
         first = await anext(following)
         assert (first.number, first.changes) == (0, ())

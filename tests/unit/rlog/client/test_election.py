@@ -9,14 +9,14 @@ from typing import Any
 
 import pytest
 
-from rlog.client.election import REIGN_S_MIN, Election
-from rlog.client.keeper import Held, Keeper
+from rlog.client.election import TERM_S_MIN, Election
+from rlog.client.keeper import HeldLease, StateClient
 from tests.simulation.engine.loop import VirtualLoop
 
 TTL_S = 1.5
 
 
-class SlowKeeper(Keeper):
+class SlowKeeper(StateClient):
     """Gives everybody the lease, after as long as is said for each answer, at once otherwise."""
 
     def __init__(self, *delays_s: float) -> None:
@@ -24,14 +24,14 @@ class SlowKeeper(Keeper):
         self.released = 0
         self._delays_s = list(delays_s)
 
-    async def acquire(self, name: str, holder: str, ttl_s: float) -> Held:
+    async def acquire(self, name: str, holder: str, ttl_s: float) -> HeldLease:
         until_s = await self._answer() + ttl_s
-        return Held(name, 7, until_s, ttl_s)
+        return HeldLease(name, 7, until_s, ttl_s)
 
-    async def renew(self, held: Held) -> Held:
+    async def renew(self, held: HeldLease) -> HeldLease:
         return replace(held, until_s=await self._answer() + held.ttl_s)
 
-    async def release(self, held: Held) -> None:
+    async def release(self, held: HeldLease) -> None:
         self.released += 1
 
     async def _answer(self) -> float:
@@ -92,13 +92,13 @@ def test_who_fails_whenever_it_leads_is_not_elected_all_the_time() -> None:
 
     async def scene() -> None:
         loop, keeper = asyncio.get_running_loop(), SlowKeeper()
-        while loop.time() < 100 * REIGN_S_MIN:
+        while loop.time() < 100 * TERM_S_MIN:
             with contextlib.suppress(ValueError):
                 async with Election(keeper, "leader", "me", TTL_S).leading():
                     released_s = loop.time()
                     loop.call_later(0.001, lambda: given_back.append(keeper.released))
                     raise ValueError
-            assert loop.time() >= released_s + REIGN_S_MIN
+            assert loop.time() >= released_s + TERM_S_MIN
         assert given_back == list(range(1, keeper.released + 1))
         assert keeper.released <= 101
 
@@ -109,7 +109,7 @@ def test_who_fails_whenever_it_leads_is_not_elected_all_the_time() -> None:
 def test_who_led_for_a_while_or_is_cancelled_ends_at_once() -> None:
     async def scene() -> None:
         loop = asyncio.get_running_loop()
-        for error, reign_s in ((ValueError, REIGN_S_MIN), (asyncio.CancelledError, 0)):
+        for error, reign_s in ((ValueError, TERM_S_MIN), (asyncio.CancelledError, 0)):
             with pytest.raises(error):
                 async with Election(SlowKeeper(), "leader", "me", TTL_S).leading():
                     await asyncio.sleep(reign_s)

@@ -8,22 +8,22 @@ from typing import cast
 import pytest
 
 from protocol.errors import TimedOut
-from rlog.client import Keeper
+from rlog.client import StateClient
 from rlog.client.mirror import Mirror
-from rlog.client.requests import Asking
+from rlog.client.requests import RequestClient
 from rlog.kv.messages import Change, ReadChanges
 from rlog.kv.watch_history import HISTORY_MAX
 from tests.unit.rlog.client.leader import SpaceLeader
 
 
 def run(
-    act: Callable[[SpaceLeader, Keeper, Mirror], Awaitable[None]], prefix: str = ""
+    act: Callable[[SpaceLeader, StateClient, Mirror], Awaitable[None]], prefix: str = ""
 ) -> SpaceLeader:
     """Act on a mirror of an empty space."""
     leader = SpaceLeader()
 
     async def main() -> None:
-        keeper = Keeper(cast(Asking, leader), "s")
+        keeper = StateClient(cast(RequestClient, leader), "s")
         await act(leader, keeper, Mirror(keeper, prefix))
 
     asyncio.run(main())
@@ -31,7 +31,7 @@ def run(
 
 
 def test_read_sees_all_that_was_stored_before_it() -> None:
-    async def act(leader: SpaceLeader, keeper: Keeper, mirror: Mirror) -> None:
+    async def act(leader: SpaceLeader, keeper: StateClient, mirror: Mirror) -> None:
         assert await mirror.fetch("a") is None
         for number in range(5):
             version = await keeper.store("a", b"%d" % number)
@@ -45,7 +45,7 @@ def test_read_sees_all_that_was_stored_before_it() -> None:
 
 
 def test_crowd_of_readers_asks_one_question() -> None:
-    async def act(leader: SpaceLeader, keeper: Keeper, mirror: Mirror) -> None:
+    async def act(leader: SpaceLeader, keeper: StateClient, mirror: Mirror) -> None:
         await keeper.store("a", b"1")
         await mirror.refresh()
         leader.asked.clear()
@@ -57,7 +57,7 @@ def test_crowd_of_readers_asks_one_question() -> None:
 
 
 def test_who_asks_later_is_not_answered_by_an_earlier_question() -> None:
-    async def act(leader: SpaceLeader, keeper: Keeper, mirror: Mirror) -> None:
+    async def act(leader: SpaceLeader, keeper: StateClient, mirror: Mirror) -> None:
         await mirror.refresh()
         leader.asked.clear()
         early = asyncio.create_task(mirror.fetch("a"))
@@ -73,7 +73,7 @@ def test_who_asks_later_is_not_answered_by_an_earlier_question() -> None:
 
 
 def test_reader_that_gives_up_takes_nobody_along() -> None:
-    async def act(leader: SpaceLeader, keeper: Keeper, mirror: Mirror) -> None:
+    async def act(leader: SpaceLeader, keeper: StateClient, mirror: Mirror) -> None:
         await keeper.store("a", b"1")
         readers = [asyncio.create_task(mirror.fetch("a")) for _ in range(3)]
         await asyncio.sleep(0)
@@ -88,7 +88,7 @@ def test_reader_that_gives_up_takes_nobody_along() -> None:
 def test_readers_that_give_up_at_any_time_take_nobody_along(seed: int) -> None:
     rng = random.Random(seed)
 
-    async def act(leader: SpaceLeader, keeper: Keeper, mirror: Mirror) -> None:
+    async def act(leader: SpaceLeader, keeper: StateClient, mirror: Mirror) -> None:
         await keeper.store("a", b"1")
         readers, cancelled = [], set()
         for _ in range(200):
@@ -106,7 +106,7 @@ def test_readers_that_give_up_at_any_time_take_nobody_along(seed: int) -> None:
 
 
 def test_failure_is_told_to_all_who_wait_and_to_nobody_after() -> None:
-    async def act(leader: SpaceLeader, keeper: Keeper, mirror: Mirror) -> None:
+    async def act(leader: SpaceLeader, keeper: StateClient, mirror: Mirror) -> None:
         leader.is_silent = True
         for _ in range(2):
             outcomes = await asyncio.gather(
@@ -120,7 +120,7 @@ def test_failure_is_told_to_all_who_wait_and_to_nobody_after() -> None:
 
 
 def test_mirror_that_was_away_for_too_long_reads_all_anew() -> None:
-    async def act(leader: SpaceLeader, keeper: Keeper, mirror: Mirror) -> None:
+    async def act(leader: SpaceLeader, keeper: StateClient, mirror: Mirror) -> None:
         await keeper.store("gone", b"1")
         await mirror.refresh()
         await keeper.expunge("gone")
@@ -133,7 +133,7 @@ def test_mirror_that_was_away_for_too_long_reads_all_anew() -> None:
 
 
 def test_mirror_sees_that_its_space_was_removed() -> None:
-    async def act(leader: SpaceLeader, keeper: Keeper, mirror: Mirror) -> None:
+    async def act(leader: SpaceLeader, keeper: StateClient, mirror: Mirror) -> None:
         await keeper.store("a", b"1")
         assert await mirror.fetch("a") is not None
         await keeper.remove_space()
@@ -146,7 +146,7 @@ def test_mirror_sees_that_its_space_was_removed() -> None:
 def test_mirror_is_what_the_space_is(seed: int) -> None:
     rng = random.Random(seed)
 
-    async def write(keeper: Keeper) -> None:
+    async def write(keeper: StateClient) -> None:
         for number in range(300):
             key = rng.choice("xy") + rng.choice("abc")
             if rng.random() < 0.2:
@@ -157,7 +157,7 @@ def test_mirror_is_what_the_space_is(seed: int) -> None:
                 both = [Change(key, b"%d" % number), Change("x" + key, b"%d" % number)]
                 await keeper.transact(both)
 
-    async def act(leader: SpaceLeader, keeper: Keeper, mirror: Mirror) -> None:
+    async def act(leader: SpaceLeader, keeper: StateClient, mirror: Mirror) -> None:
         writing = asyncio.create_task(write(keeper))
         while not writing.done():
             await mirror.refresh()

@@ -4,9 +4,9 @@ import asyncio
 from collections.abc import AsyncIterator
 from typing import Any, cast
 
-from rlog.client import Journal, Keeper
+from rlog.client import Journal, StateClient
 from rlog.client.keeper import POLL_S, STREAM_S
-from rlog.client.requests import Asking
+from rlog.client.requests import RequestClient
 from rlog.kv.messages import Change, Changes, ReadChanges, ReadRecords, Records, Revision
 from rlog.kv.packed import pack
 from tests.unit.rlog.virtual_loop import VirtualLoop
@@ -20,7 +20,7 @@ class HastyLeader:
     def __init__(self) -> None:
         self.asked_s: list[float] = []
 
-    async def ask_patiently(self, request: Any, kind: type) -> Any:
+    async def request_without_deadline(self, request: Any, kind: type) -> Any:
         self.asked_s.append(asyncio.get_running_loop().time())
         is_news = len(self.asked_s) > LOOKS
         if isinstance(request, ReadRecords):
@@ -49,14 +49,14 @@ def take(things: AsyncIterator[Any], count: int = 1) -> list[Any]:
 
 def test_watch_looks_again_after_a_while() -> None:
     leader = HastyLeader()
-    keeper = Keeper(cast(Asking, leader), "s")
+    keeper = StateClient(cast(RequestClient, leader), "s")
     assert [each.number for each in take(keeper.watch(after=7))] == [8]
     assert leader.asked_s[-1] - leader.asked_s[0] >= LOOKS * POLL_S * 0.99
 
 
 def test_watch_of_a_stream_asks_so_often_and_no_more() -> None:
     leader = HastyLeader()
-    keeper = Keeper(cast(Asking, leader), "s")
+    keeper = StateClient(cast(RequestClient, leader), "s")
     assert [each.number for each in take(keeper.watch(after=7), 50)] == list(range(8, 58))
     streamed_s = leader.asked_s[-1] - leader.asked_s[LOOKS]
     assert streamed_s >= 49 * STREAM_S * 0.99
@@ -64,6 +64,6 @@ def test_watch_of_a_stream_asks_so_often_and_no_more() -> None:
 
 def test_tail_looks_again_after_a_while() -> None:
     leader = HastyLeader()
-    journal = Journal(Keeper(cast(Asking, leader), "s"), "j")
+    journal = Journal(StateClient(cast(RequestClient, leader), "s"), "j")
     assert [each.content for each in take(journal.tail())] == [b"r"]
     assert leader.asked_s[-1] - leader.asked_s[0] >= LOOKS * POLL_S * 0.99

@@ -9,9 +9,9 @@ import pytest
 
 from protocol.errors import Disconnected, TimedOut
 from protocol.transport.connection import Peer
-from rlog.client import Keeper, connect
-from rlog.client.keeper import Held
-from rlog.client.requests import Asking, Door, Refusal
+from rlog.client import StateClient, connect
+from rlog.client.keeper import HeldLease
+from rlog.client.requests import Endpoint, Refusal, RequestClient
 from rlog.kv.codec import decode_space_request, encode_space_answer
 from rlog.kv.messages import Change, Fetch, Fetched, SpaceAnswer, SpaceRefused
 from rlog.kv.records import TOKEN_CHARS_MAX, Stored
@@ -29,38 +29,38 @@ class Leader:
     def send(self, content: bytes) -> None:
         self.heard.append(decode_space_request(content))
 
-    def refuse(self, asking: Asking) -> None:
+    def refuse(self, requests: RequestClient) -> None:
         for each in self.heard:
-            asking.received(encode_space_answer(SpaceRefused(each.call, self.reason, "")), 1)
+            requests.received(encode_space_answer(SpaceRefused(each.call, self.reason, "")), 1)
 
 
-def make_keeper() -> Keeper:
+def make_keeper() -> StateClient:
     """A keeper without links, which is told who leads."""
-    asking = Asking(Door(("m:1",), cast(Any, None)))
-    asking._is_open = True
-    return Keeper(asking, "s")
+    requests = RequestClient(Endpoint(("m:1",), cast(Any, None)))
+    requests._is_open = True
+    return StateClient(requests, "s")
 
 
-def lead(keeper: Keeper, leader: Leader) -> None:
-    keeper.asking.leader_found(cast(Peer, leader), 1)
+def lead(keeper: StateClient, leader: Leader) -> None:
+    keeper.requests.leader_found(cast(Peer, leader), 1)
 
 
 def test_release_by_a_leader_before_it_died_is_not_refused_by_the_next() -> None:
     async def act() -> None:
         keeper = make_keeper()
         for leaders in (1, 2):
-            asked = asyncio.ensure_future(keeper.release(Held("lead", 3, 0.0)))
+            asked = asyncio.ensure_future(keeper.release(HeldLease("lead", 3, 0.0)))
             await asyncio.sleep(0)
             for _ in range(leaders):
                 leader = Leader("FENCED")
                 lead(keeper, leader)
-            leader.refuse(keeper.asking)
+            leader.refuse(keeper.requests)
             if leaders == 1:
                 with pytest.raises(Refusal, match="FENCED"):
                     await asked
             else:
                 await asked
-            keeper.asking.leader_lost()
+            keeper.requests.leader_lost()
 
     loop = VirtualLoop()
     try:
@@ -84,7 +84,7 @@ class Mute(Leader):
 def test_removal_whose_answer_was_lost_takes_nothing_that_was_stored_since() -> None:
     async def act() -> None:
         core = SpaceLeader()
-        other = Keeper(cast(Asking, core), "s")
+        other = StateClient(cast(RequestClient, core), "s")
         await other.store("old", b"")
         keeper = make_keeper()
         removing = asyncio.ensure_future(keeper.remove_space())
@@ -94,7 +94,7 @@ def test_removal_whose_answer_was_lost_takes_nothing_that_was_stored_since() -> 
         await other.store("new", b"")
         lead(keeper, following := Mute(core))
         [answer] = following.answers
-        keeper.asking.received(encode_space_answer(answer), 1)
+        keeper.requests.received(encode_space_answer(answer), 1)
         await removing
         assert await other.names() == ["new"]
 
@@ -105,7 +105,9 @@ def test_request_of_a_later_process_is_not_answered_by_what_an_earlier_one_did()
     async def act() -> None:
         leader = SpaceLeader()
         for value in (b"old", b"new"):
-            keeper = Keeper(cast(Asking, leader), "s")  # the first of its process, each time
+            keeper = StateClient(
+                cast(RequestClient, leader), "s"
+            )  # the first of its process, each time
             revision = await keeper.transact([Change("k", value)])
             assert leader.spaces.by_name["s"].items["k"] == Stored(value, revision)
 
@@ -129,15 +131,17 @@ def test_processes_forked_of_one_have_tokens_of_their_own() -> None:
 def test_each_question_is_given_up_in_its_own_time() -> None:
     loop = VirtualLoop()
 
-    async def give_up(keeper: Keeper, after_s: float) -> float:
+    async def give_up(keeper: StateClient, after_s: float) -> float:
         await asyncio.sleep(after_s)
-        with pytest.raises(TimedOut, match="no answer in 10 s: nobody leads"):
+        with pytest.raises(TimedOut, match="no response in 10 s: no leader"):
             await keeper.store("k", b"")
         return loop.time()
 
     async def act() -> None:
         keeper = make_keeper()
-        patient = asyncio.ensure_future(keeper.asking.ask_patiently(Fetch(0, "s", "k"), Fetched))
+        patient = asyncio.ensure_future(
+            keeper.requests.request_without_deadline(Fetch(0, "s", "k"), Fetched)
+        )
         begun_s = loop.time()
         ended = [await each for each in [loop.create_task(give_up(keeper, s)) for s in (0, 1, 4)]]
         assert [end_s - begun_s for end_s in ended] == [10, 11, 14]
@@ -163,13 +167,13 @@ def test_who_asks_for_too_much_comes_back_less_and_less_often_and_is_told_why() 
 
         def refuse_newest(self) -> None:
             refused = SpaceRefused(self.heard[-1].call, self.reason, "more than we may")
-            keeper.asking.received(encode_space_answer(refused), 1)
+            keeper.requests.received(encode_space_answer(refused), 1)
 
     keeper, strict = make_keeper(), Strict("OVER_RATE")
 
     async def act() -> None:
         lead(keeper, strict)
-        with pytest.raises(TimedOut, match="no answer in 10 s: more than we may"):
+        with pytest.raises(TimedOut, match="no response in 10 s: more than we may"):
             await keeper.transact([Change("k", b"v")])
 
     try:
@@ -184,11 +188,11 @@ def test_who_asks_anew_when_given_up_puts_off_no_other() -> None:
     ended: list[tuple[int, float]] = []
 
     async def act() -> None:
-        asking, begun_s = make_keeper().asking, loop.time()
+        requests, begun_s = make_keeper().requests, loop.time()
 
         def ask(number: int) -> None:
-            request = Fetch(asking.number(), "s", "k")
-            asking.begin(request, lambda _: end(number))
+            request = Fetch(requests.number(), "s", "k")
+            requests.begin(request, lambda _: end(number))
 
         def end(number: int) -> None:
             ended.append((number, loop.time() - begun_s))
@@ -209,12 +213,12 @@ def test_who_asks_anew_when_given_up_puts_off_no_other() -> None:
 
 def test_questions_of_a_connection_that_is_opened_again_are_given_up_too() -> None:
     async def act() -> None:
-        asking = connect("127.0.0.1:1", deadline_s=0.1)
+        requests = connect("127.0.0.1:1", deadline_s=0.1)
         for _ in range(2):
-            async with asking:
+            async with requests:
                 with pytest.raises(TimedOut):
-                    await asking.space("s").store("k", b"")
-                left = asyncio.ensure_future(asking.space("s").store("k", b""))
+                    await requests.space("s").store("k", b"")
+                left = asyncio.ensure_future(requests.space("s").store("k", b""))
                 await asyncio.sleep(0.01)
             with pytest.raises(Disconnected):
                 await left
@@ -238,7 +242,7 @@ def test_question_whose_caller_has_gone_is_not_asked_again() -> None:
 
 def test_what_is_no_key_or_no_value_fails_alone_and_by_its_name() -> None:
     loop = VirtualLoop()
-    keeper = Keeper(cast(Asking, SpaceLeader()), "space")
+    keeper = StateClient(cast(RequestClient, SpaceLeader()), "space")
     mistakes: list[tuple[Coroutine[Any, Any, Any], str]] = [
         (keeper.store(cast(str, 5), b"x"), "the key 5 is int, not str"),
         (keeper.fetch(cast(str, b"k")), "the key b'k' is bytes, not str"),

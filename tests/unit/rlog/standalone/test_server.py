@@ -26,17 +26,17 @@ from protocol.messages.operator import (
 )
 from protocol.security.handshake import LinkIdentity
 from protocol.transport.operator_client import OperatorClient
-from protocol.transport.reconnecting_client import LinkPace
+from protocol.transport.reconnecting_client import ConnectionTimeouts
 from quorate.cli.dev.processes import free_ports
 from rlog.client import Connection, Election, Journal, connect
 from rlog.client.requests import Refusal
 from rlog.standalone.config import LoneConfig
 from rlog.standalone.server import LoneMember
 from schedulers import Framework
-from schedulers.keeper import Keeper as FrameworkKeeper
+from schedulers.keeper import StateClient as FrameworkStateClient
 
 PATIENCE_S = 60.0  # only ever spent by a test that fails
-QUICK = LinkPace(retry_first_s=0.01, retry_max_s=0.05)
+QUICK = ConnectionTimeouts(retry_first_s=0.01, retry_max_s=0.05)
 SECRETS = """
 member m-secret replica
 shop s-secret keeper
@@ -279,7 +279,7 @@ def test_principal_without_the_role_is_denied(secure: Place) -> None:
 def test_schedulers_are_told_that_there_are_no_masters(place: Place) -> None:
     async def act() -> None:
         framework = Framework("web", masters=place.address)
-        async with place.running(), FrameworkKeeper(framework, "s", pace=QUICK) as keeper:
+        async with place.running(), FrameworkStateClient(framework, "s", pace=QUICK) as keeper:
             with pytest.raises(Denied, match="takes no framework links"):
                 await keeper.names()
 
@@ -289,7 +289,7 @@ def test_schedulers_are_told_that_there_are_no_masters(place: Place) -> None:
 def test_request_that_nobody_answers_ends_with_its_outcome_unknown(place: Place) -> None:
     async def act() -> None:
         async with place.connect(deadline_s=0.1) as log:
-            with pytest.raises(TimedOut, match="nobody leads; silent are"):
+            with pytest.raises(TimedOut, match="no leader; unreachable:"):
                 await log.space("s").store("k", b"v")
 
     play(act)
