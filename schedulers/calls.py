@@ -1,4 +1,4 @@
-"""Calls that wait for their answer, and what becomes of them when the link breaks."""
+"""Track a driver's unanswered calls and resolve them after a lost connection."""
 
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
@@ -24,9 +24,9 @@ from protocol.messages.framework import (
     Transact,
 )
 
-CALLS_MAX = 4096  # without an answer; beyond it the scheduler is faster than its masters
-RECONCILE_MAX = 1000  # tasks asked after in one call
-OPERATION = "/"  # begins no task's id
+CALLS_MAX = 4096  # With this many unanswered calls, the scheduler is outpacing the masters.
+RECONCILE_MAX = 1000  # The number of IDs in one reconcile call.
+OPERATION = "/"  # No task ID starts with this prefix.
 
 Call = (
     Accept
@@ -47,8 +47,8 @@ Call = (
 )
 
 
-def traces_of(accept: Accept) -> tuple[str, ...]:
-    """Return what tells whether an accept took effect: its tasks, and its operations' keys."""
+def reconciliation_keys(accept: Accept) -> tuple[str, ...]:
+    """Return the task IDs and operation keys whose existence proves that an accept succeeded."""
     return tuple(
         operation.description.task_id
         if isinstance(operation, LaunchTask)
@@ -59,31 +59,31 @@ def traces_of(accept: Accept) -> tuple[str, ...]:
 
 
 def operation_key(operation_id: str) -> str:
-    """Return a name that no task has."""
+    """Return a key for an operation that cannot collide with a task ID."""
     return f"{OPERATION}{operation_id}"
 
 
-class Calls:
-    """Owns calls from the moment they are made until their outcome is certain."""
+class PendingCalls:
+    """Holds each call until its outcome is known."""
 
     def __init__(self) -> None:
         self._number = 0
         self._waiting: dict[int, Call] = {}
-        self._doubtful: dict[str, int] = {}  # trace → the accept whose answer was lost
-        self._internal: set[int] = set()  # the driver's own, of which the scheduler is not told
+        self._doubtful: dict[str, int] = {}  # Maps reconciliation keys to unanswered accepts.
+        self._internal: set[int] = set()  # The driver's own calls, which trigger no callback.
 
     def next_number(self) -> int:
-        """Return a number that no call had before."""
+        """Return a new call number."""
         self._number += 1
         return self._number
 
     def add(self, call: Call, *, is_internal: bool = False) -> Call:
-        """Keep a call until it is answered; return it with its number.
+        """Assign a number to a call, store the call and return it.
 
-        Raises: Overloaded.
+        Raises: Overloaded if `CALLS_MAX` calls are pending.
         """
         if len(self._waiting) >= CALLS_MAX:
-            raise Overloaded(f"{CALLS_MAX} calls wait for their answers")
+            raise Overloaded(f"{CALLS_MAX} calls are waiting for a response from the masters")
         numbered = replace(call, call=self.next_number())
         self._waiting[numbered.call] = numbered
         if is_internal:
@@ -91,28 +91,28 @@ class Calls:
         return numbered
 
     def find(self, number: int) -> Call | None:
-        """Return a call that waits for its answer."""
+        """Return the pending call with this number, if there is one."""
         return self._waiting.get(number)
 
     def settle(self, number: int) -> Call | None:
-        """Forget a call whose outcome is known; None when it was settled before."""
+        """Remove and return a call whose outcome is known, or None if it is no longer pending."""
         call = self._waiting.pop(number, None)
         self._internal.discard(number)
         if isinstance(call, Accept):
-            for trace in traces_of(call):
-                self._doubtful.pop(trace, None)
+            for key in reconciliation_keys(call):
+                self._doubtful.pop(key, None)
         return call
 
     def is_internal(self, number: int) -> bool:
-        """Whether the driver made this call for itself."""
+        """Return whether the driver, and not the scheduler, made this call."""
         return number in self._internal
 
     def interrupt(self) -> None:
-        """The link broke: nobody knows what became of what was sent over it.
+        """Handle a lost connection, after which the outcome of each pending call is unknown.
 
-        Offers end with the link, so answers to them are void, and accepts are in doubt until a task
-        or an operation of theirs is found or known not to exist. Everything else can be repeated;
-        transactions say so, for their tasks may be there.
+        Offers end with the connection, so declines and answers to inverse offers are dropped. An
+        accept stays in doubt until one of its tasks or operations is reconciled. Other calls can be
+        retried. A transaction is marked as a retry, because its tasks may already exist.
         """
         for number, call in tuple(self._waiting.items()):
             if isinstance(call, Decline | AnswerInverse | Observe) or number in self._internal:
@@ -120,49 +120,49 @@ class Calls:
             elif isinstance(call, Transact):
                 self._waiting[number] = replace(call, is_again=True)
             elif isinstance(call, Accept):
-                if traces := traces_of(call):
-                    self._doubtful.update(dict.fromkeys(traces, number))
+                if keys := reconciliation_keys(call):
+                    self._doubtful.update(dict.fromkeys(keys, number))
                 else:
                     self._waiting[number] = _kills_of(call)
 
     def repeatable(self) -> list[Call]:
-        """Return what to send again on a new link, in order."""
+        """Return the calls to resend on a new connection, in order."""
         void = Accept | Decline | AnswerInverse
         return [call for call in self._waiting.values() if not isinstance(call, void)]
 
-    def believe(self, traces: Iterable[str]) -> list[int]:
-        """These exist: settle the accepts in doubt that made them, return their numbers."""
-        numbers = dict.fromkeys(self._doubtful[each] for each in traces if each in self._doubtful)
+    def confirm(self, keys: Iterable[str]) -> list[int]:
+        """Settle the in-doubt accepts that created these existing keys. Return their numbers."""
+        numbers = dict.fromkeys(self._doubtful[each] for each in keys if each in self._doubtful)
         for number in numbers:
             self.settle(number)
         return list(numbers)
 
-    def disbelieve(self, trace: str) -> int | None:
-        """This does not exist: settle the accept in doubt that would have made it, if any."""
-        number = self._doubtful.get(trace)
+    def mark_lost(self, key: str) -> int | None:
+        """Settle the in-doubt accept that failed to create this key. Return its number, if any."""
+        number = self._doubtful.get(key)
         if number is not None:
             self.settle(number)
         return number
 
-    def questions(self) -> list[Reconcile | ReconcileOperations]:
-        """Return what to ask to learn of the accepts in doubt; one trace tells of each."""
+    def reconciliations(self) -> list[Reconcile | ReconcileOperations]:
+        """Return the reconcile calls that resolve all in-doubt accepts, with one key for each."""
         firsts: dict[int, str] = {}
-        for trace, number in self._doubtful.items():
-            firsts.setdefault(number, trace)
-        tasks = [trace for trace in firsts.values() if not trace.startswith(OPERATION)]
-        operations = [trace[1:] for trace in firsts.values() if trace.startswith(OPERATION)]
+        for key, number in self._doubtful.items():
+            firsts.setdefault(number, key)
+        tasks = [key for key in firsts.values() if not key.startswith(OPERATION)]
+        operations = [key[1:] for key in firsts.values() if key.startswith(OPERATION)]
         return [
-            *(Reconcile(tasks=part) for part in _parts(tasks)),
-            *(ReconcileOperations(operations=part) for part in _parts(operations)),
+            *(Reconcile(tasks=part) for part in _batches(tasks)),
+            *(ReconcileOperations(operations=part) for part in _batches(operations)),
         ]
 
 
-def _parts(names: list[str]) -> Iterator[tuple[str, ...]]:
+def _batches(names: list[str]) -> Iterator[tuple[str, ...]]:
     for start in range(0, len(names), RECONCILE_MAX):
         yield tuple(names[start : start + RECONCILE_MAX])
 
 
 def _kills_of(accept: Accept) -> KillTasksCall:
-    """A kill needs no offer, so it can be repeated without."""
+    """Convert an accept that only kills tasks to a kill call, which needs no offer."""
     kills = tuple(each for each in accept.operations if isinstance(each, KillTask))
     return KillTasksCall(accept.call, kills)

@@ -1,4 +1,4 @@
-"""The scheduler API: the `Scheduler` callbacks and the `Driver` that connects them to the masters."""
+"""The scheduler API: the `Scheduler` callbacks and the `Driver` that talks to the masters."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Groups: tasks that begin together on one agent and end together."""
+"""Task groups: tasks that start together on one agent and stop together."""
 
 from collections.abc import Collection, Sequence
 from dataclasses import replace
@@ -13,17 +13,19 @@ def make_group(
     expendable: Collection[str] = (),
     leading: Collection[str] = (),
 ) -> list[TaskDescription]:
-    """Return the launches of a group, to be given to one accept in this order.
+    """Return copies of `tasks` that form a group. Pass them to one `Driver.accept`, in order.
 
-    When a task fails or is killed the others are ended too, unless its id is among the
-    `expendable`; when one of the `leading` has finished, the group is over.
+    If a task fails or is killed, the other tasks are killed too, unless its ID is in `expendable`.
+    If a task whose ID is in `leading` finishes, the whole group ends.
+
+    Mesos: the `LAUNCH_GROUP` operation.
     """
     return [
         replace(
             task,
             group=Group(
-                name, len(tasks), place, task.task_id in expendable, task.task_id in leading
+                name, len(tasks), index, task.task_id in expendable, task.task_id in leading
             ),
         )
-        for place, task in enumerate(tasks)
+        for index, task in enumerate(tasks)
     ]

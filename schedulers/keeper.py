@@ -1,4 +1,4 @@
-"""Client for a framework's own state, which is stored in the masters' replicated log."""
+"""Replicated state for a scheduler, stored in the masters' log."""
 
 import random
 
@@ -15,11 +15,12 @@ __all__ = ["Held", "HeldLease", "Keeper", "Refusal", "StateClient"]
 
 
 class StateClient(keeper.StateClient):
-    """Client for one space in the masters' log, authenticated as the framework's principal.
+    """A client for one space (a key-value namespace) in the masters' log.
 
-    Open it with `async with`; leaving the block closes its connections. It is independent of any
-    `Driver` and does not subscribe the framework, so standby replicas can use it too.
-    `rlog.client.StateClient` describes the methods and their errors.
+    Use it with `async with`, which opens and closes its connections. It authenticates as the given
+    framework but does not subscribe, so it works without a `Driver` and in standby replicas.
+
+    Mesos: the `State` API.
     """
 
     def __init__(
@@ -32,11 +33,12 @@ class StateClient(keeper.StateClient):
         timeouts: ConnectionTimeouts | None = None,
         pace: ConnectionTimeouts | None = None,  # Alias of `timeouts`.
     ) -> None:
-        """Create a client for `space`, using the addresses and credentials of `framework`.
+        """Prepare the client without connecting.
 
-        `deadline_s` is how long a request is retried before it raises `TimedOut`. `timeouts` sets
-        the connection timeouts and reconnection backoff, and `rng` supplies the backoff's jitter.
-        Raises: ValueError if an address or the credentials are invalid.
+        A request is retried for at most `deadline_s` seconds. `rng` supplies the jitter of retries,
+        and `timeouts` overrides the connection timeouts.
+
+        Raises: ValueError if a master address or the credentials are not valid.
         """
         super().__init__(
             RequestClient(
@@ -49,14 +51,14 @@ class StateClient(keeper.StateClient):
         await self.requests.__aenter__()
         return self
 
-    async def __aexit__(self, *what: object) -> None:
-        await self.requests.__aexit__(*what)
+    async def __aexit__(self, *exc_info: object) -> None:
+        await self.requests.__aexit__(*exc_info)
 
 
 def endpoint_of(framework: Framework) -> Endpoint:
-    """Return the endpoint through which a framework reaches the masters' key-value store.
+    """Return the endpoint through which this framework sends state requests to the masters.
 
-    Raises: ValueError if the credentials have no principal with the role `framework`.
+    Raises: ValueError if the credentials hold no secret for a framework.
     """
     return Endpoint(framework.addresses, framework.identify(), KEEP.close, _unwrap)
 

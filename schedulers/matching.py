@@ -1,4 +1,4 @@
-"""Which offer serves which demand: pure, first fit, biggest demands first."""
+"""Match tasks to offers with a first-fit-decreasing strategy. All functions are pure."""
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
@@ -19,18 +19,22 @@ from protocol.resources import (
 
 @dataclass(frozen=True, slots=True)
 class Demand:
-    """What one task needs of one agent; `ports` is how many, whichever."""
+    """The requirements of one task on one agent.
+
+    `name` is for the caller's use. `ports` is the number of arbitrary ports that the task needs in
+    addition to `resources`. `volumes` lists the IDs of the persistent volumes that it uses.
+    """
 
     name: str
     resources: Resources
     ports: int = 0
     constraints: tuple[Constraint, ...] = ()
-    volumes: tuple[str, ...] = ()  # that it uses
+    volumes: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
 class Placement:
-    """A demand that an offer serves, with the resources it takes, ports included."""
+    """A demand and the resources assigned to it, including the chosen ports."""
 
     demand: Demand
     resources: Resources
@@ -38,17 +42,21 @@ class Placement:
 
 @dataclass(frozen=True, slots=True)
 class Matching:
-    """Placements by offer id, and what no offer serves."""
+    """The result of `match_offers`: placements by offer ID, and the demands that did not fit."""
 
     placements: dict[str, tuple[Placement, ...]] = field(default_factory=dict)
     unserved: tuple[Demand, ...] = ()
 
 
 def match_offers(offers: Sequence[Offer], demands: Sequence[Demand]) -> Matching:
-    """Return who gets what; no offer gives more than it holds."""
+    """Assign each demand to the first offer that fits, largest dominant share first.
+
+    No offer is overcommitted, and a volume that is not shared goes to one demand only. The caller
+    still has to accept or decline the offers.
+    """
     everything = sum_resources(offer.resources for offer in offers)
     rest = {offer.offer_id: offer.resources for offer in offers}
-    taken: dict[str, None] = {}  # agent/volume, of those for one task
+    taken: dict[str, None] = {}  # The exclusive volumes in use, as agent/volume.
     placements: dict[str, tuple[Placement, ...]] = {}
     unserved = []
     by_size = sorted(
@@ -58,13 +66,13 @@ def match_offers(offers: Sequence[Offer], demands: Sequence[Demand]) -> Matching
         for offer in offers:
             left = rest[offer.offer_id]
             needed = claim(offer, left, demand)
-            alone = [
+            exclusive = [
                 f"{offer.agent_id}/{each.id}"
                 for each in offer.volumes
                 if each.id in demand.volumes and not each.is_shared
             ]
-            if needed is not None and not any(each in taken for each in alone):
-                taken.update(dict.fromkeys(alone))
+            if needed is not None and not any(each in taken for each in exclusive):
+                taken.update(dict.fromkeys(exclusive))
                 rest[offer.offer_id] = left - needed
                 placed = Placement(demand, needed)
                 placements[offer.offer_id] = (*placements.get(offer.offer_id, ()), placed)
@@ -75,7 +83,7 @@ def match_offers(offers: Sequence[Offer], demands: Sequence[Demand]) -> Matching
 
 
 def want_all(demands: Iterable[Demand]) -> tuple[Want, ...]:
-    """Return what to request of the masters to have these demands served."""
+    """Convert demands to the argument of `Driver.request`, grouping identical demands."""
     counts: dict[Want, int] = {}
     for each in demands:
         amounts = dict(each.resources.quantities)
@@ -87,7 +95,7 @@ def want_all(demands: Iterable[Demand]) -> tuple[Want, ...]:
 
 
 def claim(offer: Offer, left: Resources, demand: Demand) -> Resources | None:
-    """Return what the demand takes of what is left of an offer; None when that is too little."""
+    """Return the resources that the demand takes from `left`, or None if it does not fit."""
     if not is_admitted(demand.constraints, offer.agent_id, offer):
         return None
     if not has_volumes(offer, demand) or not left.contains(demand.resources):
@@ -98,13 +106,13 @@ def claim(offer: Offer, left: Resources, demand: Demand) -> Resources | None:
 
 
 def has_volumes(offer: Offer, demand: Demand) -> bool:
-    """Whether all that the demand uses come with the offer."""
+    """Return whether the offer includes every volume that the demand uses."""
     offered = {each.id for each in offer.volumes}
     return all(name in offered for name in demand.volumes)
 
 
 def explain_shortage(offers: Sequence[Offer], demand: Demand) -> str:
-    """Say what keeps the demand from being served, naming the first thing that does."""
+    """Describe the first requirement of the demand that no offer meets."""
     if not offers:
         return "no resources are offered"
     admitted = [each for each in offers if is_admitted(demand.constraints, each.agent_id, each)]
@@ -113,19 +121,19 @@ def explain_shortage(offers: Sequence[Offer], demand: Demand) -> str:
     admitted = [offer for offer in admitted if has_volumes(offer, demand)]
     if not admitted:
         names = ", ".join(demand.volumes)
-        return f"no agent offers volume {names}; `quorate volume` shows who uses it"
+        return f"no agent offers volume {names}; `quorate volume` shows which tasks use it"
     for name, amount in demand.resources.scalars.items():
         most = max(offer.resources.scalars.get(name, 0) for offer in admitted)
         if most < amount:
             wanted = f"{name}:{format_amount(name, amount)}"
-            return f"no agent offers {wanted} (the most is {format_amount(name, most)})"
+            return f"no agent offers {wanted} (the largest offer has {format_amount(name, most)})"
     if all(pick_ports(offer.resources, demand.ports) is None for offer in admitted):
         return f"no agent offers {demand.ports} ports"
     return f"no agent offers all of {format_resources(demand.resources)} at once"
 
 
 def pick_ports(left: Resources, count: int) -> Resources | None:
-    """Return the lowest ports that are left, None when there are not so many."""
+    """Return the lowest `count` ports in `left`, or None if there are too few."""
     picked: list[tuple[int, int]] = []
     for first, last in left.ranges.get("ports", ()):
         if count <= 0:
@@ -139,6 +147,6 @@ def pick_ports(left: Resources, count: int) -> Resources | None:
 
 
 def list_ports(resources: Resources) -> tuple[int, ...]:
-    """Return the single ports of some resources."""
+    """Return the individual port numbers in `resources`."""
     spans = resources.ranges.get("ports", ())
     return tuple(port for first, last in spans for port in range(first, last + 1))

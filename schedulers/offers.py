@@ -1,4 +1,4 @@
-"""Offers in hand: what is lent to a scheduler, and which of its calls use it."""
+"""Track a scheduler's open offers and the pending calls that use them."""
 
 from collections.abc import Iterable, Sequence
 
@@ -8,28 +8,28 @@ from schedulers.calls import Call
 VOID_OFFER = frozenset({"UNKNOWN_OFFER", "LOST_OFFER", "FOREIGN_OFFER", "OFFER_TAKEN"})
 
 
-class OffersInHand:
-    """Owns offers from the time they are made until they are answered, for good or void."""
+class OfferTracker:
+    """Holds each offer until it is consumed or rescinded."""
 
     def __init__(self) -> None:
-        self.open: dict[str, Offer] = {}  # not answered
-        self._used: dict[int, tuple[Offer, ...]] = {}  # by the calls that wait for an answer
+        self.open: dict[str, Offer] = {}
+        self._used: dict[int, tuple[Offer, ...]] = {}  # Keyed by the number of the pending call.
 
     def add(self, offers: Iterable[Offer]) -> None:
-        """Take what the masters lend."""
+        """Record new offers."""
         self.open.update((offer.offer_id, offer) for offer in offers)
 
     def use(self, call: int, offers: Sequence[Offer | str]) -> None:
-        """Leave offers to a call until it is answered."""
+        """Assign offers to a call until the masters respond to it."""
         popped = (self.open.pop(offer_id, None) for offer_id in ids_of(offers))
         self._used[call] = tuple(offer for offer in popped if offer is not None)
 
     def settle(self, call: int) -> None:
-        """The call has used its offers up."""
+        """Drop the offers of a call that succeeded."""
         self._used.pop(call, None)
 
     def reopen(self, number: int, call: Call | None, reason: str) -> tuple[str, ...]:
-        """A call was refused: return which of its offers are open again."""
+        """Reopen the offers of a refused call if they are still valid, and return their IDs."""
         used = self._used.pop(number, ())
         if not isinstance(call, Accept) or reason in VOID_OFFER:
             return ()
@@ -37,14 +37,14 @@ class OffersInHand:
         return tuple(offer.offer_id for offer in used)
 
     def rescind(self, offers: Sequence[str]) -> tuple[str, ...]:
-        """Return those of the offers that were open until now."""
+        """Remove these offers, and return the IDs of those that were open."""
         return tuple(each for each in offers if self.open.pop(each, None) is not None)
 
     def forget_calls(self) -> None:
-        """The link broke: what was used is lost or will be found."""
+        """Drop the offers of all pending calls after a lost connection."""
         self._used.clear()
 
 
 def ids_of(offers: Sequence[Offer | str]) -> tuple[str, ...]:
-    """Return the ids of offers, or of what names them."""
+    """Return the IDs for a sequence of offers or offer IDs."""
     return tuple(each if isinstance(each, str) else each.offer_id for each in offers)

@@ -1,4 +1,4 @@
-"""Which task updates were seen, which are handled, and which are still to be acknowledged."""
+"""Deduplicate task status updates and acknowledge them once the scheduler has handled them."""
 
 import asyncio
 from collections import OrderedDict
@@ -7,17 +7,17 @@ from collections.abc import Awaitable, Callable
 from protocol.messages.framework import Acknowledge, Acknowledgement
 from protocol.messages.values import TaskStatus
 
-SEEN_MAX = 100_000  # tasks whose newest update is remembered
-ACKNOWLEDGEMENTS_MAX = 1000  # in one message
+SEEN_MAX = 100_000  # The number of tasks whose latest update is kept for deduplication.
+ACKNOWLEDGEMENTS_MAX = 1000  # The batch size of one message.
 
 
-class UpdateLedger:
-    """Tells repeated updates from new ones: masters repeat each until it is acknowledged."""
+class UpdateTracker:
+    """Filters retransmissions: the masters resend each update until it is acknowledged."""
 
     def __init__(
         self, send: Callable[[Acknowledge], None], fail: Callable[[BaseException], None]
     ) -> None:
-        """`send` may drop what it gets, `fail` hears of a handling that raised."""
+        """`send` may drop a message. `fail` receives the exception of a failed async handler."""
         self._send, self._fail = send, fail
         self._newest: OrderedDict[str, tuple[int, int]] = OrderedDict()
         self._handling: dict[asyncio.Task[None], Acknowledgement] = {}
@@ -25,48 +25,48 @@ class UpdateLedger:
         self._waiting: list[Acknowledgement] = []
 
     def take(
-        self, status: TaskStatus, tell: Callable[[TaskStatus], Awaitable[None] | None]
+        self, status: TaskStatus, deliver: Callable[[TaskStatus], Awaitable[None] | None]
     ) -> None:
-        """Tell what is new, and acknowledge it once it is handled.
+        """Deliver a new update, and acknowledge it when the handler has finished.
 
-        A status outside the stream always counts as news, and needs no acknowledgement.
+        A status with sequence 0 is always delivered and needs no acknowledgement.
         """
-        mark = Acknowledgement(status.task_id, status.launch, status.sequence)
-        is_news = not status.sequence or self._is_later(mark)
-        handling = tell(status) if is_news else None
-        if is_news and status.sequence:
-            self._see(mark)
+        ack = Acknowledgement(status.task_id, status.launch, status.sequence)
+        is_new = not status.sequence or self._is_later(ack)
+        handling = deliver(status) if is_new else None
+        if is_new and status.sequence:
+            self._see(ack)
         if handling is not None:
             task = asyncio.get_running_loop().create_task(_finish(handling))
-            self._handling[task], self._unhandled[mark] = mark, None
+            self._handling[task], self._unhandled[ack] = ack, None
             task.add_done_callback(self._handled)
-        elif mark not in self._unhandled:
-            self._acknowledge(mark)
+        elif ack not in self._unhandled:
+            self._acknowledge(ack)
 
     def _handled(self, task: asyncio.Task[None]) -> None:
-        mark = self._handling.pop(task)
-        self._unhandled.pop(mark, None)
+        ack = self._handling.pop(task)
+        self._unhandled.pop(ack, None)
         if task.cancelled():
             return
         if (error := task.exception()) is not None:
             self._fail(error)
         else:
-            self._acknowledge(mark)
+            self._acknowledge(ack)
 
-    def _is_later(self, mark: Acknowledgement) -> bool:
-        return (mark.launch, mark.sequence) > self._newest.get(mark.task_id, (0, 0))
+    def _is_later(self, ack: Acknowledgement) -> bool:
+        return (ack.launch, ack.sequence) > self._newest.get(ack.task_id, (0, 0))
 
-    def _see(self, mark: Acknowledgement) -> None:
-        self._newest[mark.task_id] = mark.launch, mark.sequence
-        self._newest.move_to_end(mark.task_id)
+    def _see(self, ack: Acknowledgement) -> None:
+        self._newest[ack.task_id] = ack.launch, ack.sequence
+        self._newest.move_to_end(ack.task_id)
         if len(self._newest) > SEEN_MAX:
             self._newest.popitem(last=False)
 
-    def _acknowledge(self, mark: Acknowledgement) -> None:
-        """Send it together with all that are handled in this turn of the loop."""
-        if not mark.sequence:
+    def _acknowledge(self, ack: Acknowledgement) -> None:
+        """Queue an acknowledgement. Those of one event-loop iteration are sent together."""
+        if not ack.sequence:
             return
-        self._waiting.append(mark)
+        self._waiting.append(ack)
         if len(self._waiting) == 1:
             asyncio.get_running_loop().call_soon(self._send_all)
 

@@ -76,7 +76,7 @@ class GroupFile:
             if key == "command" or key in FLAGS:
                 continue
             if key not in options:
-                known = [*options, *FLAGS, "command"]
+                known = [*list_options(self._context, with_aliases=False), *FLAGS, "command"]
                 near = difflib.get_close_matches(key, known, 1)
                 hint = f"did you mean {near[0]}?" if near else "`quorate run --help` lists them"
                 raise JobError(f"a task of a group has no option {key!r}; {hint}")

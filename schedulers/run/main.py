@@ -1,4 +1,4 @@
-"""Main: the command line of `quorate run`."""
+"""The command line of `quorate run`."""
 
 import logging
 import signal
@@ -10,6 +10,7 @@ import uvloop
 
 from protocol.errors import QuorateError
 from protocol.messages.framework import Revocable
+from protocol.support.flag_aliases import with_hidden_aliases
 from schedulers.identity import DEFAULT_MASTERS, Framework, load_secrets
 from schedulers.run.errors import JobError
 from schedulers.run.group_file import GroupFile
@@ -17,102 +18,214 @@ from schedulers.run.job import make_job
 from schedulers.run.options import collect_job, find_given
 from schedulers.run.progress import Screen
 from schedulers.run.runner import DETACHED_FAILOVER_S, FAILOVER_S, RunOptions, keep_job, run_job
+from schedulers.run.task_flags import CHECK_FAILURES, CHECK_INTERVAL_S, CHECK_TIMEOUT_S
 
 app = typer.Typer(
     add_completion=False,
     pretty_exceptions_enable=False,
-    # What follows the command's name belongs to the command.
+    # Arguments after the program's name belong to that program.
     context_settings={"help_option_names": ["-h", "--help"], "allow_interspersed_args": False},
 )
 
-PANEL_NETWORK = "Its network"
-PANEL_WALLS = "Other isolation than usual, where agents allow it"
-PANEL_NEEDS, PANEL_LINK = "What each instance needs", "How to reach the cluster"
-PANEL_CHECKS = "How to see that it is well"
+PANEL_RESOURCES = "Resources and placement"
+PANEL_NETWORK = "Network"
+PANEL_CHECKS = "Health and readiness checks"
+PANEL_ISOLATION = "Isolation (the agent must allow these options)"
+PANEL_CLUSTER = "Cluster connection"
+
+OLD_FLAGS = {
+    "--durable": "--keep",
+    "--disconnect-timeout": "--cut-off",
+    "--no-seccomp": "--unfiltered",
+    "--health-check": "--check",
+    "--readiness-check": "--ready",
+}
 
 
-@app.command()
+@app.command(cls=with_hidden_aliases(OLD_FLAGS))
 def run(
     *,
     context: typer.Context,
-    command: Annotated[list[str] | None, typer.Argument(metavar="COMMAND")] = None,
+    command: Annotated[
+        list[str] | None,
+        typer.Argument(metavar="COMMAND", help="The program to run, followed by its arguments."),
+    ] = None,
     group: Annotated[
         str,
         typer.Option(
             metavar="FILE",
-            help="TOML: tasks that begin and end together, a table for each, with its `command` "
-            "and these options as keys.",
+            help="Run a task group from a TOML file. Each table describes one task, with "
+            "`command` and these options as keys. The tasks start and stop together.",
         ),
     ] = "",
-    name: Annotated[str, typer.Option(help="Of the job; the command's unless given.")] = "",
-    instances: Annotated[int, typer.Option("-n", "--instances", help="How many times.")] = 1,
-    is_shell: Annotated[bool, typer.Option("--shell", help="Run it by /bin/sh -c.")] = False,
-    variables: Annotated[list[str] | None, typer.Option("--env", metavar="NAME=VALUE")] = None,
+    name: Annotated[
+        str,
+        typer.Option(metavar="NAME", show_default="the program's name", help="Name of the job."),
+    ] = "",
+    instances: Annotated[
+        int, typer.Option("-n", "--instances", metavar="N", help="Number of instances to run.")
+    ] = 1,
+    is_shell: Annotated[
+        bool, typer.Option("--shell", help="Run the command with /bin/sh -c.")
+    ] = False,
+    variables: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--env", metavar="NAME=VALUE", help="Set an environment variable. Repeatable."
+        ),
+    ] = None,
     uris: Annotated[
         list[str] | None,
         typer.Option(
             "--uri",
-            help="Fetched into the sandbox, archives unpacked; #name=…&sha256=…&executable&packed.",
+            metavar="URI",
+            help="Fetch a file into the sandbox and extract it if it is an archive. Options "
+            "follow the URI: #name=…&sha256=…&executable&packed. Repeatable.",
         ),
     ] = None,
     image: Annotated[
-        str, typer.Option(help="To run in: debian:12, /srv/app.tar, oci:/srv/images/app:1, …")
+        str,
+        typer.Option(
+            metavar="IMAGE",
+            help="Run in this container image, such as debian:12, /srv/app.tar or "
+            "oci:/srv/images/app:1.",
+        ),
     ] = "",
     no_entrypoint: Annotated[
-        bool, typer.Option("--no-entrypoint", help="Of the image: the command is all that is run.")
+        bool,
+        typer.Option(
+            "--no-entrypoint", help="Ignore the image's entrypoint and run only the command."
+        ),
     ] = False,
-    user: Annotated[str, typer.Option(help="Whom to run as; the agent's default.")] = "",
+    user: Annotated[
+        str,
+        typer.Option(
+            metavar="USER", show_default="set by the agent", help="Run the tasks as this Unix user."
+        ),
+    ] = "",
     detach: Annotated[
-        bool, typer.Option("-d", "--detach", help="Print the tasks' ids and leave; a week at most.")
+        bool,
+        typer.Option(
+            "-d",
+            "--detach",
+            help="Print the task IDs and exit. The tasks keep running for up to a week.",
+        ),
     ] = False,
     keep: Annotated[
         str,
         typer.Option(
+            "--durable",
             metavar="NAME",
-            help="Remember in the masters' log how far it is: the same again, here or elsewhere, "
-            "takes it up, or waits to; so does --keep NAME alone.",
+            help="Record the job's progress under this name in the masters' log. Run the same "
+            "command, or only --durable NAME, on any host to resume the job or to stand by "
+            "for it.",
         ),
     ] = "",
-    timeout: Annotated[float, typer.Option(help="Seconds to start everything; 0: for ever.")] = 0,
+    timeout: Annotated[
+        float,
+        typer.Option(
+            metavar="SECONDS",
+            help="Fail if the tasks have not all started within this time. 0 means no limit.",
+        ),
+    ] = 0,
     output: Annotated[
-        Literal["text", "json"], typer.Option("-o", "--output", help="How to tell of states.")
+        Literal["text", "json"],
+        typer.Option("-o", "--output", help="Format of the task status messages."),
     ] = "text",
     cut_off: Annotated[
         float,
         typer.Option(
-            help="Seconds without a master after which its agent ends it; 0: never.", min=0
+            "--disconnect-timeout",
+            metavar="SECONDS",
+            min=0,
+            help="Kill a task when its agent has had no connection to a master for this long. 0 "
+            "means never.",
         ),
     ] = 0,
     max_time: Annotated[
-        float, typer.Option(help="Seconds it may run, then it is killed; 0: for ever.", min=0)
+        float,
+        typer.Option(
+            metavar="SECONDS",
+            min=0,
+            help="Kill a task after it has run for this long. 0 means no limit.",
+        ),
     ] = 0,
     kill_grace: Annotated[
         float,
-        typer.Option(help="Seconds from the kill signal to SIGKILL; 0: the agent's.", min=0),
+        typer.Option(
+            metavar="SECONDS",
+            min=0,
+            show_default="set by the agent",
+            help="Time between the kill signal and SIGKILL.",
+        ),
     ] = 0,
     kill_signal: Annotated[
-        str, typer.Option(metavar="NAME", help="That asks it to end; TERM unless given.")
+        str,
+        typer.Option(metavar="NAME", show_default="TERM", help="Signal that asks a task to stop."),
     ] = "",
-    cpus: Annotated[str, typer.Option(rich_help_panel=PANEL_NEEDS)] = "0.1",
+    cpus: Annotated[
+        str,
+        typer.Option(
+            metavar="N",
+            help="Number of CPUs to allocate to each instance.",
+            rich_help_panel=PANEL_RESOURCES,
+        ),
+    ] = "0.1",
     mem: Annotated[
-        str, typer.Option(help="Limited to 32MiB at least.", rich_help_panel=PANEL_NEEDS)
+        str,
+        typer.Option(
+            metavar="SIZE",
+            help="Memory to allocate to each instance. The enforced limit is at least 32MiB.",
+            rich_help_panel=PANEL_RESOURCES,
+        ),
     ] = "64MiB",
     cpus_limit: Annotated[
         str,
-        typer.Option(help="May use so much while others do not.", rich_help_panel=PANEL_NEEDS),
+        typer.Option(
+            metavar="N",
+            help="Allow each instance to burst to this many CPUs while they are idle.",
+            rich_help_panel=PANEL_RESOURCES,
+        ),
     ] = "",
     mem_limit: Annotated[
         str,
-        typer.Option(help="May use so much while the machine has it.", rich_help_panel=PANEL_NEEDS),
+        typer.Option(
+            metavar="SIZE",
+            help="Allow each instance to use this much memory while the host has enough free.",
+            rich_help_panel=PANEL_RESOURCES,
+        ),
     ] = "",
-    disk: Annotated[str, typer.Option(rich_help_panel=PANEL_NEEDS)] = "",
-    gpus: Annotated[str, typer.Option(rich_help_panel=PANEL_NEEDS)] = "",
-    ports: Annotated[int, typer.Option(help="How many.", rich_help_panel=PANEL_NEEDS)] = 0,
+    disk: Annotated[
+        str,
+        typer.Option(
+            metavar="SIZE",
+            help="Sandbox disk space to allocate to each instance.",
+            rich_help_panel=PANEL_RESOURCES,
+        ),
+    ] = "",
+    gpus: Annotated[
+        str,
+        typer.Option(
+            metavar="N",
+            help="Number of GPUs to allocate to each instance.",
+            rich_help_panel=PANEL_RESOURCES,
+        ),
+    ] = "",
+    ports: Annotated[
+        int,
+        typer.Option(
+            metavar="N",
+            help="Number of host ports to allocate to each instance, as $PORT0, $PORT1 and so on.",
+            rich_help_panel=PANEL_RESOURCES,
+        ),
+    ] = 0,
     network: Annotated[
         str,
         typer.Option(
-            metavar="KIND",
-            help="host: the machine's; own: an address of its own behind it.",
+            metavar="MODE",
+            show_default="host",
+            help="Network mode. `host` shares the host's network, and `bridge` gives each "
+            "instance its own IP address. The other network options imply `bridge`.",
             rich_help_panel=PANEL_NETWORK,
         ),
     ] = "",
@@ -120,50 +233,70 @@ def run(
         list[str] | None,
         typer.Option(
             metavar="PORT",
-            help="Of its own network, such as 80 or 53/udp, at a port of the machine; "
-            "31000:80 says at which.",
+            help="Publish a container port, such as 80 or 53/udp, on a host port. 31000:80 "
+            "selects the host port. Repeatable.",
             rich_help_panel=PANEL_NETWORK,
         ),
     ] = None,
     receive_max: Annotated[
         str,
         typer.Option(
-            metavar="RATE", help="10M: so many bits a second.", rich_help_panel=PANEL_NETWORK
+            metavar="RATE",
+            help="Limit inbound traffic to this many bits per second, such as 10M.",
+            rich_help_panel=PANEL_NETWORK,
         ),
     ] = "",
     send_max: Annotated[
-        str, typer.Option(metavar="RATE", help="The same.", rich_help_panel=PANEL_NETWORK)
+        str,
+        typer.Option(
+            metavar="RATE",
+            help="Limit outbound traffic to this many bits per second, such as 10M.",
+            rich_help_panel=PANEL_NETWORK,
+        ),
     ] = "",
     constraints: Annotated[
         list[str] | None,
         typer.Option(
             "--constraint",
-            metavar="rack=r1,r2",
-            help="Of the agent's attributes; or zone!=a, gen>=3, hostname~db-.*",
-            rich_help_panel=PANEL_NEEDS,
+            metavar="EXPR",
+            help="Run only on agents whose attributes match, such as rack=r1,r2, zone!=a, gen>=3"
+            " or hostname~db-.*. Repeatable.",
+            rich_help_panel=PANEL_RESOURCES,
         ),
     ] = None,
     preemptible: Annotated[
         bool,
-        typer.Option("--preemptible", help="May be ended for a role with less than its share."),
+        typer.Option(
+            "--preemptible",
+            help="Allow the tasks to be preempted for a role that is below its fair share.",
+        ),
     ] = False,
     priority: Annotated[
-        int, typer.Option(metavar="N", help="Of preemptible ones the lower goes first.")
+        int,
+        typer.Option(
+            metavar="N",
+            help="Preemption priority. Tasks with a lower priority are preempted first.",
+        ),
     ] = 0,
     revocable: Annotated[
         bool,
-        typer.Option("--revocable", help="Use only what is idle now and may be taken back."),
+        typer.Option(
+            "--revocable",
+            help="Use only revocable resources, which are idle now and can be revoked at any time.",
+        ),
     ] = False,
     any_region: Annotated[
-        bool, typer.Option("--any-region", help="Also where the masters are not.")
+        bool,
+        typer.Option("--any-region", help="Allow placement on agents outside the masters' region."),
     ] = False,
     volumes: Annotated[
         list[str] | None,
         typer.Option(
             "--volume",
             metavar="VOLUME:PATH",
-            help="Of the role; where it is in the sandbox; VOLUME:PATH:ro to read it only.",
-            rich_help_panel=PANEL_NEEDS,
+            help="Mount a persistent volume of the role at PATH in the sandbox. Append `:ro` to "
+            "mount it read-only. Repeatable.",
+            rich_help_panel=PANEL_RESOURCES,
         ),
     ] = None,
     secrets: Annotated[
@@ -171,130 +304,216 @@ def run(
         typer.Option(
             "--secret",
             metavar="NAME",
-            help="That agents keep for the role; found in secrets/ in the sandbox.",
-            rich_help_panel=PANEL_NEEDS,
+            help="Provide one of the role's secrets from the agent as secrets/NAME in the "
+            "sandbox. Repeatable.",
+            rich_help_panel=PANEL_RESOURCES,
         ),
     ] = None,
     tty: Annotated[
-        bool, typer.Option("--tty", help="With a terminal, for `quorate attach`.")
+        bool, typer.Option("--tty", help="Allocate a terminal for use with `quorate attach`.")
     ] = False,
     stdin: Annotated[
-        bool, typer.Option("--stdin", help="With input, for `quorate attach`.")
+        bool,
+        typer.Option("--stdin", help="Keep standard input open for use with `quorate attach`."),
     ] = False,
     checks: Annotated[
         list[str] | None,
         typer.Option(
-            "--check",
+            "--health-check",
             metavar="CHECK",
-            help="tcp:PORT, http:PORT/PATH, https:PORT/PATH or command:COMMAND; it is killed when "
-            "that fails. Without a port: its first.",
+            help="Kill a task when this check fails: tcp:PORT, http:PORT/PATH, https:PORT/PATH "
+            "or command:COMMAND. PORT defaults to the task's first port. Repeatable.",
             rich_help_panel=PANEL_CHECKS,
         ),
     ] = None,
     ready_checks: Annotated[
         list[str] | None,
         typer.Option(
-            "--ready",
+            "--readiness-check",
             metavar="CHECK",
-            help="The same, only to tell whether it is ready.",
+            help="Report a task as ready while this check passes. The syntax is that of "
+            "--health-check. Repeatable.",
             rich_help_panel=PANEL_CHECKS,
         ),
     ] = None,
     check_delay: Annotated[
-        float, typer.Option(help="Seconds to the first.", min=0, rich_help_panel=PANEL_CHECKS)
+        float,
+        typer.Option(
+            metavar="SECONDS",
+            min=0,
+            help="Time before the first check.",
+            rich_help_panel=PANEL_CHECKS,
+        ),
     ] = 0,
     check_interval: Annotated[
-        float, typer.Option(help="Seconds between two; 0: 10.", min=0, rich_help_panel=PANEL_CHECKS)
-    ] = 0,
+        float,
+        typer.Option(
+            metavar="SECONDS", min=0, help="Time between checks.", rich_help_panel=PANEL_CHECKS
+        ),
+    ] = CHECK_INTERVAL_S,
     check_timeout: Annotated[
         float,
-        typer.Option(help="Seconds for an answer; 0: 10.", min=0, rich_help_panel=PANEL_CHECKS),
-    ] = 0,
+        typer.Option(
+            metavar="SECONDS",
+            min=0,
+            help="Time after which an unanswered check fails.",
+            rich_help_panel=PANEL_CHECKS,
+        ),
+    ] = CHECK_TIMEOUT_S,
     check_grace: Annotated[
         float,
         typer.Option(
-            help="Seconds in which it is not killed for them, until it has passed once.",
+            metavar="SECONDS",
             min=0,
+            help="Ignore failed health checks for this long after the start, or until the first "
+            "success.",
             rich_help_panel=PANEL_CHECKS,
         ),
     ] = 0,
     check_failures: Annotated[
         int,
-        typer.Option(help="In a row, to be killed; 0: 3.", min=0, rich_help_panel=PANEL_CHECKS),
-    ] = 0,
+        typer.Option(
+            metavar="N",
+            min=0,
+            help="Number of consecutive failed health checks after which a task is killed.",
+            rich_help_panel=PANEL_CHECKS,
+        ),
+    ] = CHECK_FAILURES,
     capabilities: Annotated[
         list[str] | None,
-        typer.Option("--cap", metavar="NET_ADMIN", help="Of root.", rich_help_panel=PANEL_WALLS),
+        typer.Option(
+            "--cap",
+            metavar="NAME",
+            help="Grant a Linux capability, such as NET_ADMIN. Repeatable.",
+            rich_help_panel=PANEL_ISOLATION,
+        ),
     ] = None,
     devices: Annotated[
         list[str] | None,
-        typer.Option("--device", metavar="/dev/fuse", rich_help_panel=PANEL_WALLS),
+        typer.Option(
+            "--device",
+            metavar="PATH",
+            help="Allow access to a host device, such as /dev/fuse. Repeatable.",
+            rich_help_panel=PANEL_ISOLATION,
+        ),
     ] = None,
     host_paths: Annotated[
         list[str] | None,
         typer.Option(
             "--host-path",
             metavar="SOURCE[:PATH][:ro]",
-            help="Of the machine, and where it is seen.",
-            rich_help_panel=PANEL_WALLS,
+            help="Bind-mount the host path SOURCE at PATH, which defaults to SOURCE. Repeatable.",
+            rich_help_panel=PANEL_ISOLATION,
         ),
     ] = None,
     writable_root: Annotated[
         bool,
         typer.Option(
-            "--writable-root", help="Change the machine's files.", rich_help_panel=PANEL_WALLS
+            "--writable-root",
+            help="Allow writes to the host's root filesystem.",
+            rich_help_panel=PANEL_ISOLATION,
         ),
     ] = False,
     unfiltered: Annotated[
         bool,
-        typer.Option("--unfiltered", help="Make any system call.", rich_help_panel=PANEL_WALLS),
+        typer.Option(
+            "--no-seccomp",
+            help="Disable the seccomp system call filter.",
+            rich_help_panel=PANEL_ISOLATION,
+        ),
     ] = False,
     pin: Annotated[
         bool,
-        typer.Option("--pin", help="Cpus without other pinned tasks.", rich_help_panel=PANEL_WALLS),
+        typer.Option(
+            "--pin",
+            help="Pin each instance to CPUs that no other pinned task uses.",
+            rich_help_panel=PANEL_ISOLATION,
+        ),
     ] = False,
     process_limits: Annotated[
         list[str] | None,
-        typer.Option("--ulimit", metavar="NOFILE=SOFT[:HARD]", rich_help_panel=PANEL_WALLS),
+        typer.Option(
+            "--ulimit",
+            metavar="NAME=SOFT[:HARD]",
+            help="Set a process resource limit, such as NOFILE=1024:4096. Repeatable.",
+            rich_help_panel=PANEL_ISOLATION,
+        ),
     ] = None,
     io_weight: Annotated[
         int,
-        typer.Option(help="1 to 1000; 100 unless given.", min=0, rich_help_panel=PANEL_WALLS),
+        typer.Option(
+            metavar="N",
+            min=0,
+            show_default="the kernel's, 100",
+            help="Relative weight for disk I/O, from 1 to 1000.",
+            rich_help_panel=PANEL_ISOLATION,
+        ),
     ] = 0,
     read_max: Annotated[
         str,
-        typer.Option("--read-disk-max", help="Bytes a second.", rich_help_panel=PANEL_WALLS),
+        typer.Option(
+            "--read-disk-max",
+            metavar="SIZE",
+            help="Limit disk reads to this many bytes per second, such as 20MiB.",
+            rich_help_panel=PANEL_ISOLATION,
+        ),
     ] = "",
     write_max: Annotated[
         str,
-        typer.Option("--write-disk-max", help="Bytes a second.", rich_help_panel=PANEL_WALLS),
+        typer.Option(
+            "--write-disk-max",
+            metavar="SIZE",
+            help="Limit disk writes to this many bytes per second, such as 20MiB.",
+            rich_help_panel=PANEL_ISOLATION,
+        ),
     ] = "",
-    role: Annotated[str, typer.Option(rich_help_panel=PANEL_LINK)] = "default",
+    role: Annotated[
+        str,
+        typer.Option(
+            metavar="NAME", help="Role whose resources the job uses.", rich_help_panel=PANEL_CLUSTER
+        ),
+    ] = "default",
     masters: Annotated[
         str,
-        typer.Option(envvar="QUORATE_MASTERS", metavar="LIST", rich_help_panel=PANEL_LINK),
-    ] = "",
+        typer.Option(
+            envvar="QUORATE_MASTERS",
+            metavar="LIST",
+            help="Comma-separated host:port addresses of the masters. A running `quorate dev` "
+            "cluster takes precedence over the default.",
+            rich_help_panel=PANEL_CLUSTER,
+        ),
+    ] = DEFAULT_MASTERS,
     credentials: Annotated[
         str,
-        typer.Option(envvar="QUORATE_CREDENTIALS", metavar="FILE", rich_help_panel=PANEL_LINK),
+        typer.Option(
+            envvar="QUORATE_CREDENTIALS",
+            metavar="FILE",
+            help="Credentials file for authenticating to the masters.",
+            rich_help_panel=PANEL_CLUSTER,
+        ),
     ] = "",
     insecure: Annotated[
-        bool, typer.Option("--insecure", help="Show no secret.", rich_help_panel=PANEL_LINK)
+        bool,
+        typer.Option(
+            "--insecure",
+            help="Connect without authentication. For local testing only.",
+            rich_help_panel=PANEL_CLUSTER,
+        ),
     ] = False,
 ) -> None:
-    """Run a command in the cluster, show its output, and end with its exit status.
+    """Run a command in the cluster, show its output, and exit with its status.
 
-    It is killed when this command is interrupted. Detached, it runs on by itself,
-    for a week at most: then its framework, which nobody speaks for, is removed. So does what is
-    kept when this command is killed, until it is taken up.
+    Interrupting `quorate run` kills the tasks. With --detach, the tasks keep running for up to a
+    week, after which the masters remove their framework. The same limit applies to a --durable job
+    whose `quorate run` process was killed, until another process resumes it.
     """
     given = locals()
-    # A person reads what the screen says, not what the links say of themselves.
+    # Suppress the connection layer's log lines, so that the user sees only progress output.
     structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(logging.CRITICAL))
     screen = Screen(is_json=output == "json")
     try:
         given["name"] = name = name or keep
-        job = None  # what is kept
+        job = None  # None resumes the recorded durable job.
         if group:
             job = GroupFile(group, context).make_job(name, instances)
         elif not keep or find_given(context):
@@ -310,7 +529,9 @@ def run(
             credentials=load_secrets(credentials, is_insecure=insecure),
         )
         if keep and detach:
-            raise JobError("--keep beside --detach: nobody stays whose place could be taken")
+            raise JobError(
+                "--durable cannot be combined with --detach: a durable job needs a running scheduler"
+            )
         options = RunOptions(detach, timeout)
         if keep:
             status = uvloop.run(keep_job(keep, job, framework, screen, options))
@@ -323,7 +544,7 @@ def run(
     except QuorateError as fault:
         screen.warn(str(fault))
         raise SystemExit(1) from None
-    except KeyboardInterrupt:  # while it waited for others
+    except KeyboardInterrupt:  # Interrupted while on standby.
         raise SystemExit(128 + signal.SIGINT) from None
     raise SystemExit(status)
 

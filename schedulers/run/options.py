@@ -47,11 +47,12 @@ def parse_job(context: typer.Context, words: Sequence[str]) -> JobOptions:
         raise JobError(error.format_message()) from None
 
 
-def list_options(context: typer.Context) -> dict[str, str]:
+def list_options(context: typer.Context, *, with_aliases: bool = True) -> dict[str, str]:
     """Return the long options that are a task's, each with the name of its parameter."""
     return {
         option.removeprefix("--"): parameter.name
         for parameter in context.command.params
+        if with_aliases or not getattr(parameter, "hidden", False)
         for option in parameter.opts
         if parameter.name and parameter.name not in OF_THE_RUN and option.startswith("--")
     }
@@ -59,7 +60,7 @@ def list_options(context: typer.Context) -> dict[str, str]:
 
 def find_given(context: typer.Context) -> str:
     """Return the first option of a task, or the command, that the command line gave."""
-    for option, parameter in {**list_options(context), "": "command"}.items():
+    for option, parameter in {**list_options(context, with_aliases=False), "": "command"}.items():
         source = context.get_parameter_source(parameter)
         if source is not None and source.name == "COMMANDLINE":
             return f"--{option}" if option else "a command"

@@ -18,7 +18,7 @@ from protocol.messages.values import TaskState, TaskStatus
 from protocol.model.task import is_ended
 from protocol.security.handshake import LinkIdentity
 from schedulers.driver import Driver
-from schedulers.framework import Framework
+from schedulers.identity import Framework
 from schedulers.run.errors import NotKept, TakenOver
 from schedulers.run.job import Job
 from schedulers.run.log_follower import AgentOutput, Source, follow, write_stderr, write_stdout

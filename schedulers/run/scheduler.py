@@ -9,8 +9,7 @@ from typing import TYPE_CHECKING, Protocol
 from protocol.messages.framework import Offer
 from protocol.messages.values import TaskReason, TaskState, TaskStatus
 from protocol.model.task import is_ended
-from schedulers.driver import Driver
-from schedulers.framework import Scheduler
+from schedulers.driver import Driver, Scheduler
 from schedulers.matching import Demand, explain_shortage, match_offers, want_all
 from schedulers.run.job import Job
 

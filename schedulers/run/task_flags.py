@@ -21,6 +21,11 @@ from protocol.model.task_permissions import fault_of_isolation
 from protocol.resources import Resources, parse_resources
 from schedulers.run.errors import JobError
 
+# These equal the values that an agent uses for a check that does not set them.
+CHECK_INTERVAL_S = 10
+CHECK_TIMEOUT_S = 10
+CHECK_FAILURES = 3
+
 FORM = re.compile(r"(http|https|tcp)(?::(\d{0,5})(/.*)?)?")
 
 
@@ -146,7 +151,7 @@ def _parse_bytes(option: str, text: str) -> int:
 UNITS = {"": 1, "k": 10**3, "m": 10**6, "g": 10**9}
 RATE = re.compile(r"(\d+(?:\.\d+)?)([kmg]?)(?:bit)?", re.IGNORECASE)
 PORT = re.compile(r"(?:(\d{1,5}):)?(\d{1,5})(?:/(tcp|udp))?")
-KINDS = ("host", "own")
+KINDS = ("host", "bridge")
 
 
 def make_container(kind: str, publish: Sequence[str], receive_max: str, send_max: str) -> Container:
@@ -154,13 +159,15 @@ def make_container(kind: str, publish: Sequence[str], receive_max: str, send_max
 
     Raises: JobError.
     """
+    if kind == "own":  # The old name of "bridge".
+        kind = "bridge"
     if kind not in ("", *KINDS):
-        raise JobError(f"--network {kind!r} is none of {', '.join(KINDS)}")
-    needs_own = bool(publish or receive_max or send_max)
-    if needs_own and kind == "host":
-        raise JobError("--publish and limits need --network own")
+        raise JobError(f"invalid --network {kind!r}: use {' or '.join(KINDS)}")
+    needs_bridge = bool(publish or receive_max or send_max)
+    if needs_bridge and kind == "host":
+        raise JobError("--publish, --receive-max and --send-max need --network bridge")
     network = Network(
-        is_own=needs_own or kind == "own",
+        is_own=needs_bridge or kind == "bridge",
         published=tuple(map(_parse_port, publish)),
         receive_bits_max=_parse_rate("--receive-max", receive_max),
         send_bits_max=_parse_rate("--send-max", send_max),

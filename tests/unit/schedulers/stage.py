@@ -43,10 +43,10 @@ class Diary(Scheduler):
     def rescinded(self, driver: Driver, offers: Sequence[str]) -> None:
         self.write("rescinded", tuple(offers))
 
-    def asked_to_leave(self, driver: Driver, offers: Sequence[InverseOffer]) -> None:
+    def inverse_offers(self, driver: Driver, offers: Sequence[InverseOffer]) -> None:
         self.write("asked_to_leave", tuple(offers))
 
-    def may_stay(self, driver: Driver, offers: Sequence[str]) -> None:
+    def inverse_offers_rescinded(self, driver: Driver, offers: Sequence[str]) -> None:
         self.write("may_stay", tuple(offers))
 
     def updated(self, driver: Driver, status: TaskStatus) -> Awaitable[None] | None:
@@ -55,7 +55,7 @@ class Diary(Scheduler):
         self.write("updated", status.task_id, status.state)
         return self.storing
 
-    def operated(self, driver: Driver, status: OperationStatus) -> None:
+    def operation_updated(self, driver: Driver, status: OperationStatus) -> None:
         self.write("operated", status.operation_id, status.state)
 
     def done(self, driver: Driver, call: int) -> None:
@@ -64,13 +64,13 @@ class Diary(Scheduler):
     def refused(self, driver: Driver, call: int, reason: str, text: str) -> None:
         self.write("refused", call, reason)
 
-    def asked_back(self, driver: Driver, recalls: Sequence[Recall]) -> None:
+    def preemption_notice(self, driver: Driver, recalls: Sequence[Recall]) -> None:
         self.write("asked_back", tuple(recalls))
 
-    def viewed(self, driver: Driver, view: ClusterView) -> None:
+    def cluster_view(self, driver: Driver, view: ClusterView) -> None:
         self.write("viewed", view)
 
-    def transacted(self, driver: Driver, answer: Transacted) -> None:
+    def transaction_result(self, driver: Driver, answer: Transacted) -> None:
         self.write("transacted", answer)
 
     def disconnected(self, driver: Driver) -> None:

@@ -111,7 +111,7 @@ def test_matching_places_the_biggest_first() -> None:
         (
             (an_offer("cpus:1;mem:2GiB"), an_offer("cpus:2")),
             Demand("d", parse_resources("cpus:4")),
-            "no agent offers cpus:4 (the most is 2)",
+            "no agent offers cpus:4 (the largest offer has 2)",
         ),
         (
             (an_offer("cpus:4;mem:1MiB"), an_offer("cpus:1;mem:1GiB")),
@@ -173,4 +173,4 @@ def test_a_volume_is_one_tasks_unless_it_is_shared() -> None:
 def test_shortage_names_the_volume_that_is_not_offered() -> None:
     demand = Demand("d", parse_resources("cpus:1"), volumes=("data",))
     text = explain_shortage([Offer("o1", resources=parse_resources("cpus:8"))], demand)
-    assert text == "no agent offers volume data; `quorate volume` shows who uses it"
+    assert text == "no agent offers volume data; `quorate volume` shows which tasks use it"

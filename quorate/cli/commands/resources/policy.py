@@ -6,6 +6,7 @@ from typing import Annotated, Any
 
 import typer
 
+from protocol.support.flag_aliases import with_hidden_aliases
 from quorate.cli.options import Plan, group_of, on_cluster
 from quorate.cli.target import Target
 
@@ -16,14 +17,21 @@ app = group_of(
 Role = Annotated[str, typer.Argument(metavar="ROLE", help="Such as eng or eng/search.")]
 
 
-@app.command("set")
+OLD_FLAGS = {"--min-offer": "--least", "--preempt": "--reclaim", "--no-preempt": "--no-reclaim"}
+
+
+@app.command("set", cls=with_hidden_aliases(OLD_FLAGS))
 @on_cluster
 def set_policy(
     target: Target,
     role: Role,
     least: Annotated[
         str | None,
-        typer.Option(metavar="AMOUNTS", help="No smaller offers are made: cpus:1;mem:1GiB."),
+        typer.Option(
+            "--min-offer",
+            metavar="AMOUNTS",
+            help="Make no offers smaller than this, such as cpus:1;mem:1GiB.",
+        ),
     ] = None,
     sharers: Annotated[
         int | None,
@@ -40,7 +48,7 @@ def set_policy(
     reclaims: Annotated[
         bool | None,
         typer.Option(
-            "--reclaim/--no-reclaim",
+            "--preempt/--no-preempt",
             help="End preemptible tasks of others for it, within its share.",
         ),
     ] = None,
@@ -58,10 +66,12 @@ def set_policy(
         try:
             changed["least"] = listed_quantities(parse_quantities(least))
         except ValueError as error:
-            raise MisuseError(f"--least: {error}") from None
+            raise MisuseError(f"--min-offer: {error}") from None
     changed = {name: value for name, value in changed.items() if value is not None}
     if not changed:
-        raise typer.BadParameter("give --least, --sharers, --open, --reclaim or several of them")
+        raise typer.BadParameter(
+            "pass at least one of --min-offer, --sharers, --open and --preempt"
+        )
     _change(target, role, changed, is_plan=plan)
 
 

@@ -150,7 +150,7 @@ BUSIEST = (
     Column("AGENT", lambda v, _: v.task.status.agent_id, shrinks=True),
     Column("CPUS", lambda v, _: _cpus(v.used.cpus_milli), is_number=True),
     Column("OF", lambda v, _: amount(v.task.description.resources, "cpus"), is_number=True),
-    Column("HELD", lambda v, _: _throttled(v.used), is_number=True),
+    Column("THROTTLED", lambda v, _: _throttled(v.used), is_number=True),
     Column("MEM", lambda v, _: size(v.used.usage.memory_bytes), is_number=True),
     Column("OF", lambda v, _: amount(v.task.description.resources, "mem"), is_number=True),
     Column(

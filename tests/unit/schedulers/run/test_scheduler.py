@@ -85,7 +85,7 @@ def test_launcher_places_what_fits_and_declines_what_does_not() -> None:
     desk.offer("o2", 1)
     assert desk.paper.calls == [("accept", "o1", ("t-0", "t-1")), ("decline", ("o2",))]
     assert list(desk.launcher.waiting) == ["t-2"]
-    assert desk.launcher.explain_waiting() == "no agent offers cpus:2 (the most is 1)"
+    assert desk.launcher.explain_waiting() == "no agent offers cpus:2 (the largest offer has 1)"
 
 
 def test_launcher_has_nothing_to_explain_when_nothing_waits_for_resources() -> None:

@@ -33,7 +33,7 @@ def test_driver_passes_on_that_an_agent_shall_be_left_and_says_what_is_answered(
         asked = InverseOffer("i1-1", "a1", "host", 7, 9, ("t1",))
         stage.master.say(InverseOffers((asked,)))
         assert await stage.told("asked_to_leave") == ("asked_to_leave", (asked,))
-        number = stage.driver.answer(["i1-1"], is_leaving=False, refuse_s=2)
+        number = stage.driver.answer_inverse_offers(["i1-1"], is_leaving=False, refuse_s=2)
         said = await stage.master.hear(AnswerInverse)
         assert said == AnswerInverse(number, ("i1-1",), False, 2_000_000_000)
         assert await stage.told("done") == ("done", number)
@@ -46,7 +46,7 @@ def test_driver_passes_on_that_an_agent_shall_be_left_and_says_what_is_answered(
 def test_driver_does_not_repeat_an_answer_that_ended_with_its_link() -> None:
     async def act(stage: Stage) -> None:
         stage.master.deaf_to |= {AnswerInverse}
-        stage.driver.answer(["i1-1"], is_leaving=True)
+        stage.driver.answer_inverse_offers(["i1-1"], is_leaving=True)
         await stage.master.hear(AnswerInverse)
         stage.master.cut()
         await stage.master.hear(Subscribe, 2)
