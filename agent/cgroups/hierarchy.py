@@ -135,6 +135,9 @@ class Hierarchy(Protocol):
     def explain_disk(self, wishes: Wishes) -> str:
         """Return why what is wished of the disk cannot be had; empty when it can."""
 
+    def protects_memory(self) -> bool:
+        """Return whether the kernel reclaims memory above a task's request before other memory."""
+
     def create(self, container: str, limits: Limits) -> None:
         """Make the container's groups, with what is to hold before anybody enters.
 

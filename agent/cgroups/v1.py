@@ -15,6 +15,7 @@ if TYPE_CHECKING:
     from agent.cgroups.stats import Meter
 
 TREE_TRIES_MAX = 5
+TRIAL_SOFT_LIMIT_BYTES = 1 << 50  # a multiple of every page size, and above any host's memory
 
 
 class HierarchyV1:
@@ -53,6 +54,20 @@ class HierarchyV1:
 
     def explain_disk(self, wishes: Wishes) -> str:
         return explain_disk(self._files, self._directories.get("blkio", ""), wishes)
+
+    def protects_memory(self) -> bool:
+        directory = self._directories.get("memory")
+        if directory is None:
+            return True  # the missing controller is reported already
+        # Some kernels accept a soft limit and ignore it, so read the value back.
+        path = f"{directory}/memory.soft_limit_in_bytes"
+        try:
+            self._files.write(path, str(TRIAL_SOFT_LIMIT_BYTES))
+            stored = self._files.read(path)
+            self._files.write(path, "-1")
+        except OSError:
+            return False
+        return stored.strip() == str(TRIAL_SOFT_LIMIT_BYTES)
 
     def create(self, container: str, limits: Limits) -> None:
         absent = self._absent(limits.wishes)

@@ -61,6 +61,9 @@ class HierarchyV2:
         directory = self._directory if "io" in self.controllers else ""
         return explain_disk(self._files, directory, wishes)
 
+    def protects_memory(self) -> bool:
+        return True
+
     def create(self, container: str, limits: Limits) -> None:
         directory = f"{self._directory}/{container}"
         self._files.make(directory)

@@ -118,7 +118,9 @@ def test_task_may_use_more_than_is_set_aside_up_to_its_limits(cluster: Cluster) 
     if is_limited(cluster):
         launch = int(task["launch"])
         assert read_limit(cluster, launch, "memory", "memory.limit_in_bytes") == 300 * MIB
-        assert read_limit(cluster, launch, "memory", "memory.soft_limit_in_bytes") == 64 * MIB
+        soft_limit = read_limit(cluster, launch, "memory", "memory.soft_limit_in_bytes")
+        is_reported = "memory.soft_limit_in_bytes" in cluster.embedded.agents[0].log.read_text()
+        assert (soft_limit == 64 * MIB) != is_reported
         assert read_limit(cluster, launch, "cpu", "cpu.cfs_quota_us") == 80_000
     refused = cluster.quorate("run", "--mem", "64MiB", "--mem-limit", "32MiB", "--", "true")
     assert refused.returncode != 0
