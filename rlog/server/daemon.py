@@ -38,7 +38,7 @@ Serve = Callable[[], Awaitable[None]]
 def run_member(command: str, config: MemberConfig, serve: Serve) -> None:
     """Run the member until it stops. An error prints one line to stderr and exits with status 1."""
     for warning in config.warnings():
-        log.warning("unlikely setting", warning=warning)
+        log.warning("questionable setting", warning=warning)
     keep_memory()
     keep_looks_short()
     try:
@@ -76,7 +76,7 @@ def _log_large_file(directory: str) -> None:
     with contextlib.suppress(OSError):
         size = os.stat(os.path.join(directory, DATA)).st_blocks * 512
         if size >= LARGE_FILE_BYTES:
-            log.info("reading all of the data file first", directory=directory, bytes=size)
+            log.info("verifying the data file", directory=directory, bytes=size)
 
 
 async def _await(serve: Serve) -> None:
@@ -108,7 +108,7 @@ async def serve_until_stopped(
         await member.start()
         log.info(f"{noun} started", name=config.name, voters=",".join(config.voters))
         reason = await stopped
-        log.info(f"{noun} stops", reason=reason, is_leader=member.is_leading)
+        log.info(f"{noun} stopping", reason=reason, is_leader=member.is_leading)
     finally:
         await member.stop()
         if exporter is not None:

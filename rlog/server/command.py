@@ -1,0 +1,114 @@
+"""The command line that `quorate master` and `quorate rlog` share."""
+
+from collections.abc import Callable, Mapping, Sequence
+from typing import Annotated, Any, TypeVar
+
+import typer
+from prometheus_client import CollectorRegistry
+
+from observability.logs import configure
+from protocol.support import flags
+from protocol.support.fd_limit import raise_descriptor_limit
+from protocol.support.settings import ConfigError
+from protocol.transport.reconnecting_client import parse_address
+from rlog.server.config import MemberConfig
+from rlog.server.daemon import Exporter, exit_with_error, run_member, serve_until_stopped
+from rlog.server.serving import ServedMember
+
+Config = TypeVar("Config", bound=MemberConfig)
+
+
+def member_command(
+    command: str,
+    description: str,
+    defaults: Config,
+    load_config: Callable[[str, Mapping[str, object], Sequence[str]], Config],
+    build: Callable[[Config, CollectorRegistry], ServedMember[Any]],
+) -> typer.Typer:
+    """Return the command that starts one member of a replicated log.
+
+    `build` makes the member and registers its metrics. It raises ValueError for a bad setting.
+    """
+    noun = defaults.NOUN
+    app = typer.Typer(
+        add_completion=False,
+        pretty_exceptions_enable=False,
+        context_settings={"help_option_names": ["-h", "--help"]},
+    )
+
+    # An empty flag leaves the setting to the configuration file, so the help names the default.
+    def option(metavar: str, text: str, default: str = "") -> Any:
+        return typer.Option(metavar=metavar, help=text, show_default=default or False)
+
+    @app.command(help=description)
+    def run(
+        *,
+        listen: Annotated[
+            str, option("ADDRESS", "The host:port to listen on.", defaults.listen)
+        ] = "",
+        advertise: Annotated[
+            str,
+            option("ADDRESS", f"The host:port at which peers reach this {noun}.", "as --listen"),
+        ] = "",
+        peers: Annotated[
+            str,
+            option(
+                "LIST",
+                f"Comma-separated host:port of all initial {noun}s, including this one.",
+                f"a single {noun}",
+            ),
+        ] = "",
+        join: Annotated[
+            str,
+            option(
+                "LIST",
+                f"Comma-separated host:port of the {noun}s of an existing cluster. "
+                f"This {noun} waits until `quorate masters add` adds it.",
+            ),
+        ] = "",
+        data_dir: Annotated[
+            str, option("DIR", "The directory that stores the log.", defaults.data_dir)
+        ] = "",
+        cluster: Annotated[
+            str,
+            option(
+                "NAME", "The cluster's name. Peers with another name are refused.", defaults.cluster
+            ),
+        ] = "",
+        credentials: flags.Credentials = "",
+        principal: flags.Principal = "",
+        insecure: flags.Insecure = False,
+        repair: flags.Repair = "",
+        metrics: flags.Metrics = "",
+        log_format: flags.LogFormat = "",
+        config: flags.ConfigFile = "",
+        settings: flags.Settings = None,
+    ) -> None:
+        arguments = locals()
+        given = {key: arguments[key] for key in defaults.__struct_fields__ if arguments.get(key)}
+        try:
+            chosen = load_config(config, given, settings or ())
+            configure(chosen.log_format, chosen.log_level)
+            raise_descriptor_limit()
+        except ConfigError as error:
+            exit_with_error(command, str(error), 2)
+        run_member(command, chosen, lambda: _serve(chosen, build))
+
+    return app
+
+
+async def _serve(
+    config: Config, build: Callable[[Config, CollectorRegistry], ServedMember[Any]]
+) -> None:
+    registry = CollectorRegistry()
+    try:
+        member = build(config, registry)
+    except ValueError as error:
+        raise ConfigError(str(error)) from None
+
+    async def export() -> Exporter:
+        from observability.metrics.exporter import serve  # slow to import, and often not needed
+
+        return await serve(*parse_address(config.metrics), registry)
+
+    await serve_until_stopped(member, config, export if config.metrics else None)
