@@ -1,1 +1,1 @@
-"""What operators and planners see: metrics, logs, dashboards and alert rules."""
+"""Metrics, logs, Grafana dashboards and Prometheus alert rules."""

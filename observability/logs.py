@@ -1,4 +1,4 @@
-"""Structured logs of a daemon: one line per event, for people (console) or machines (json)."""
+"""Structured, rate-limited logging for daemons, as console text or as JSON lines."""
 
 from __future__ import annotations
 
@@ -10,51 +10,51 @@ from dataclasses import dataclass
 
 import structlog
 
-AT_ONCE_MAX = 1000  # lines of one sentence: all tasks of a big machine end together
-A_SECOND = 10  # then: a day of it takes some hundred megabytes
-SENTENCES_MAX = 1000  # ours are constant; those of foreign libraries may be anything
+BURST_MAX = 1000  # Lines with the same message. All tasks of a large host may end together.
+LINES_PER_S = 10  # Sustained rate per message. A day at this rate takes a few hundred megabytes.
+MESSAGES_MAX = 1000  # Bounds the limiter's memory, because libraries may log arbitrary messages.
 
 
 @dataclass(slots=True)
-class _Sentence:
+class _Bucket:
     stamp_s: float
-    free: float = AT_ONCE_MAX
+    free: float = BURST_MAX
     left_out: int = 0
 
 
-class Dam:
-    """Counts the lines of each sentence; the next that is logged says how many were not."""
+class RateLimiter:
+    """A token bucket for each log message. The next logged line reports the number dropped."""
 
     def __init__(self, clock_s: Callable[[], float] = time.monotonic) -> None:
         self._clock_s = clock_s
-        self._sentences: dict[str, _Sentence] = {}
+        self._buckets: dict[str, _Bucket] = {}
 
     def admit(self, text: str) -> int | None:
-        """Return how many lines were left out before this one; None: so is this one."""
+        """Return the number of lines dropped before this one, or None to drop this one too."""
         now_s = self._clock_s()
-        if text not in self._sentences and len(self._sentences) >= SENTENCES_MAX:
-            self._sentences.clear()
-        said = self._sentences.setdefault(text, _Sentence(now_s))
-        said.free = min(AT_ONCE_MAX, said.free + (now_s - said.stamp_s) * A_SECOND)
-        said.stamp_s = now_s
-        if said.free < 1:
-            said.left_out += 1
+        if text not in self._buckets and len(self._buckets) >= MESSAGES_MAX:
+            self._buckets.clear()
+        bucket = self._buckets.setdefault(text, _Bucket(now_s))
+        bucket.free = min(BURST_MAX, bucket.free + (now_s - bucket.stamp_s) * LINES_PER_S)
+        bucket.stamp_s = now_s
+        if bucket.free < 1:
+            bucket.left_out += 1
             return None
-        said.free -= 1
-        left_out, said.left_out = said.left_out, 0
+        bucket.free -= 1
+        left_out, bucket.left_out = bucket.left_out, 0
         return left_out
 
     def process(
         self, logger: object, method: str, line: structlog.typing.EventDict
     ) -> structlog.typing.EventDict:
-        """Be a processor of structlog."""
+        """Apply the limit as a structlog processor."""
         left_out = self.admit(str(line["event"]))
         if left_out is None:
             raise structlog.DropEvent
         return {**line, "left_out": left_out} if left_out else line
 
     def filter(self, record: logging.LogRecord) -> bool:
-        """Be a filter of the standard library's loggers."""
+        """Apply the limit as a filter of the standard library's logging."""
         return self.admit(str(record.msg)) is not None
 
 
@@ -62,9 +62,9 @@ FORMATS = ("console", "json")
 
 
 def configure(log_format: str, level: str = "info") -> None:
-    """Send every log line to stderr as `console` or `json`; foreign libraries' warnings included.
+    """Send all log lines, including the warnings of libraries, to stderr as `console` or `json`.
 
-    Raises: ValueError when the format or the level is not one that exists.
+    Raises: ValueError if the format or the level is unknown.
     """
     if log_format not in FORMATS:
         raise ValueError(f"log format {log_format!r} is not one of {', '.join(FORMATS)}")
@@ -77,7 +77,7 @@ def configure(log_format: str, level: str = "info") -> None:
         else structlog.dev.ConsoleRenderer(
             colors=sys.stderr.isatty(),
             pad_event_to=38,
-            # The default prints local variables, secrets among them.
+            # The default formatter prints local variables, which may hold secrets.
             exception_formatter=structlog.dev.plain_traceback,
         )
     )
@@ -87,9 +87,9 @@ def configure(log_format: str, level: str = "info") -> None:
         structlog.processors.StackInfoRenderer(),
         *([structlog.processors.format_exc_info] if log_format == "json" else []),
     ]
-    dam = Dam()
+    limiter = RateLimiter()
     structlog.configure(
-        processors=[dam.process, *shared, renderer],
+        processors=[limiter.process, *shared, renderer],
         wrapper_class=structlog.make_filtering_bound_logger(number),
         logger_factory=structlog.PrintLoggerFactory(sys.stderr),
         cache_logger_on_first_use=True,
@@ -101,5 +101,5 @@ def configure(log_format: str, level: str = "info") -> None:
             processors=[structlog.stdlib.ProcessorFormatter.remove_processors_meta, renderer],
         )
     )
-    foreign.addFilter(dam)
+    foreign.addFilter(limiter)
     logging.basicConfig(handlers=[foreign], level=logging.WARNING, force=True)

@@ -1,4 +1,4 @@
-# Alert rules. Each names what is wrong and what to look at first; docs/operations.md has the longer answers.
+# Alert rules. Each names the problem and the first thing to check. See docs/operations/monitoring.md.
 groups:
   - name: quorate
     rules:
@@ -7,21 +7,21 @@ groups:
         for: 15s
         labels: {severity: page}
         annotations:
-          summary: No master leads
-          description: Nothing can be launched or killed; tasks run on. A majority of masters must reach each other; see `quorate masters`.
+          summary: The cluster has no leader
+          description: Tasks keep running, but none can be launched or killed. A quorum of masters must reach each other. See `quorate masters`.
       - alert: QuorateTwoLeaders
         expr: sum(quorate_log_is_leader) > 1
         for: 30s
         labels: {severity: page}
         annotations:
-          summary: Two masters believe that they lead
-          description: One of them is cut off and will step down. If it lasts, two clusters may share one scrape job.
+          summary: Two masters report that they are the leader
+          description: One of them is partitioned and will step down. If it lasts, two clusters may share one scrape job.
       - alert: QuorateMasterDown
         expr: up{job="quorate-master"} == 0
         for: 1m
         labels: {severity: warn}
         annotations:
-          summary: Master {{ $labels.instance }} does not answer
+          summary: Master {{ $labels.instance }} does not respond
           description: The cluster survives as long as a majority is up. Restart it with its data directory.
       - alert: QuorateLeaderFlapping
         expr: max(increase(quorate_log_leader_changes_total[10m])) > 3
@@ -56,13 +56,13 @@ groups:
         labels: {severity: page}
         annotations:
           summary: More than a fifth of the agents are unreachable
-          description: This looks like the network or the masters rather than machines. Do not remove agents before it is understood.
+          description: The cause is probably the network or the masters. Do not remove agents before you know the cause.
       - alert: QuorateAgentsHeld
         expr: max(quorate_agents_held) > 0
         labels: {severity: page}
         annotations:
-          summary: "{{ $value }} agents fell silent at once, and are not given up"
-          description: This looks like the network, the power or the masters. Frameworks do not replace what ran there. If the machines are dead, `quorate agent release`.
+          summary: "{{ $value }} agents stopped responding at once and are held by the mass-failure guard"
+          description: The cause is probably the network, the power supply or the masters. Frameworks do not replace the tasks of these agents. If the hosts are down, run `quorate agent release`.
       - alert: QuorateUnfairShares
         expr: >
           max(max by (role) (quorate_role_dominant_share) / max by (role) (quorate_role_weight))
@@ -72,11 +72,11 @@ groups:
         labels: {severity: warn}
         annotations:
           summary: Roles' weighted shares differ by more than a factor of 3 for half an hour
-          description: A role holds resources with long tasks, or another declines what it is offered. See `quorate roles`.
+          description: A role holds resources with long tasks, or another declines its offers. See `quorate roles`.
       - alert: QuorateCapacityShort
         expr: max by (resource) (quorate_resources_allocated) > 0.9 * max by (resource) (quorate_resources_capacity)
         for: 15m
         labels: {severity: warn}
         annotations:
           summary: Over 90 % of all {{ $labels.resource }} is allocated
-          description: Compare with what is used; large tasks may not fit anywhere any more.
+          description: Compare with actual usage. Large tasks may not fit anywhere any more.

@@ -13,10 +13,10 @@ Json = dict[str, object]
 
 @dataclass(frozen=True, slots=True)
 class Panel:
-    """One graph: what it answers, its unit in Grafana's words, and (expression, legend) pairs."""
+    """One graph, with its Grafana unit and its (expression, legend) pairs."""
 
     title: str
-    answers: str
+    description: str
     unit: str
     queries: tuple[tuple[str, str], ...]
 
@@ -31,13 +31,13 @@ def capacity_panel(title: str, resource: str, unit: str) -> Panel:
     match = f'{{resource="{resource}"}}'
     return Panel(
         title,
-        f"How much {resource} there is, is lent, is held and is really used.",
+        f"Capacity, offers, allocation and actual usage of {resource}.",
         unit,
         (
             (f"max(quorate_resources_capacity{match})", "capacity"),
             (f"max(quorate_resources_allocated{match})", "allocated"),
             (f"max(quorate_resources_offered{match})", "offered"),
-            (f"max(quorate_resources_borrowed{match})", "borrowed"),
+            (f"max(quorate_resources_borrowed{match})", "revocable"),
             (f"sum(quorate_resources_used{match})", "used"),
         ),
     )
@@ -50,7 +50,7 @@ CAPACITY = Row(
         capacity_panel("Memory", "mem", "bytes"),
         Panel(
             "Tasks",
-            "What the tasks are doing.",
+            "Tasks by state.",
             "none",
             (("max by (state) (quorate_tasks)", "{{state}}"),),
         ),
@@ -61,7 +61,7 @@ FAIRNESS = Row(
     (
         Panel(
             "Dominant share over weight",
-            "Equal lines are a fair cluster; the lowest is served next.",
+            "Equal lines mean fair shares. The lowest role gets the next offer.",
             "percentunit",
             (
                 (
@@ -73,7 +73,7 @@ FAIRNESS = Row(
         ),
         Panel(
             "CPU used of allocated, by role",
-            "Low lines hold more than they need.",
+            "A low ratio means that more is allocated than used.",
             "percentunit",
             (
                 (
@@ -85,7 +85,7 @@ FAIRNESS = Row(
         ),
         Panel(
             "Memory used of allocated, by framework",
-            "Low lines hold more than they need.",
+            "A low ratio means that more is allocated than used.",
             "percentunit",
             (
                 (
@@ -102,22 +102,22 @@ OFFERS = Row(
     (
         Panel(
             "Offers",
-            "Made, and how they ended.",
+            "Offers per second, by outcome.",
             "ops",
             (("sum by (outcome) (rate(quorate_offers_total[1m]))", "{{outcome}}"),),
         ),
         Panel(
             "Agents",
-            "Which agents are in contact.",
+            "Agents by connection state.",
             "none",
             (
                 ("max by (state) (quorate_agents)", "{{state}}"),
-                ("max(quorate_agents_held)", "silent and held"),
+                ("max(quorate_agents_held)", "held by the mass-failure guard"),
             ),
         ),
         Panel(
             "Frameworks",
-            "Which frameworks are in contact.",
+            "Frameworks by connection state.",
             "none",
             (("max by (state) (quorate_frameworks)", "{{state}}"),),
         ),
@@ -128,7 +128,7 @@ LOG = Row(
     (
         Panel(
             "Commit latency",
-            "From append to majority on disk.",
+            "Time from an append until a quorum has synced it.",
             "s",
             (
                 (
@@ -145,7 +145,7 @@ LOG = Row(
         ),
         Panel(
             "Fsync latency",
-            "How long each master's disk takes, 99 %.",
+            "99th percentile of each master's fsync time.",
             "s",
             (
                 (
@@ -168,7 +168,7 @@ AGENTS = Row(
     (
         Panel(
             "Throttled time",
-            "CPU time that containers were refused by their quota.",
+            "Time that containers were throttled by their CPU quota.",
             "percentunit",
             (
                 (
@@ -179,13 +179,13 @@ AGENTS = Row(
         ),
         Panel(
             "Container memory",
-            "What containers hold on each agent.",
+            "Memory used by the containers of each agent.",
             "bytes",
             (("topk(10, quorate_agent_memory_bytes)", "{{instance}}"),),
         ),
         Panel(
             "Launch latency",
-            "From the master's order to a running task, 99 %.",
+            "99th percentile of the time from a launch request to a running task.",
             "s",
             (
                 (
@@ -201,7 +201,7 @@ ROWS = (CAPACITY, FAIRNESS, OFFERS, LOG, AGENTS)
 
 
 def expressions() -> Iterator[str]:
-    """Every query of the dashboard."""
+    """Yield every PromQL query of the dashboard."""
     for row in ROWS:
         for panel in row.panels:
             for expression, _ in panel.queries:
@@ -209,14 +209,14 @@ def expressions() -> Iterator[str]:
 
 
 def cluster_dashboard() -> Json:
-    """The dashboard in Grafana's schema 39."""
+    """Return the dashboard in Grafana's JSON schema, version 39."""
     panels: list[Json] = []
     top = 0
     for row in ROWS:
         grid: Json = {"h": 1, "w": 24, "x": 0, "y": top}
         panels.append({"type": "row", "title": row.title, "gridPos": grid, "id": len(panels) + 1})
-        for place, panel in enumerate(row.panels):
-            panels.append(_panel_json(panel, place, top + 1, len(panels) + 1))
+        for index, panel in enumerate(row.panels):
+            panels.append(_panel_json(panel, index, top + 1, len(panels) + 1))
         top += 1 + PANEL_HEIGHT * -(-len(row.panels) // ROW_PANELS)
     return {
         "title": "Quorate cluster",
@@ -230,18 +230,18 @@ def cluster_dashboard() -> Json:
     }
 
 
-def _panel_json(panel: Panel, place: int, top: int, number: int) -> Json:
+def _panel_json(panel: Panel, index: int, top: int, number: int) -> Json:
     return {
         "type": "timeseries",
         "id": number,
         "title": panel.title,
-        "description": panel.answers,
+        "description": panel.description,
         "datasource": {"type": "prometheus", "uid": "${source}"},
         "gridPos": {
             "h": PANEL_HEIGHT,
             "w": PANEL_WIDTH,
-            "x": PANEL_WIDTH * (place % ROW_PANELS),
-            "y": top + PANEL_HEIGHT * (place // ROW_PANELS),
+            "x": PANEL_WIDTH * (index % ROW_PANELS),
+            "y": top + PANEL_HEIGHT * (index // ROW_PANELS),
         },
         "fieldConfig": {"defaults": {"unit": panel.unit, "min": 0}, "overrides": []},
         "targets": [

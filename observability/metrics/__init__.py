@@ -1,0 +1,1 @@
+"""Prometheus metrics of the daemons, and the endpoint that serves them."""

@@ -1,4 +1,4 @@
-"""Metrics of an agent: launches, tasks, and what its containers use together."""
+"""Metrics of an agent: launches, tasks and the total resource usage of its containers."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ from protocol.messages.values import ContainerUsage
 
 
 class AgentMetrics(LoopMetrics):
-    """Hears an agent's probe and the probe of its local log."""
+    """Implements the metrics hooks of an agent and of its checkpoint log."""
 
     def __init__(self, registry: CollectorRegistry) -> None:
         super().__init__(registry, "quorate_agent_checkpoint")
         self._launch = Histogram(
             "quorate_agent_launch_seconds",
-            "From accepting a launch to a running container, fetching included.",
+            "Time from accepting a launch to a running container, including fetches.",
             buckets=(*LATENCY_BUCKETS_S, 15, 60, 300),
             registry=registry,
         )
@@ -27,7 +27,7 @@ class AgentMetrics(LoopMetrics):
             "quorate_agent_launches", "Launches by outcome.", ["outcome"], registry=registry
         )
         self._fetch = Histogram(
-            "quorate_agent_fetch_seconds", "Fetching the URIs of one task.", registry=registry
+            "quorate_agent_fetch_seconds", "Time to fetch the URIs of one task.", registry=registry
         )
         self._ended = Counter(
             "quorate_agent_tasks_ended",
@@ -37,18 +37,23 @@ class AgentMetrics(LoopMetrics):
         )
         self._checks_lost = Counter(
             "quorate_agent_checks_lost",
-            "Checks that could not ask their task, for want of something of the machine.",
+            "Health checks that could not run because the host lacked a resource.",
             registry=registry,
         )
         self._tasks = Gauge(
-            "quorate_agent_tasks", "Tasks the agent remembers.", ["state"], registry=registry
+            "quorate_agent_tasks",
+            "Live tasks, and ended tasks with an unacknowledged status.",
+            ["state"],
+            registry=registry,
         )
         self._statuses = Counter(
-            "quorate_agent_statuses_sent", "Statuses sent, repetitions too.", registry=registry
+            "quorate_agent_statuses_sent",
+            "Status updates sent, including retries.",
+            registry=registry,
         )
         self._epoch = Gauge(
             "quorate_agent_registered_epoch",
-            "Epoch of the master that knows this agent; 0 without one.",
+            "Epoch of the leader that registered this agent, or 0 if it is unregistered.",
             registry=registry,
         )
         self._sandboxes = Counter(
@@ -56,34 +61,35 @@ class AgentMetrics(LoopMetrics):
             "Sandboxes of ended tasks removed.",
             registry=registry,
         )
-        self._count_borrowers(registry)
-        self._measure_usage(registry)
+        self._register_revocable(registry)
+        self._register_usage(registry)
         self._before: dict[tuple[str, str], ContainerUsage] | None = None
 
-    def _count_borrowers(self, registry: CollectorRegistry) -> None:
-        """What becomes of revocable tasks."""
+    def _register_revocable(self, registry: CollectorRegistry) -> None:
+        """Register the metrics of revocable tasks."""
         self._held = Gauge(
             "quorate_agent_borrowers_share",
-            "Part of their cpus that revocable tasks may use; less while others suffer.",
+            "Fraction of their CPUs that revocable tasks may use. It drops on interference.",
             registry=registry,
         )
         self._held.set(1)
         self._borrowers_ended = Counter(
             "quorate_agent_borrowers_ended",
-            "Revocable tasks ended by the agent because others suffered.",
+            "Revocable tasks killed because they interfered with other tasks.",
             registry=registry,
         )
 
-    def _measure_usage(self, registry: CollectorRegistry) -> None:
-        """What containers use, all together."""
-        self._held_now = {
+    def _register_usage(self, registry: CollectorRegistry) -> None:
+        """Register the metrics of total container usage."""
+        self._usage_gauges = {
             field: Gauge(f"quorate_agent_{name}", text, registry=registry)
             for field, (name, text) in GAUGES.items()
         }
         self._used = {
             field: (Counter(f"quorate_agent_{name}", text, registry=registry), unit)
             for field, (name, unit, text) in COUNTERS.items()
-            if field not in ("received_bytes", "sent_bytes")  # of these more is told, by way
+            # exported below, with a direction label
+            if field not in ("received_bytes", "sent_bytes")
         }
         self._pids = Gauge(
             "quorate_agent_pids", "Processes and threads in containers.", registry=registry
@@ -95,14 +101,14 @@ class AgentMetrics(LoopMetrics):
         for noun in ("bytes", "packets", "errors", "drops"):
             counter = Counter(
                 f"quorate_agent_network_{noun}",
-                f"Of containers with networks of their own: {noun}, by way.",
+                f"Network {noun} of containers in bridge mode, by direction.",
                 ["way"],
                 registry=registry,
             )
-            told = noun in ("bytes", "packets")
+            is_volume = noun in ("bytes", "packets")
             self._network |= {
-                f"received_{noun}" if told else f"receive_{noun}": (counter, "received"),
-                f"sent_{noun}" if told else f"send_{noun}": (counter, "sent"),
+                f"received_{noun}" if is_volume else f"receive_{noun}": (counter, "received"),
+                f"sent_{noun}" if is_volume else f"send_{noun}": (counter, "sent"),
             }
 
     def container_started(self, elapsed_s: float) -> None:
@@ -142,9 +148,10 @@ class AgentMetrics(LoopMetrics):
         self._borrowers_ended.inc()
 
     def usage(self, frameworks: Sequence[FrameworkUsage]) -> None:
-        """Count what was used since the last sample.
+        """Add the usage since the previous sample to the counters.
 
-        In the first one are containers that ran before this agent: counting begins there.
+        The first sample is only a baseline, because it includes usage from before this agent
+        started.
         """
         now: dict[tuple[str, str], ContainerUsage] = {}
         for row in frameworks:
@@ -159,7 +166,7 @@ class AgentMetrics(LoopMetrics):
                 growth = getattr(row.usage, name) - getattr(before, name)
                 counter.labels(way).inc(max(0, growth))
         self._before = now
-        for field, gauge in self._held_now.items():
+        for field, gauge in self._usage_gauges.items():
             gauge.set(sum(getattr(each, field) for each in now.values()))
         self._pids.set(sum(row.usage.pids for row in frameworks))
         self._containers.set(sum(row.containers for row in frameworks))

@@ -1,4 +1,4 @@
-"""Cluster state as gauges: read once per scrape from a view that the daemon hands in."""
+"""Cluster state as gauges, read from the master once per scrape."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from prometheus_client.registry import Collector
 
 from observability.metrics.labels import LabelSet
 
-BYTE_SCALARS = ("mem", "disk")  # whole bytes; every other scalar counts thousandths
+BYTE_SCALARS = ("mem", "disk")  # counted in bytes; every other scalar is counted in thousandths
 ROLES_MAX = 100
 FRAMEWORKS_MAX = 200
 
@@ -20,19 +20,19 @@ Amounts = Mapping[str, int]
 
 @dataclass(frozen=True, slots=True)
 class Share:
-    """What one role holds; `share_millionths` is its dominant share before weighting."""
+    """One role's allocation. `share_millionths` is its dominant share before weighting."""
 
     role: str
     weight_milli: int
     share_millionths: int
     allocated: Amounts
-    wanted: Amounts = field(default_factory=dict)  # asked for and not offered
+    wanted: Amounts = field(default_factory=dict)  # requested, and not covered by an offer
     wanted_tasks: int = 0
 
 
 @dataclass(frozen=True, slots=True)
-class Holding:
-    """What the frameworks of one name hold."""
+class FrameworkAllocation:
+    """The resources allocated to one framework."""
 
     framework: str
     allocated: Amounts
@@ -40,7 +40,7 @@ class Holding:
 
 @dataclass(frozen=True, slots=True)
 class ClusterTotals:
-    """A leader's picture of the cluster; amounts as in protocol.resources."""
+    """The leader's totals for the cluster. Amounts use the units of `protocol.resources`."""
 
     capacity: Amounts = field(default_factory=dict)
     offered: Amounts = field(default_factory=dict)
@@ -53,7 +53,7 @@ class ClusterTotals:
     frameworks: Mapping[str, int] = field(default_factory=dict)
     volumes: Mapping[str, int] = field(default_factory=dict)
     shares: tuple[Share, ...] = ()
-    holdings: tuple[Holding, ...] = ()
+    allocations: tuple[FrameworkAllocation, ...] = ()
     offers_outstanding: int = 0
     offers_taken: int = 0
     tasks_asked_back: int = 0
@@ -63,12 +63,12 @@ class ClusterTotals:
 
 
 def amount_in_units(name: str, amount: int) -> float:
-    """Cores, bytes or whole units, as Prometheus wants them."""
+    """Convert an amount to Prometheus base units: cores, bytes or whole items."""
     return float(amount) if name in BYTE_SCALARS else amount / 1000
 
 
 class ClusterCollector(Collector):
-    """Serves `ClusterTotals` as gauges; nothing while this master does not lead."""
+    """Exports `ClusterTotals` as gauges while this master is the leader."""
 
     def __init__(self, totals: Callable[[], ClusterTotals | None]) -> None:
         self._totals = totals
@@ -81,7 +81,7 @@ class ClusterCollector(Collector):
             return
         yield from self._resources(totals)
         for name, text, counts in (
-            ("quorate_tasks", "Tasks the masters remember, by state.", totals.tasks),
+            ("quorate_tasks", "Tasks known to the masters, by state.", totals.tasks),
             ("quorate_agents", "Agents by state.", totals.agents),
             ("quorate_frameworks", "Frameworks by state.", totals.frameworks),
             ("quorate_volumes", "Volumes by state.", totals.volumes),
@@ -94,52 +94,54 @@ class ClusterCollector(Collector):
         yield from self._fairness(totals.shares)
         yield amounts_by_label(
             "quorate_framework_allocated",
-            "Resources held by frameworks of one name.",
+            "Resources allocated to the frameworks with this name.",
             "framework",
-            ((self._frameworks.label(h.framework), h.allocated) for h in totals.holdings),
+            ((self._frameworks.label(h.framework), h.allocated) for h in totals.allocations),
         )
 
     def _counts(self, totals: ClusterTotals) -> Iterator[Metric]:
         yield GaugeMetricFamily(
             "quorate_offers_outstanding",
-            "Offers that nobody answered yet.",
+            "Offers that are neither accepted nor declined yet.",
             value=totals.offers_outstanding,
         )
         yield CounterMetricFamily(
             "quorate_offers_taken",
-            "Offers that were shared, and accepted by another framework first.",
+            "Shared offers that another framework accepted first.",
             value=totals.offers_taken,
         )
         transactions = CounterMetricFamily(
-            "quorate_transactions", "Placements of transactions in open roles.", labels=["outcome"]
+            "quorate_transactions",
+            "Placements requested by transactions, by outcome.",
+            labels=["outcome"],
         )
         for outcome, count in totals.placements.items():
             transactions.add_metric([outcome], count)
         yield transactions
         yield GaugeMetricFamily(
             "quorate_tasks_asked_back",
-            "Tasks that are to end: preemptible ones, and what was lent and is wanted back.",
+            "Preemptible and revocable tasks that have received a preemption notice.",
             value=totals.tasks_asked_back,
         )
         yield GaugeMetricFamily(
             "quorate_frameworks_backed_off",
-            "Frameworks that are offered nothing for a while, as they used nothing of it.",
+            "Frameworks that get no offers for a while because they kept declining.",
             value=totals.frameworks_backed_off,
         )
         yield GaugeMetricFamily(
             "quorate_agents_held",
-            "Silent agents that are not given up because too many fell silent at once.",
+            "Unresponsive agents that the mass-failure guard has not marked unreachable.",
             value=totals.agents_held,
         )
 
     def _resources(self, totals: ClusterTotals) -> Iterator[Metric]:
         for kind, text, amounts in (
-            ("capacity", "Resources of all agents in contact.", totals.capacity),
-            ("offered", "Resources lent in offers that nobody answered yet.", totals.offered),
-            ("allocated", "Resources held by tasks.", totals.allocated),
-            ("reserved", "Resources kept for roles, in use or not.", totals.reserved),
-            ("borrowed", "Resources held by revocable tasks, beside all others.", totals.borrowed),
-            ("slack", "Resources that tasks hold and do not use, as estimated.", totals.slack),
+            ("capacity", "Resources of all reachable agents.", totals.capacity),
+            ("offered", "Resources in outstanding offers.", totals.offered),
+            ("allocated", "Resources allocated to tasks.", totals.allocated),
+            ("reserved", "Resources reserved for roles, in use or not.", totals.reserved),
+            ("borrowed", "Resources allocated to revocable tasks.", totals.borrowed),
+            ("slack", "Estimate of the resources that are allocated but unused.", totals.slack),
         ):
             family = GaugeMetricFamily(f"quorate_resources_{kind}", text, labels=["resource"])
             for name, amount in amounts.items():
@@ -147,7 +149,7 @@ class ClusterCollector(Collector):
             yield family
 
     def _fairness(self, shares: Iterable[Share]) -> Iterator[Metric]:
-        weights = GaugeMetricFamily("quorate_role_weight", "Fair-share factor.", labels=["role"])
+        weights = GaugeMetricFamily("quorate_role_weight", "Fair-share weight.", labels=["role"])
         dominant = GaugeMetricFamily(
             "quorate_role_dominant_share",
             "Largest fraction of any resource that the role holds.",
@@ -174,7 +176,7 @@ class ClusterCollector(Collector):
         )
         yield amounts_by_label(
             "quorate_role_allocated",
-            "Resources held by a role's tasks.",
+            "Resources allocated to a role's tasks.",
             "role",
             ((self._roles.label(share.role), share.allocated) for share in rows),
         )
@@ -183,7 +185,7 @@ class ClusterCollector(Collector):
 def amounts_by_label(
     name: str, text: str, label: str, rows: Iterable[tuple[str, Amounts]]
 ) -> GaugeMetricFamily:
-    """One gauge per (label value, resource); rows of one value are summed."""
+    """Return one gauge sample per label value and resource, summing rows with the same value."""
     sums: dict[tuple[str, str], float] = {}
     for value, amounts in rows:
         for resource, amount in amounts.items():

@@ -1,6 +1,7 @@
-"""Metrics of what happens thousands of times a second: numbers, read when somebody asks for them.
+"""A counter and a histogram for events that occur thousands of times a second.
 
-The library's own take ten times as long to count, with a lock that nobody needs here.
+The classes of prometheus_client take ten times as long per event, because they take a lock that a
+single-threaded daemon does not need.
 """
 
 from __future__ import annotations
@@ -17,8 +18,8 @@ from prometheus_client.registry import Collector
 from prometheus_client.utils import floatToGoString
 
 
-class Tally(Collector):
-    """Counts things by their kind."""
+class FastCounter(Collector):
+    """A counter with one label. Callers increment `counts` directly."""
 
     def __init__(self, name: str, text: str, label: str, registry: CollectorRegistry) -> None:
         self._name, self._text, self._label = name, text, label
@@ -32,8 +33,8 @@ class Tally(Collector):
         yield family
 
 
-class Spread(Collector):
-    """A histogram."""
+class FastHistogram(Collector):
+    """A histogram without labels."""
 
     def __init__(
         self, name: str, text: str, bounds: Sequence[float], registry: CollectorRegistry
@@ -45,7 +46,7 @@ class Spread(Collector):
         registry.register(self)
 
     def observe(self, value: float) -> None:
-        """Count one."""
+        """Record one value."""
         self._counts[bisect_left(self._bounds, value)] += 1
         self._sum += value
 

@@ -1,4 +1,4 @@
-"""The `/metrics` endpoint of a daemon, served in its own event loop."""
+"""The `/metrics` endpoint of a daemon, served on the daemon's event loop."""
 
 from __future__ import annotations
 
@@ -15,13 +15,13 @@ from uvicorn.protocols.http.h11_impl import H11Protocol
 log = structlog.get_logger()
 
 SHUTDOWN_S_MAX = 1
-CONNECTIONS_MAX, OF_CALLER_MAX = 64, 16  # a scraper or two; more is abuse
-CONNECTION_S_MAX = 10.0  # in which a page must have been asked for and read
+CONNECTIONS_MAX, PER_HOST_MAX = 64, 16  # far more than a few scrapers need
+CONNECTION_S_MAX = 10.0  # time allowed to send the request and read the response
 REQUEST_BYTES_MAX = 16 << 10
 
 
 class _Connection(H11Protocol):
-    """One request of somebody who may be anybody; uvicorn waits for the first without end."""
+    """An unauthenticated connection with a deadline. uvicorn sets none for the first request."""
 
     _end: asyncio.TimerHandle | None = None
 
@@ -29,8 +29,8 @@ class _Connection(H11Protocol):
         super().connection_made(transport)
         callers = [each.client for each in self.connections if isinstance(each, _Connection)]
         hosts = [client[0] for client in callers if client]
-        of_caller = hosts.count(self.client[0]) if self.client else 0
-        if len(hosts) > CONNECTIONS_MAX or of_caller > OF_CALLER_MAX:
+        from_host = hosts.count(self.client[0]) if self.client else 0
+        if len(hosts) > CONNECTIONS_MAX or from_host > PER_HOST_MAX:
             transport.abort()
         else:
             self._end = self.loop.call_later(CONNECTION_S_MAX, transport.abort)
@@ -50,7 +50,7 @@ class _SignalFreeServer(uvicorn.Server):
 
 
 class Exporter:
-    """A running endpoint; `address` is what to give to Prometheus."""
+    """A running endpoint. Prometheus scrapes it at `address`."""
 
     def __init__(self, server: uvicorn.Server, serving: asyncio.Task[None], address: str) -> None:
         self._server = server
@@ -63,9 +63,9 @@ class Exporter:
 
 
 async def serve(host: str, port: int, registry: CollectorRegistry) -> Exporter:
-    """Serve `registry` at http://host:port/metrics; port 0 takes a free one.
+    """Serve `registry` at http://host:port/metrics. Port 0 selects a free port.
 
-    Raises: OSError when the address cannot be had; the text names it.
+    Raises: OSError, naming the address, if it cannot be bound.
     """
     listener = socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET)
     try:
@@ -92,5 +92,5 @@ async def serve(host: str, port: int, registry: CollectorRegistry) -> Exporter:
     server = _SignalFreeServer(config)
     address = f"{host}:{listener.getsockname()[1]}"
     serving = asyncio.get_running_loop().create_task(server.serve(sockets=[listener]))
-    log.info("metrics served", url=f"http://{address}/metrics")
+    log.info("serving metrics", url=f"http://{address}/metrics")
     return Exporter(server, serving, address)

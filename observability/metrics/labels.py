@@ -1,4 +1,4 @@
-"""Bounded label values: a metric keeps its first names apart and sums the rest as `other`."""
+"""Bounds the number of distinct values of a metric label."""
 
 from __future__ import annotations
 
@@ -6,9 +6,9 @@ OTHER = "other"
 
 
 class LabelSet:
-    """At most `names_max` label values; whatever comes later is `other`.
+    """Keeps the first `names_max` label values and maps later ones to `other`.
 
-    Roles and frameworks are named by users, so their number is not ours to trust.
+    Users choose the names of roles and frameworks, so their number is otherwise unbounded.
     """
 
     def __init__(self, names_max: int) -> None:
@@ -16,7 +16,7 @@ class LabelSet:
         self._known: dict[str, None] = {}
 
     def label(self, name: str) -> str:
-        """The value to use for `name`."""
+        """Return the label value to use for `name`."""
         if name in self._known:
             return name
         if len(self._known) >= self._names_max:

@@ -1,4 +1,4 @@
-"""Metrics of a master: its loop, its links, offers, and what agents report of usage."""
+"""Metrics of a master: its log, connections, offers and the usage that agents report."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from collections.abc import Callable
 from prometheus_client import CollectorRegistry, Counter, Gauge
 
 from observability.metrics.cluster import ClusterCollector, ClusterTotals
-from observability.metrics.counters import Tally
+from observability.metrics.counters import FastCounter
 from observability.metrics.rlog import LogMetrics
 from observability.metrics.usage import Sample, UsageLedger
 from protocol.messages.agent import FrameworkUsage
@@ -16,10 +16,10 @@ OFFER_OUTCOMES = ("made", "accepted", "declined", "rescinded")
 
 
 class MasterMetrics(LogMetrics):
-    """Hears a master's probe; gauges of the cluster are read from `totals` at each scrape.
+    """Implements the master's metrics hooks, and reads cluster gauges from `totals` per scrape.
 
-    `totals` answers None while this master does not lead; `framework_name` gives the name to
-    label a framework's usage with.
+    `totals` returns None while this master is not the leader. `framework_name` maps a framework id
+    to the label of its usage metrics.
     """
 
     def __init__(
@@ -33,18 +33,20 @@ class MasterMetrics(LogMetrics):
         self._ledger = UsageLedger()
         registry.register(self._ledger)
         registry.register(ClusterCollector(totals))
-        self._received = Tally(
-            "quorate_messages_received", "Messages taken, by kind.", "message", registry
+        self._received = FastCounter(
+            "quorate_messages_received", "Messages received, by type.", "message", registry
         )
-        self._sent = Tally(
-            "quorate_items_sent", "Items sent, by message kind.", "message", registry
+        self._sent = FastCounter(
+            "quorate_items_sent", "Items sent, by message type.", "message", registry
         )
         self._offers = Counter(
-            "quorate_offers", "Offers by what became of them.", ["outcome"], registry=registry
+            "quorate_offers", "Offers by outcome.", ["outcome"], registry=registry
         )
         for outcome in OFFER_OUTCOMES:
             self._offers.labels(outcome)
-        self._links = Gauge("quorate_links", "Open links, by role.", ["role"], registry=registry)
+        self._links = Gauge(
+            "quorate_links", "Open connections, by role.", ["role"], registry=registry
+        )
 
     def received(self, message: str) -> None:
         self._received.counts[message] += 1

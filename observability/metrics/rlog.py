@@ -1,10 +1,10 @@
-"""Metrics of the log and of the loop over it; every daemon has them."""
+"""Metrics of the log and its apply loop, which every daemon exports."""
 
 from __future__ import annotations
 
 from prometheus_client import CollectorRegistry, Counter, Gauge
 
-from observability.metrics.counters import Spread
+from observability.metrics.counters import FastHistogram
 
 LATENCY_BUCKETS_S = (
     0.0002, 0.0005, 0.001, 0.002, 0.003, 0.005, 0.01, 0.02, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5,
@@ -13,18 +13,18 @@ BATCH_BUCKETS = (1, 2, 5, 10, 20, 50, 100, 200, 500, 1000, 4000)
 
 
 class LoopMetrics:
-    """Hears the probes of a loop and of its log; `prefix` tells daemons of one kind from others."""
+    """Implements the metrics hooks of a log and its apply loop. `prefix` starts the log's names."""
 
     def __init__(self, registry: CollectorRegistry, prefix: str) -> None:
-        self._commit = Spread(
+        self._commit = FastHistogram(
             f"{prefix}_commit_seconds",
-            "From append to commit, of this process' own batches.",
+            "Time from append to commit, for batches that this process appended.",
             LATENCY_BUCKETS_S,
             registry,
         )
-        self._fsync = Spread(
+        self._fsync = FastHistogram(
             f"{prefix}_fsync_seconds",
-            "One write transaction of the log, fsync included.",
+            "Duration of one write to the log, including fsync.",
             LATENCY_BUCKETS_S,
             registry,
         )
@@ -34,9 +34,9 @@ class LoopMetrics:
         self._snapshot_bytes = Gauge(
             f"{prefix}_snapshot_bytes", "Size of the newest snapshot.", registry=registry
         )
-        self._batch = Spread(
+        self._batch = FastHistogram(
             "quorate_loop_batch_commands",
-            "Commands decided in one turn of the loop.",
+            "Commands decided in one iteration of the apply loop.",
             BATCH_BUCKETS,
             registry,
         )
@@ -46,13 +46,13 @@ class LoopMetrics:
             "quorate_loop_refused", "Commands refused, by reason.", ["reason"], registry=registry
         )
         self._overloaded = Counter(
-            "quorate_loop_overloaded", "Commands turned away unheard.", registry=registry
+            "quorate_loop_overloaded", "Commands rejected by a full queue.", registry=registry
         )
         self._faulted = Counter(
-            "quorate_loop_faults", "Errors of our own, by stage.", ["stage"], registry=registry
+            "quorate_loop_faults", "Internal errors, by stage.", ["stage"], registry=registry
         )
         self._refolded = Counter(
-            "quorate_loop_refolds", "Times the state was folded anew.", registry=registry
+            "quorate_loop_refolds", "Rebuilds of the state from the log.", registry=registry
         )
 
     def fsynced(self, latency_s: float, entries: int) -> None:
@@ -93,24 +93,26 @@ class LoopMetrics:
         self._snapshot_bytes.set(size_bytes)
 
     def leader_changed(self, leader: str, term: int) -> None:
-        """A log of one member always leads: nothing to tell."""
+        """Do nothing: a local log is always its own leader."""
 
     def serving(self, term: int) -> None:
-        """As above."""
+        """Do nothing: a local log is always its own leader."""
 
 
 class LogMetrics(LoopMetrics):
-    """Hears of leadership besides."""
+    """Adds the leadership metrics of a replicated log."""
 
     def __init__(self, registry: CollectorRegistry) -> None:
         super().__init__(registry, "quorate_log")
         self._changes = Counter(
-            "quorate_log_leader_changes", "Leaders that this replica saw.", registry=registry
+            "quorate_log_leader_changes", "Leader changes seen by this replica.", registry=registry
         )
         self._is_leader = Gauge(
             "quorate_log_is_leader", "1 while this replica serves as the leader.", registry=registry
         )
-        self._term = Gauge("quorate_log_term", "Term last taken over.", registry=registry)
+        self._term = Gauge(
+            "quorate_log_term", "Last term in which this replica led.", registry=registry
+        )
 
     def leader_changed(self, leader: str, term: int) -> None:
         del term

@@ -1,4 +1,4 @@
-"""What containers really use, summed per framework name and role from the agents' samples."""
+"""Container usage per framework name and role, summed from the agents' samples."""
 
 from __future__ import annotations
 
@@ -16,25 +16,25 @@ from protocol.messages.values import ContainerUsage
 NS_PER_S = 1_000_000_000
 
 
-# What grows, and what there is, of `ContainerUsage`: the name, what one of it is, and a text.
+# Maps a field of `ContainerUsage` to the metric's name, its divisor (counters only) and its help.
 COUNTERS = {
-    "cpu_ns": ("cpu_seconds", NS_PER_S, "CPU used."),
-    "throttled_ns": ("throttled_seconds", NS_PER_S, "Time refused by CPU quotas."),
-    "io_read_bytes": ("read_bytes", 1, "Read from disks."),
-    "io_write_bytes": ("written_bytes", 1, "Written to disks."),
-    "received_bytes": ("received_bytes", 1, "Received by containers with a network of their own."),
-    "sent_bytes": ("sent_bytes", 1, "Sent by containers with a network of their own."),
+    "cpu_ns": ("cpu_seconds", NS_PER_S, "CPU time used."),
+    "throttled_ns": ("throttled_seconds", NS_PER_S, "Time throttled by CPU quotas."),
+    "io_read_bytes": ("read_bytes", 1, "Bytes read from disks."),
+    "io_write_bytes": ("written_bytes", 1, "Bytes written to disks."),
+    "received_bytes": ("received_bytes", 1, "Bytes received by containers in bridge mode."),
+    "sent_bytes": ("sent_bytes", 1, "Bytes sent by containers in bridge mode."),
 }
 GAUGES = {
-    "memory_bytes": ("memory_bytes", "Memory held by containers."),
-    "memory_rss_bytes": ("memory_rss_bytes", "Memory of processes in containers, without files."),
-    "disk_bytes": ("disk_bytes", "Held by sandboxes of running tasks."),
+    "memory_bytes": ("memory_bytes", "Memory used by containers, including page cache."),
+    "memory_rss_bytes": ("memory_rss_bytes", "Memory used by containers, without page cache."),
+    "disk_bytes": ("disk_bytes", "Disk space used by the sandboxes of running tasks."),
 }
 
 
 @dataclass(slots=True)
 class Sample:
-    """The newest sums of one framework and role on one agent."""
+    """The latest totals of one framework and role on one agent."""
 
     cpu_ns: int = 0
     throttled_ns: int = 0
@@ -47,31 +47,31 @@ class Sample:
     disk_bytes: int = 0
 
     def add(self, other: Sample | ContainerUsage) -> None:
-        """Count another one in."""
+        """Add another sample to this one."""
         for name in (*COUNTERS, *GAUGES):
             setattr(self, name, getattr(self, name) + getattr(other, name))
 
 
 class UsageLedger(Collector):
-    """Turns the agents' running sums into counters that never fall.
+    """Turns the agents' running totals into monotonic counters.
 
-    Agents keep in a sum what ended containers used, and begin again at 0 once it was left out; so
-    only growth is counted.
+    An agent's total includes ended containers, and restarts at 0 after the agent has left it out of
+    a report. Only increases are therefore counted.
     """
 
     def __init__(self) -> None:
         self._samples: dict[str, dict[tuple[str, str], Sample]] = {}
         self._sums: dict[str, dict[tuple[str, str], int]] = {name: {} for name in COUNTERS}
         self._stamps_ns: dict[str, int] = {}
-        self._cores: dict[str, float] = {}  # in use on each agent over its last interval
+        self._cores: dict[str, float] = {}  # cores in use on each agent over its last interval
         self._frameworks = LabelSet(FRAMEWORKS_MAX)
         self._roles = LabelSet(ROLES_MAX)
 
     def record(self, agent: str, rows: dict[tuple[str, str], Sample], stamp_ns: int = 0) -> None:
-        """Replace what `agent` said before; keys are (framework name, role).
+        """Replace the previous report of `agent`. The keys are (framework name, role).
 
-        The first word of an agent out of contact is where counting begins: part of it may have
-        been counted before, by this master or another.
+        The first report after a connection is only a baseline, because this master or another may
+        already have counted part of it.
         """
         before = self._samples.get(agent)
         after: dict[tuple[str, str], Sample] = {}
@@ -91,27 +91,27 @@ class UsageLedger(Collector):
         self._cores[agent] = used_ns / passed_ns if before is not None and passed_ns > 0 else 0.0
 
     def forget(self, agent: str) -> None:
-        """The agent is out of contact: what it uses is unknown."""
+        """Drop the samples of a disconnected agent, since its usage is unknown."""
         self._samples.pop(agent, None)
         self._stamps_ns.pop(agent, None)
         self._cores.pop(agent, None)
 
     def collect(self) -> Iterator[Metric]:
         used = GaugeMetricFamily(
-            "quorate_resources_used", "What containers really use.", labels=["resource"]
+            "quorate_resources_used", "Resources that containers actually use.", labels=["resource"]
         )
         used.add_metric(["cpus"], sum(self._cores.values()))
         used.add_metric(["mem"], sum(self._held("memory_bytes").values()))
         yield used
-        for place, label in ((0, "framework"), (1, "role")):
+        for index, label in ((0, "framework"), (1, "role")):
             for field, (name, unit, text) in COUNTERS.items():
                 counter = CounterMetricFamily(f"quorate_{label}_{name}", text, labels=[label])
-                for value, total in _by_label(self._sums[field], place).items():
+                for value, total in _by_label(self._sums[field], index).items():
                     counter.add_metric([value], total / unit)
                 yield counter
             for field, (name, text) in GAUGES.items():
                 gauge = GaugeMetricFamily(f"quorate_{label}_{name}", text, labels=[label])
-                for value, total in _by_label(self._held(field), place).items():
+                for value, total in _by_label(self._held(field), index).items():
                     gauge.add_metric([value], total)
                 yield gauge
 
@@ -123,8 +123,8 @@ class UsageLedger(Collector):
         return sums
 
 
-def _by_label(sums: dict[tuple[str, str], int], place: int) -> dict[str, int]:
+def _by_label(sums: dict[tuple[str, str], int], index: int) -> dict[str, int]:
     found: dict[str, int] = {}
     for key, total in sums.items():
-        found[key[place]] = found.get(key[place], 0) + total
+        found[key[index]] = found.get(key[index], 0) + total
     return found

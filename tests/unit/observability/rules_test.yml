@@ -12,8 +12,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page}
             exp_annotations:
-              summary: No master leads
-              description: Nothing can be launched or killed; tasks run on. A majority of masters must reach each other; see `quorate masters`.
+              summary: The cluster has no leader
+              description: Tasks keep running, but none can be launched or killed. A quorum of masters must reach each other. See `quorate masters`.
   - interval: 15s
     input_series:
       - {series: 'quorate_log_is_leader{instance="m1"}', values: '1x10'}
@@ -25,8 +25,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page}
             exp_annotations:
-              summary: Two masters believe that they lead
-              description: One of them is cut off and will step down. If it lasts, two clusters may share one scrape job.
+              summary: Two masters report that they are the leader
+              description: One of them is partitioned and will step down. If it lasts, two clusters may share one scrape job.
   - interval: 1m
     input_series:
       - {series: 'quorate_agents{state="unreachable",instance="m1"}', values: '0 0 3 3 3 3'}
@@ -39,7 +39,7 @@ tests:
           - exp_labels: {severity: page}
             exp_annotations:
               summary: More than a fifth of the agents are unreachable
-              description: This looks like the network or the masters rather than machines. Do not remove agents before it is understood.
+              description: The cause is probably the network or the masters. Do not remove agents before you know the cause.
       - eval_time: 4m
         alertname: QuorateAgentsUnreachable
         exp_alerts:
@@ -57,8 +57,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page}
             exp_annotations:
-              summary: "12 agents fell silent at once, and are not given up"
-              description: This looks like the network, the power or the masters. Frameworks do not replace what ran there. If the machines are dead, `quorate agent release`.
+              summary: "12 agents stopped responding at once and are held by the mass-failure guard"
+              description: The cause is probably the network, the power supply or the masters. Frameworks do not replace the tasks of these agents. If the hosts are down, run `quorate agent release`.
   - interval: 1m
     input_series:
       - {series: 'quorate_log_leader_changes_total{instance="m1"}', values: '0 1 2 3 4 5 6 7 8 9 10'}
@@ -83,7 +83,7 @@ tests:
           - exp_labels: {severity: warn, resource: cpus}
             exp_annotations:
               summary: Over 90 % of all cpus is allocated
-              description: Compare with what is used; large tasks may not fit anywhere any more.
+              description: Compare with actual usage. Large tasks may not fit anywhere any more.
   - interval: 1m
     input_series:
       - {series: 'quorate_log_fsync_seconds_bucket{le="0.05",instance="m1"}', values: '0+10x20'}
@@ -106,5 +106,5 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warn, instance: m3, job: quorate-master}
             exp_annotations:
-              summary: Master m3 does not answer
+              summary: Master m3 does not respond
               description: The cluster survives as long as a majority is up. Restart it with its data directory.

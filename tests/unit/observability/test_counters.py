@@ -3,7 +3,7 @@
 import pytest
 from prometheus_client import CollectorRegistry, Counter, Histogram, generate_latest
 
-from observability.metrics.counters import Spread, Tally
+from observability.metrics.counters import FastCounter, FastHistogram
 
 
 @pytest.fixture(autouse=True)
@@ -14,7 +14,7 @@ def no_birthdays(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_tally_says_what_a_counter_would() -> None:
     ours, theirs = CollectorRegistry(), CollectorRegistry()
-    tally = Tally("things", "Things.", "kind", ours)
+    tally = FastCounter("things", "Things.", "kind", ours)
     counter = Counter("things", "Things.", ["kind"], registry=theirs)
     for kind, number in (("a", 1), ("b", 2), ("a", 3)):
         tally.counts[kind] += number
@@ -25,7 +25,7 @@ def test_tally_says_what_a_counter_would() -> None:
 def test_spread_says_what_a_histogram_would() -> None:
     ours, theirs = CollectorRegistry(), CollectorRegistry()
     bounds = (0.5, 1, 20)
-    spread = Spread("seconds", "How long.", bounds, ours)
+    spread = FastHistogram("seconds", "How long.", bounds, ours)
     histogram = Histogram("seconds", "How long.", buckets=bounds, registry=theirs)
     for value in (0, 0.5, 0.7, 1, 3, 20, 21.5):
         spread.observe(value)

@@ -7,7 +7,7 @@ import urllib.request
 import pytest
 from prometheus_client import CollectorRegistry, Counter
 
-from observability.metrics.exporter import OF_CALLER_MAX, Exporter, serve
+from observability.metrics.exporter import PER_HOST_MAX, Exporter, serve
 
 
 def fetch(url: str) -> str:
@@ -56,11 +56,11 @@ def test_exporter_holds_few_who_say_nothing() -> None:
     async def run() -> int:
         exporter = await serve("127.0.0.1", 0, CollectorRegistry())
         try:
-            return await count_held(exporter, 3 * OF_CALLER_MAX)
+            return await count_held(exporter, 3 * PER_HOST_MAX)
         finally:
             await exporter.stop()
 
-    assert asyncio.run(run()) == OF_CALLER_MAX
+    assert asyncio.run(run()) == PER_HOST_MAX
 
 
 def test_exporter_waits_for_nobody(monkeypatch: pytest.MonkeyPatch) -> None:

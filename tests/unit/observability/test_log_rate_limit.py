@@ -3,20 +3,20 @@
 import structlog
 from structlog.testing import CapturingLogger
 
-from observability.logs import A_SECOND, AT_ONCE_MAX, Dam
+from observability.logs import BURST_MAX, LINES_PER_S, RateLimiter
 
 
 def test_flood_becomes_lines_with_counts() -> None:
     now_s = [0.0]
-    dam, heard = Dam(lambda: now_s[0]), CapturingLogger()
+    limiter, heard = RateLimiter(lambda: now_s[0]), CapturingLogger()
     log = structlog.wrap_logger(
-        heard, processors=[dam.process, structlog.processors.KeyValueRenderer()]
+        heard, processors=[limiter.process, structlog.processors.KeyValueRenderer()]
     )
-    for _ in range(AT_ONCE_MAX + 500):
+    for _ in range(BURST_MAX + 500):
         log.warning("a caller is dropped")
     log.warning("a disk is full")
-    assert len(heard.calls) == AT_ONCE_MAX + 1
-    now_s[0] += 1 / A_SECOND
+    assert len(heard.calls) == BURST_MAX + 1
+    now_s[0] += 1 / LINES_PER_S
     log.warning("a caller is dropped")
     log.warning("a caller is dropped")
     assert [call.args for call in heard.calls[-2:]] == [
