@@ -15,6 +15,7 @@ import msgspec
 from master.core.state import Soft, State
 from master.core.validation import weigh_description
 from rlog.core.digest import digest_of
+from rlog.core.snapshot_keys import check_keys
 from rlog.core.versions import VERSION_MAX, check_version
 
 _decoder = msgspec.msgpack.Decoder(State)
@@ -23,7 +24,7 @@ _decoder = msgspec.msgpack.Decoder(State)
 def dump(state: State) -> bytes:
     """Return the durable part of the state, after its log's version.
 
-    An older program drops fields that it lacks: they have their defaults, or the version is newer.
+    An older release reads it only if all fields that it lacks are empty (`snapshot_keys`).
     """
     return bytes((state.version,)) + msgspec.msgpack.encode(replace(state, soft=Soft()))
 
@@ -31,12 +32,14 @@ def dump(state: State) -> bytes:
 def load(content: bytes) -> State:
     """Return the state that `dump` wrote.
 
-    Raises: NewerLog; ValueError for what is no snapshot.
+    Raises: NewerLog for a newer version or an unknown key; ValueError if it is not a snapshot.
     """
     if not 0 < int.from_bytes(content[:1]) <= VERSION_MAX:
-        raise ValueError(f"it begins with {content[:1].hex() or 'nothing'}")
+        raise ValueError(f"invalid version byte: {content[:1].hex() or 'missing'}")
     check_version(content[0], VERSION, "a snapshot")
-    state = _decoder.decode(memoryview(content)[1:])
+    body = memoryview(content)[1:]
+    check_keys(body, State)
+    state = _decoder.decode(body)
     _count_tasks(state)
     return state
 

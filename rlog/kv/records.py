@@ -4,6 +4,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from enum import IntEnum
 from itertools import islice
+from typing import ClassVar
 
 from rlog.kv.messages import Change, Packed, Revision
 from rlog.kv.packed import count
@@ -112,6 +113,9 @@ class Journal:
 @dataclass(slots=True)
 class Space:
     """What one owner keeps under one name."""
+
+    # Older snapshots have this key. `Spaces` recomputes its successor, `history_weight`.
+    RETIRED_KEYS: ClassVar[tuple[str, ...]] = ("history_bytes",)
 
     owner: str
     revision: int = 0  # counts what changed; never reused

@@ -6,6 +6,7 @@ from enum import IntEnum
 import msgspec
 
 from rlog.core.digest import digest_of
+from rlog.core.snapshot_keys import check_keys
 from rlog.core.timers import Alarms
 from rlog.core.versions import FIRST, VERSION_MAX, check_version
 from rlog.kv.records import Spaces
@@ -52,7 +53,7 @@ def is_ours(content: bytes) -> bool:
 def dump(state: State) -> bytes:
     """Return the durable part of the state, after its log's version.
 
-    An older program drops fields that it lacks: they have their defaults, or the version is newer.
+    An older release reads it only if all fields that it lacks are empty (`snapshot_keys`).
     """
     return MARK + bytes((state.version,)) + msgspec.msgpack.encode(replace(state, soft=Soft()))
 
@@ -60,12 +61,14 @@ def dump(state: State) -> bytes:
 def load(content: bytes) -> State:
     """Return the state that `dump` wrote.
 
-    Raises: NewerLog; ValueError for what is no snapshot.
+    Raises: NewerLog for a newer version or an unknown key; ValueError if it is not a snapshot.
     """
     if not is_ours(content) or not 0 < int.from_bytes(content[1:2]) <= VERSION_MAX:
         raise ValueError(f"it begins with {content[:2].hex() or 'nothing'}")
     check_version(content[1], versions.VERSION, "a snapshot")
-    return _decoder.decode(memoryview(content)[len(MARK) + 1 :])
+    body = memoryview(content)[len(MARK) + 1 :]
+    check_keys(body, State)
+    return _decoder.decode(body)
 
 
 def digest(state: State) -> str:

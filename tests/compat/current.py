@@ -1,0 +1,14 @@
+"""The current state machines, and access to the logs in a copy of recorded data."""
+
+from agent.checkpoint import Checkpoint
+from master.state_machine import Registrar
+from rlog.standalone.state_machine import LoneRegistrar
+from rlog.storage.readonly import open_archive
+
+from .stored_state import LOG_DIRECTORIES
+
+MACHINES = {"agent": Checkpoint, "master": Registrar, "rlog": LoneRegistrar}
+
+
+def open_log(data, daemon):
+    return open_archive(str(data / LOG_DIRECTORIES[daemon]))
