@@ -22,6 +22,8 @@ from msgspec import inspect
 from protocol.errors import NewerLog
 
 SOFT = "soft"
+# The strict types of values without records. Raw skips a value; Any is faster for a small one.
+_UNCHECKED = (msgspec.Raw, Any)
 
 
 def check_keys(content: bytes | memoryview, state_type: type) -> None:
@@ -60,7 +62,7 @@ def _strict_decoder(state_type: type) -> msgspec.msgpack.Decoder[Any]:
 
 
 def _strict_type(described: inspect.Type) -> Any:
-    """Return a type whose records forbid unknown keys. Values without records are not decoded."""
+    """Return a type whose records forbid unknown keys. It checks nothing about other values."""
     match described:
         case inspect.DataclassType(cls=cls, fields=fields):
             shape = [(field.encode_name, _strict_type(field.type), None) for field in fields]
@@ -68,17 +70,19 @@ def _strict_type(described: inspect.Type) -> Any:
             return msgspec.defstruct(cls.__name__, shape, forbid_unknown_fields=True, gc=False)
         case inspect.DictType(value_type=value_type):
             inner = _strict_type(value_type)
-            return inner if inner is msgspec.Raw else dict[Any, inner]  # type: ignore[valid-type]
+            return msgspec.Raw if inner in _UNCHECKED else dict[Any, inner]  # type: ignore[valid-type]
         case inspect.CollectionType(item_type=item_type):
             inner = _strict_type(item_type)
-            return inner if inner is msgspec.Raw else tuple[inner, ...]  # type: ignore[valid-type]
+            return msgspec.Raw if inner in _UNCHECKED else tuple[inner, ...]  # type: ignore[valid-type]
         case inspect.TupleType(item_types=item_types):
             return tuple[*map(_strict_type, item_types)]  # type: ignore[misc]
         case inspect.UnionType(types=types):
             # msgspec allows one record type in a union, and states only use `Record | None`.
-            strict = [each for each in map(_strict_type, types) if each is not msgspec.Raw]
+            strict = [each for each in map(_strict_type, types) if each not in _UNCHECKED]
             return strict[0] | None if strict else msgspec.Raw
-    return msgspec.Raw
+        case inspect.BytesType():
+            return msgspec.Raw
+    return Any
 
 
 def _find_unknown_keys(value: object, described: inspect.Type, path: str) -> Iterator[str]:

@@ -8,6 +8,8 @@ from pathlib import Path
 
 import pytest
 
+from quorate.cli.dev.processes import kill_leftovers, remove_cgroups
+
 from . import RELEASES
 from .deployment import Deployment
 
@@ -33,3 +35,6 @@ def deployment(data):
         fcntl.flock(lock, fcntl.LOCK_EX)
         with Deployment(data) as started:
             yield started
+    # An agent's launcher and cgroups outlive the agent on purpose.
+    kill_leftovers(data)
+    remove_cgroups(data / "agent")

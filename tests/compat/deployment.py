@@ -20,6 +20,7 @@ class Deployment(ExitStack):
     def __init__(self, directory):
         super().__init__()
         self.directory = directory
+        self._processes = []
         credentials = directory / "credentials"
         credentials.touch(0o600)
         credentials.write_text(CREDENTIALS)
@@ -42,6 +43,7 @@ class Deployment(ExitStack):
                 stdout=output,
                 stderr=output,
             )
+        self._processes.append(process)
         self.callback(process.wait, TIMEOUT_S)
         self.callback(process.terminate)
         return process
@@ -50,8 +52,7 @@ class Deployment(ExitStack):
         """Start `master` or `rlog` on the data directory of the same name."""
         flags = ["--listen", ADDRESSES[daemon], "--data-dir", daemon]
         process = self.start(daemon, "-m", daemon, *flags, "--credentials", "credentials")
-        self.wait_until(lambda: process.poll() is not None or _is_listening(ADDRESSES[daemon]))
-        assert process.poll() is None, self.output(daemon)
+        self.wait_until(lambda: _is_listening(ADDRESSES[daemon]))
         return process
 
     def start_agent(self, program=("-m", "agent")):
@@ -96,9 +97,10 @@ class Deployment(ExitStack):
     def wait_until(self, condition):
         deadline_s = time.monotonic() + TIMEOUT_S
         while not condition():
-            if time.monotonic() > deadline_s:
+            has_failed = any((process.poll() or 0) > 0 for process in self._processes)
+            if has_failed or time.monotonic() > deadline_s:
                 outputs = {path.name: path.read_text() for path in self.directory.glob("*.out")}
-                raise TimeoutError(f"the condition never held; process output: {outputs}")
+                raise AssertionError(f"a process failed or the wait timed out: {outputs}")
             time.sleep(0.05)
 
 
