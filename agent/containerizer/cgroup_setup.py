@@ -8,12 +8,12 @@ from typing import NamedTuple
 from agent.cgroups.bpf_ports import allow_ports
 from agent.cgroups.hierarchy import Hierarchy, Limits, Wishes
 from agent.cgroups.mounts import restore_hierarchy
-from agent.containerizer.runtime_dir import Order, StepError
+from agent.containerizer.runtime_dir import LaunchSpec, StepError
 
 END_TRIES_MAX = 2000  # at 5 ms: what a killed task may take to leave its groups
 
 
-class Places(NamedTuple):
+class CgroupPaths(NamedTuple):
     """Where a process of a container belongs."""
 
     entrances: list[str]  # files to which it writes `0`
@@ -22,26 +22,26 @@ class Places(NamedTuple):
     accounts: tuple[str, str, str] = ("", "", "")  # as `Hierarchy.accounts`
 
 
-def find_places(order: Order) -> Places:
+def find_cgroup_paths(spec: LaunchSpec) -> CgroupPaths:
     """Return them when the groups are made."""
-    if not order.hierarchy:
-        return Places([], "")
-    return _find(restore_hierarchy(order.hierarchy), order.container)
+    if not spec.hierarchy:
+        return CgroupPaths([], "")
+    return _find(restore_hierarchy(spec.hierarchy), spec.container)
 
 
-def describe_places(places: Places) -> str:
+def encode_cgroup_paths(cgroups: CgroupPaths) -> str:
     """Return them as lines, for who shall not have to look for them again."""
-    return "\n".join((places.birthplace, places.counting, *places.accounts, *places.entrances))
+    return "\n".join((cgroups.birthplace, cgroups.counting, *cgroups.accounts, *cgroups.entrances))
 
 
-def parse_places(text: str) -> Places:
-    """Return what `describe_places` was given."""
+def decode_cgroup_paths(text: str) -> CgroupPaths:
+    """Return what `encode_cgroup_paths` was given."""
     birthplace, counting, times, peak, kills, *entrances = text.split("\n")
-    return Places(entrances, birthplace, counting, (times, peak, kills))
+    return CgroupPaths(entrances, birthplace, counting, (times, peak, kills))
 
 
-def _find(hierarchy: Hierarchy, container: str) -> Places:
-    return Places(
+def _find(hierarchy: Hierarchy, container: str) -> CgroupPaths:
+    return CgroupPaths(
         hierarchy.entrances(container),
         hierarchy.birthplace(container),
         hierarchy.counting(container),
@@ -49,42 +49,42 @@ def _find(hierarchy: Hierarchy, container: str) -> Places:
     )
 
 
-def make_groups(order: Order) -> Places:
+def create_cgroups(spec: LaunchSpec) -> CgroupPaths:
     """Make them where there are to be any, and return where they are.
 
-    They hold nobody to anything before `limit_groups`. Raises: StepError.
+    They hold nobody to anything before `apply_limits`. Raises: StepError.
     """
-    if not order.hierarchy:
-        return Places([], "")
-    hierarchy = restore_hierarchy(order.hierarchy)
-    limits = _limits_of(order)
-    if fault := hierarchy.explain_disk(limits.wishes):
-        raise StepError("cgroup", fault)
+    if not spec.hierarchy:
+        return CgroupPaths([], "")
+    hierarchy = restore_hierarchy(spec.hierarchy)
+    limits = _limits_of(spec)
+    if problem := hierarchy.explain_disk(limits.wishes):
+        raise StepError("cgroup", problem)
     mask = os.umask(0o022)  # containers read their control groups, whoever they are
     try:
-        hierarchy.create(order.container, limits)
-        if order.ports:
-            allow_ports(f"{hierarchy.port_groups}/{order.container}", order.ports)
+        hierarchy.create(spec.container, limits)
+        if spec.ports:
+            allow_ports(f"{hierarchy.port_groups}/{spec.container}", spec.ports)
     except OSError as error:
-        hierarchy.remove(order.container)
+        hierarchy.remove(spec.container)
         raise StepError("cgroup", str(error)) from error
     finally:
         os.umask(mask)
-    return _find(hierarchy, order.container)
+    return _find(hierarchy, spec.container)
 
 
-def limit_groups(order: Order) -> None:
+def apply_limits(spec: LaunchSpec) -> None:
     """Write the limits while the task may be on its way in.
 
     Raises: StepError; then the task is killed, and the groups are gone.
     """
-    if not order.hierarchy:
+    if not spec.hierarchy:
         return
-    hierarchy = restore_hierarchy(order.hierarchy)
+    hierarchy = restore_hierarchy(spec.hierarchy)
     try:
-        hierarchy.limit(order.container, _limits_of(order))
+        hierarchy.limit(spec.container, _limits_of(spec))
     except OSError as error:
-        _clear(hierarchy, order.container)
+        _clear(hierarchy, spec.container)
         raise StepError("cgroup", str(error)) from error
 
 
@@ -97,26 +97,28 @@ def _clear(hierarchy: Hierarchy, container: str) -> None:
         time.sleep(0.005)
 
 
-def _limits_of(order: Order) -> Limits:
+def _limits_of(spec: LaunchSpec) -> Limits:
     return Limits(
-        order.cpus_milli,
-        order.memory_bytes,
-        order.pids_max,
-        order.cpus_limit_milli,
-        order.memory_limit_bytes,
-        order.is_revocable,
-        _wishes_of(order),
+        spec.cpus_milli,
+        spec.memory_bytes,
+        spec.pids_max,
+        spec.cpus_limit_milli,
+        spec.memory_limit_bytes,
+        spec.is_revocable,
+        _optional_limits_of(spec),
     )
 
 
-def _wishes_of(order: Order) -> Wishes:
-    weight, read_max, write_max = order.io
-    disk = _find_disk(order.sandbox) if read_max or write_max else ""
-    devices = () if order.runtime else tuple(map(number_device, order.devices))  # it allows them
-    return Wishes(order.cpus, weight, read_max, write_max, disk, devices, order.huge_bytes)
+def _optional_limits_of(spec: LaunchSpec) -> Wishes:
+    weight, read_max, write_max = spec.io
+    disk = _find_disk(spec.sandbox) if read_max or write_max else ""
+    devices = (
+        () if spec.runtime else tuple(map(read_device_numbers, spec.devices))
+    )  # it allows them
+    return Wishes(spec.cpus, weight, read_max, write_max, disk, devices, spec.huge_bytes)
 
 
-def number_device(path: str) -> tuple[int, int, int]:
+def read_device_numbers(path: str) -> tuple[int, int, int]:
     """Return kind and numbers of a device. Raises: OSError."""
     found = os.stat(path)
     kind = 1 if stat.S_ISBLK(found.st_mode) else 2
@@ -129,11 +131,11 @@ def _find_disk(path: str) -> str:
     Raises: StepError.
     """
     device = os.stat(path).st_dev
-    place = os.path.realpath(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}")
-    if os.path.exists(f"{place}/partition"):
-        place = os.path.dirname(place)
+    path = os.path.realpath(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}")
+    if os.path.exists(f"{path}/partition"):
+        path = os.path.dirname(path)
     try:
-        with open(f"{place}/dev", encoding="ascii") as file:
+        with open(f"{path}/dev", encoding="ascii") as file:
             return file.read().strip()
     except FileNotFoundError:
         text = "its disk cannot be kept slow: the file system of its sandbox is on none of its own"

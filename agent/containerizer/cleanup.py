@@ -14,12 +14,12 @@ from agent.containerizer.runtime_dir import PidRecord
 
 END_TRIES_MAX = 2000  # at PAUSE_S: a killed container that is not empty yet
 PAUSE_S = 0.005
-GONE = ".gone-"
+REMOVED_PREFIX = ".gone-"
 
 log = structlog.get_logger()
 
 
-async def bury(hierarchy: Hierarchy | None, container: str, record: PidRecord) -> None:
+async def kill_container(hierarchy: Hierarchy | None, container: str, record: PidRecord) -> None:
     """End whatever still runs of a container, by its supervisor if that lives."""
     supervisor = open_process(record.supervisor, record.supervisor_ticks)
     if supervisor is not None:
@@ -35,7 +35,7 @@ async def bury(hierarchy: Hierarchy | None, container: str, record: PidRecord) -
     log.warning("processes of a container do not end", container=container)
 
 
-async def remove_groups(hierarchy: Hierarchy, container: str) -> bool:
+async def remove_cgroups(hierarchy: Hierarchy, container: str) -> bool:
     """End whoever is in the groups of a container, and take them away; False: somebody stays."""
     for _ in range(END_TRIES_MAX):
         hierarchy.kill(container)
@@ -46,9 +46,9 @@ async def remove_groups(hierarchy: Hierarchy, container: str) -> bool:
     return False
 
 
-def remove_records(directory: str) -> None:
+def remove_runtime_dir(directory: str) -> None:
     """Remove a runtime directory at once: half a record would tell another story."""
-    gone = f"{os.path.dirname(directory)}/{GONE}{os.path.basename(directory)}"
+    gone = f"{os.path.dirname(directory)}/{REMOVED_PREFIX}{os.path.basename(directory)}"
     try:
         os.rename(directory, gone)
     except FileNotFoundError:
@@ -56,17 +56,17 @@ def remove_records(directory: str) -> None:
     shutil.rmtree(gone, ignore_errors=True)
 
 
-async def sweep(containers: str, hierarchy: Hierarchy | None) -> None:
+async def remove_orphans(containers: str, hierarchy: Hierarchy | None) -> None:
     """Remove what a removal that was cut short, or a launch that never was, left over."""
     names = os.listdir(containers)
     for name in names:
-        if name.startswith(GONE):
+        if name.startswith(REMOVED_PREFIX):
             shutil.rmtree(f"{containers}/{name}", ignore_errors=True)
     if hierarchy is None:
         return
     for container in hierarchy.containers():
         if container not in names:
-            await remove_groups(hierarchy, container)
+            await remove_cgroups(hierarchy, container)
 
 
 async def _end_supervisor(supervisor: int) -> None:

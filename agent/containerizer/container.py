@@ -98,7 +98,7 @@ RETRY_S = 1.0
 METERS_MAX = 1000  # each has ten files open
 
 
-class Watch:
+class ContainerWatch:
     """Tells when the supervisor ends, or, that being lost, the task; and ends both."""
 
     def __init__(self, record: PidRecord, on_end: Callable[[], None]) -> None:
@@ -109,7 +109,7 @@ class Watch:
         self._supervisor = open_process(record.supervisor, record.supervisor_ticks)
         self._task = open_process(record.pid, record.start_ticks)
         self._timer: asyncio.TimerHandle | None = None
-        self._rings_s = 0.0  # that timer; uvloop's own know no time when they are due at once
+        self._timer_due_s = 0.0  # that timer; uvloop's own know no time when they are due at once
         self._meter: Meter | None = None
 
     @property
@@ -120,7 +120,7 @@ class Watch:
         """Call back from now on when the supervisor, or else the task, has ended."""
         handle = self._task if self._supervisor is None else self._supervisor
         assert handle is not None
-        self._loop.add_reader(handle, self._end_seen)
+        self._loop.add_reader(handle, self._on_process_exit)
 
     def follow_task(self) -> bool:
         """Watch the task instead of a supervisor that is gone; False when it has ended too."""
@@ -160,23 +160,23 @@ class Watch:
     ) -> None:
         """Send a signal to the first process group, and end everything after the grace."""
         if grace_s <= 0:
-            self.end_tree(hierarchy, container)
+            self.kill_tree(hierarchy, container)
             return
         if self._task is not None and send_signal(self._task, 0):
             with contextlib.suppress(ProcessLookupError):
                 os.killpg(self.record.pid, number)  # it leads the group that it made
         due = self._loop.time() + grace_s
-        if self._timer is None or self._rings_s > due:
-            self._set_timer(grace_s, lambda: self.end_tree(hierarchy, container))
+        if self._timer is None or self._timer_due_s > due:
+            self._set_timer(grace_s, lambda: self.kill_tree(hierarchy, container))
 
-    def end_tree(self, hierarchy: Hierarchy | None, container: str) -> None:
+    def kill_tree(self, hierarchy: Hierarchy | None, container: str) -> None:
         """Kill every process, by the supervisor if there is one."""
         if self._supervisor is not None and send_signal(self._supervisor, signal.SIGTERM):
             pause_s = SUPERVISOR_END_S
         else:
             kill_directly(self.record, hierarchy, container)
             pause_s = RETRY_S
-        self._set_timer(pause_s, lambda: self._insist(hierarchy, container))
+        self._set_timer(pause_s, lambda: self._kill_and_retry(hierarchy, container))
 
     def conclude(self, hierarchy: Hierarchy | None, container: str) -> ContainerUsage:
         """Let go of one that ended; its groups tell what it used until they are removed."""
@@ -201,19 +201,19 @@ class Watch:
             self._meter.close()
             self._meter = None
 
-    def _insist(self, hierarchy: Hierarchy | None, container: str) -> None:
+    def _kill_and_retry(self, hierarchy: Hierarchy | None, container: str) -> None:
         kill_directly(self.record, hierarchy, container)
-        self._set_timer(RETRY_S, lambda: self._insist(hierarchy, container))
+        self._set_timer(RETRY_S, lambda: self._kill_and_retry(hierarchy, container))
 
     def _set_timer(self, delay_s: float, action: Callable[[], None]) -> None:
         if self._timer is not None:
             self._timer.cancel()
-        self._timer, self._rings_s = (
+        self._timer, self._timer_due_s = (
             self._loop.call_later(delay_s, action),
             self._loop.time() + delay_s,
         )
 
-    def _end_seen(self) -> None:
+    def _on_process_exit(self) -> None:
         handle = self._task if self._supervisor is None else self._supervisor
         assert handle is not None
         self._loop.remove_reader(handle)

@@ -20,7 +20,7 @@ def choose_cpus(containers: str, cpus_milli: int, hierarchy: Hierarchy | None) -
         try:
             if runtime_dir.read_exit(directory) is None:
                 taken.update(
-                    map(int, filter(None, runtime_dir.read_order(directory).cpus.split(",")))
+                    map(int, filter(None, runtime_dir.read_spec(directory).cpus.split(",")))
                 )
         except (OSError, ValueError):  # it comes or goes
             continue

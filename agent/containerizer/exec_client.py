@@ -10,7 +10,7 @@ import socket
 import struct
 from typing import Any, TypeVar
 
-from agent.containerizer.exec_helper import REQUEST_BYTES_MAX, STREAMS, TERMINAL, Entry
+from agent.containerizer.exec_helper import REQUEST_BYTES_MAX, STREAMS, TERMINAL, ExecRequest
 from agent.containerizer.interface import LaunchFailed
 from agent.containerizer.launcher_client import LauncherConnection
 from agent.containerizer.supervisor.console import HANDLES_BYTES_MAX, INPUT_ENDED, SOCKET
@@ -23,8 +23,8 @@ END_KEY = b"\x04"  # ctrl-D: a terminal has no other end of input
 T = TypeVar("T")
 
 
-class NativeVisit:
-    """Implements `containerizer.Visit`."""
+class NativeExecHandle:
+    """Implements `containerizer.ExecHandle`."""
 
     def __init__(self, control: socket.socket, descriptors: dict[int, int]) -> None:
         """Take the visitor's socket, and our ends of the streams by number."""
@@ -33,11 +33,11 @@ class NativeVisit:
         self.outputs = {number: each for number, each in descriptors.items() if number}
         self._loop = asyncio.get_running_loop()
         self.ended: asyncio.Future[int] = self._loop.create_future()
-        self.begun: asyncio.Future[LaunchFailed | None] = self._loop.create_future()
+        self.started: asyncio.Future[LaunchFailed | None] = self._loop.create_future()
         self.missed_bytes = 0
         self._control = control
         self._is_attached = False  # to the task itself
-        self._loop.add_reader(control, self._hear)
+        self._loop.add_reader(control, self._receive)
 
     def signal(self, number: int) -> None:
         with contextlib.suppress(OSError):
@@ -84,7 +84,7 @@ class NativeVisit:
         self._loop.remove_writer(descriptor)
         os.close(descriptor)
 
-    def _hear(self) -> None:
+    def _receive(self) -> None:
         """Take the terminal, a failure, or the end."""
         try:
             content, ancillary, _, _ = self._control.recvmsg(
@@ -102,7 +102,7 @@ class NativeVisit:
         elif "attached" in message:
             self._is_attached = True
             self._take_console(message["attached"], ancillary[0][2])
-            _settle(self.begun, None)
+            _resolve(self.started, None)
         elif ancillary:
             (self.terminal,) = TERMINAL.unpack(ancillary[0][2])
             assert self.terminal is not None
@@ -110,43 +110,43 @@ class NativeVisit:
             self.input, self.outputs = self.terminal, {1: self.terminal}
         elif isinstance(message, list):
             self._loop.remove_reader(self._control)
-            _settle(self.begun, LaunchFailed(*message))
-            _settle(self.ended, 127 << 8)
+            _resolve(self.started, LaunchFailed(*message))
+            _resolve(self.ended, 127 << 8)
         elif "exited" in message:
             self.missed_bytes = int(message.get("missed", 0))
-            _settle(self.begun, None)
-            _settle(self.ended, int(message["exited"]))
+            _resolve(self.started, None)
+            _resolve(self.ended, int(message["exited"]))
         else:
-            _settle(self.begun, None)
+            _resolve(self.started, None)
 
 
-async def begin_attachment(directory: str) -> NativeVisit | LaunchFailed:
+async def attach_console(directory: str) -> NativeExecHandle | LaunchFailed:
     """Return the streams of the task itself, or why there are none."""
     control = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
     control.setblocking(False)
     try:
-        place = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+        directory_fd = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         try:
-            control.connect(f"/proc/self/fd/{place}/{SOCKET}")
+            control.connect(f"/proc/self/fd/{directory_fd}/{SOCKET}")
         finally:
-            os.close(place)
+            os.close(directory_fd)
     except FileNotFoundError:
         control.close()
         return LaunchFailed("attach", "it was launched with neither a terminal nor input")
     except OSError as error:
         control.close()
         return LaunchFailed("attach", error.strerror or str(error))
-    return await _await_begin(NativeVisit(control, {}))
+    return await _wait_until_started(NativeExecHandle(control, {}))
 
 
-async def begin_visit(
-    connection: LauncherConnection, container: str, entry: Entry
-) -> NativeVisit | LaunchFailed:
+async def start_exec(
+    connection: LauncherConnection, container: str, command: ExecRequest
+) -> NativeExecHandle | LaunchFailed:
     """Return a command that runs in a container, or why it does not.
 
     Raises: OSError for want of something that is not the task's.
     """
-    request = json.dumps(entry._asdict()).encode()
+    request = json.dumps(command._asdict()).encode()
     if len(request) > REQUEST_BYTES_MAX:
         text = f"command and environment take {len(request)} bytes, more than {REQUEST_BYTES_MAX}"
         return LaunchFailed("enter", text)
@@ -155,7 +155,7 @@ async def begin_visit(
     given: list[int] = []
     kept: dict[int, int] = {}
     try:
-        if not entry.has_terminal:
+        if not command.has_terminal:
             for number in range(3):
                 reading, writing = open_pipe() if number else os.pipe()
                 kept[number] = reading if number else writing
@@ -163,7 +163,7 @@ async def begin_visit(
                 os.set_blocking(kept[number], False)
         rights = [(socket.SOL_SOCKET, socket.SCM_RIGHTS, STREAMS.pack(*given))] if given else []
         control.sendmsg([request], rights)
-        connection.ask_entry(container, theirs)
+        connection.request_exec(container, theirs)
     except OSError:
         control.close()
         for descriptor in kept.values():
@@ -173,21 +173,21 @@ async def begin_visit(
         theirs.close()
         for descriptor in given:
             os.close(descriptor)
-    return await _await_begin(NativeVisit(control, kept))
+    return await _wait_until_started(NativeExecHandle(control, kept))
 
 
-async def _await_begin(visit: NativeVisit) -> NativeVisit | LaunchFailed:
+async def _wait_until_started(handle: NativeExecHandle) -> NativeExecHandle | LaunchFailed:
     try:
-        failure = await visit.begun
+        failure = await handle.started
     except asyncio.CancelledError:
-        visit.close()
+        handle.close()
         raise
     if failure is None:
-        return visit
-    visit.close()
+        return handle
+    handle.close()
     return failure
 
 
-def _settle(future: asyncio.Future[T], result: T) -> None:
+def _resolve(future: asyncio.Future[T], result: T) -> None:
     if not future.done():
         future.set_result(result)

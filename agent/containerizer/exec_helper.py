@@ -19,17 +19,17 @@ import time
 import traceback
 from typing import NamedTuple, NoReturn
 
-from agent.containerizer.cgroup_setup import find_places
+from agent.containerizer.cgroup_setup import find_cgroup_paths
 from agent.containerizer.linux.namespaces import (
     CLONE_NEWNET,
     CLONE_NEWPID,
     find_foreign_namespaces,
-    fork_into_group,
+    fork_into_cgroup,
     join_namespaces,
-    open_users,
+    open_userns,
     set_subreaper,
 )
-from agent.containerizer.linux.passwd import find_account, find_inside
+from agent.containerizer.linux.passwd import find_account, find_image_account
 from agent.containerizer.linux.processes import (
     end_descendants,
     find_session,
@@ -38,13 +38,13 @@ from agent.containerizer.linux.processes import (
     open_process,
 )
 from agent.containerizer.linux.userns import find_owner, read_first_id
-from agent.containerizer.runtime_dir import Order, StepError, read_order, read_pid
+from agent.containerizer.runtime_dir import LaunchSpec, StepError, read_pid, read_spec
 from agent.containerizer.supervisor.child_exec import confine, run_command
 from agent.containerizer.supervisor.child_setup import (
-    enter_group,
-    open_groups,
-    shed_launcher,
-    tell_failure,
+    enter_cgroup,
+    exit_with_failure,
+    open_cgroups,
+    reset_process_state,
 )
 
 REQUEST_BYTES_MAX = 128 << 10
@@ -55,7 +55,7 @@ LAUNCHER = "launcher"  # the step that fails for want of something that is not t
 HANG_UP_S = 2.0  # from SIGHUP to SIGKILL, when nobody looks on any more
 
 
-class Entry(NamedTuple):
+class ExecRequest(NamedTuple):
     """What is to be run in a container; with a terminal of its own, or with three streams."""
 
     argv: list[str]
@@ -65,12 +65,12 @@ class Entry(NamedTuple):
     columns: int = 0
 
 
-def run_visitor(control: socket.socket, directory: str, oom: str) -> NoReturn:
+def run_exec_helper(control: socket.socket, directory: str, oom: str) -> NoReturn:
     """Run what `control` asks for first, and tell it how that ended; the process ends with it."""
     try:
-        _visit(control, directory, oom)
+        _run_session(control, directory, oom)
     except (StepError, OSError) as error:
-        tell_failure(control, _step_of(error), error)
+        exit_with_failure(control, _step_of(error), error)
     except BaseException:
         traceback.print_exc()  # into the launcher's log
         os._exit(1)
@@ -82,33 +82,33 @@ def _step_of(error: BaseException) -> str:
     return LAUNCHER if is_short else "enter"
 
 
-def _visit(control: socket.socket, directory: str, oom: str) -> None:
+def _run_session(control: socket.socket, directory: str, oom: str) -> None:
     content, ancillary, _, _ = control.recvmsg(
         REQUEST_BYTES_MAX, socket.CMSG_SPACE(STREAMS.size), socket.MSG_CMSG_CLOEXEC
     )
     if not content:
         return
-    entry = Entry(**json.loads(content))
+    request = ExecRequest(**json.loads(content))
     streams = STREAMS.unpack(ancillary[0][2]) if ancillary else ()
-    order, record = read_order(directory), read_pid(directory)
+    spec, record = read_spec(directory), read_pid(directory)
     task = open_process(record.pid, record.start_ticks) if record else None
     if record is None or task is None:
         raise StepError("enter", "the task does not run")
     namespaces = find_foreign_namespaces(record.pid)
     set_subreaper()
-    if order.runtime:
+    if spec.runtime:
         from agent.containerizer.oci.exec import enter_container  # few need what it takes
 
         join_namespaces(task, namespaces & CLONE_NEWNET)
-        command, failure = enter_container(control, order, directory, entry, streams), b""
+        command, failure = enter_container(control, spec, directory, request, streams), b""
     else:
         joined = (task, namespaces, record.pid)
-        command, failure = _fork_command(control, order, entry, streams, oom, joined)
+        command, failure = _fork_command(control, spec, request, streams, oom, joined)
     for stream in streams:
         os.close(stream)
     with contextlib.suppress(OSError):
         control.send(failure or b'{"begun": true}')
-    status = _attend(control, command, task)
+    status = _wait_for_command(control, command, task)
     if not namespaces & CLONE_NEWPID:  # else pid 1 takes care of them, and the task's end ends them
         end_descendants()
     with contextlib.suppress(OSError):
@@ -117,8 +117,8 @@ def _visit(control: socket.socket, directory: str, oom: str) -> None:
 
 def _fork_command(
     control: socket.socket,
-    order: Order,
-    entry: Entry,
+    spec: LaunchSpec,
+    request: ExecRequest,
     streams: tuple[int, ...],
     oom: str,
     joined: tuple[int, int, int],
@@ -129,42 +129,42 @@ def _fork_command(
     """
     task, namespaces, pid = joined
     join_namespaces(task, namespaces & CLONE_NEWPID)
-    heard, report = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
-    command = fork_into_group(find_places(order).birthplace)
+    received, report = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+    command = fork_into_cgroup(find_cgroup_paths(spec).birthplace)
     if command == 0:
         try:
             joined = (task, namespaces & ~CLONE_NEWPID, pid)
-            _join(control, order, entry, streams, oom, joined)
+            _exec_in_container(control, spec, request, streams, oom, joined)
         except BaseException as error:
-            tell_failure(report, _step_of(error), error)
+            exit_with_failure(report, _step_of(error), error)
     report.close()
-    return command, heard.recv(REQUEST_BYTES_MAX)  # empty: exec closed the other end
+    return command, received.recv(REQUEST_BYTES_MAX)  # empty: exec closed the other end
 
 
-def _join(
+def _exec_in_container(
     control: socket.socket,
-    order: Order,
-    entry: Entry,
+    spec: LaunchSpec,
+    request: ExecRequest,
     streams: tuple[int, ...],
     oom: str,
     joined: tuple[int, int, int],
 ) -> NoReturn:
     """Become the command, inside. Raises: StepError, OSError."""
-    for entrance in open_groups(find_places(order)):
-        enter_group(entrance)  # whose files are not to be seen inside
+    for entrance in open_cgroups(find_cgroup_paths(spec)):
+        enter_cgroup(entrance)  # whose files are not to be seen inside
     task, namespaces, pid = joined
-    users = open_users(pid)
+    users = open_userns(pid)
     first_id = read_first_id(pid) if users >= 0 else 0
-    account = None if order.layers else find_account(order.user)  # as the task does
-    outside = os.openpty() if entry.has_terminal else None
+    account = None if spec.layers else find_account(spec.user)  # as the task does
+    outside = os.openpty() if request.has_terminal else None
     join_namespaces(task, namespaces)
-    if order.layers:
-        account = find_inside(order.user)
+    if spec.layers:
+        account = find_image_account(spec.user)
     os.setsid()
-    shed_launcher(oom)
+    reset_process_state(oom)
     if outside is not None:
         leader, follower = _open_terminal(outside)
-        size = WINDOW_SIZE.pack(entry.rows, entry.columns, 0, 0)
+        size = WINDOW_SIZE.pack(request.rows, request.columns, 0, 0)
         fcntl.ioctl(follower, termios.TIOCSWINSZ, size)
         fcntl.ioctl(follower, termios.TIOCSCTTY, 0)
         rights = (socket.SOL_SOCKET, socket.SCM_RIGHTS, TERMINAL.pack(leader))
@@ -175,8 +175,8 @@ def _join(
             os.fchown(stream, find_owner(account, first_id)[0], -1)
     for target, stream in enumerate(streams):
         os.dup2(stream, target)
-    confine(order, account, users)
-    run_command(entry.argv, order.environment | entry.environment)
+    confine(spec, account, users)
+    run_command(request.argv, spec.environment | request.environment)
 
 
 def _open_terminal(outside: tuple[int, int]) -> tuple[int, int]:
@@ -187,7 +187,7 @@ def _open_terminal(outside: tuple[int, int]) -> tuple[int, int]:
         return outside
 
 
-def _attend(control: socket.socket, command: int, task: int) -> int:
+def _wait_for_command(control: socket.socket, command: int, task: int) -> int:
     """Return the command's wait status; ended when the task has, or nobody looks on any more."""
     ended = os.pidfd_open(command)
     poll = select.poll()

@@ -17,8 +17,8 @@ from agent.containerizer.linux.namespaces import (
     CLONE_INTO_CGROUP,
     CLONE_PARENT,
     block_signals,
-    fork_into_group,
-    fork_plainly,
+    fork_into_cgroup,
+    fork_raw,
     libc,
 )
 
@@ -173,7 +173,7 @@ def lend(begin: Callable[[], Program | None]) -> int:
         return chosen[0].choose(error) if chosen else 0
 
     if _lend is None:
-        return fork_plainly() or _go_on(take_turn)
+        return fork_raw() or _go_on(take_turn)
     finders = list(sys.meta_path)
     _loans.append(Loan(take_turn, (ctypes.c_int * 2)(1, 0)))
     word = ctypes.addressof(_loans[-1].state)
@@ -209,7 +209,7 @@ def replace_self(group: str) -> None:
     For who runs in borrowed memory, or a copy of it.
     """
     if _lend is None or _replace is None:
-        if fork_into_group(group, CLONE_PARENT):
+        if fork_into_cgroup(group, CLONE_PARENT):
             os._exit(0)
         return
     handle = os.open(group, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)

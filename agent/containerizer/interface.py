@@ -7,12 +7,12 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Protocol
 
-from agent.containerizer.exec_helper import Entry
+from agent.containerizer.exec_helper import ExecRequest
 from agent.usage.pressure import Memory
 from protocol.errors import Broken, Unavailable
 from protocol.messages.values import CONTAINER_USAGE_UNSET, ContainerUsage, Isolation
 
-AS_USUAL = Isolation()  # all that there is
+DEFAULT_ISOLATION = Isolation()  # all that there is
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,7 +66,7 @@ class ContainerSpec:
     files: tuple[tuple[str, str], ...] = ()
     layers: tuple[str, ...] = ()
     changes: str = ""
-    isolation: Isolation = AS_USUAL
+    isolation: Isolation = DEFAULT_ISOLATION
     huge_bytes: int = 0
     output_bytes_max: int = 0
     console: str = ""  # "terminal" or "input": what `attach` finds
@@ -121,7 +121,7 @@ class Exited:
     )
 
 
-class Visit(Protocol):
+class ExecHandle(Protocol):
     """A command that runs in a container beside its task, until it ends or nobody wants it.
 
     Descriptors are non-blocking and belong to the visit. With a terminal, it is input and only
@@ -200,13 +200,13 @@ class Containerizer(Protocol):
         Raises: OSError.
         """
 
-    async def enter(self, container: str, entry: Entry) -> Visit | LaunchFailed:
+    async def enter(self, container: str, command: ExecRequest) -> ExecHandle | LaunchFailed:
         """Run another command in a container, with the same namespaces, limits and user.
 
         Raises: LauncherUnavailable.
         """
 
-    async def attach(self, container: str) -> Visit | LaunchFailed:
+    async def attach(self, container: str) -> ExecHandle | LaunchFailed:
         """Join the terminal or the streams of the task itself, if it has such; it may end us."""
 
     def usage(self, container: str) -> ContainerUsage | None:

@@ -26,17 +26,17 @@ if __name__ == "__main__":
     sys.path.append(PACKAGES)
 
 from agent.cgroups.attach import join_group, leave_group
-from agent.containerizer.exec_helper import run_visitor
+from agent.containerizer.exec_helper import run_exec_helper
 from agent.containerizer.linux.namespaces import close_all_but, restore_signal
 from agent.containerizer.linux.processes import read_boot_id
-from agent.containerizer.linux.template_namespaces import make_enclosure
+from agent.containerizer.linux.template_namespaces import create_template
 from agent.containerizer.monitor import make_monitor
-from agent.containerizer.runtime_dir import StepError, drop_claim, read_order, take_claim
-from agent.containerizer.supervisor.child_setup import OURS
+from agent.containerizer.runtime_dir import StepError, drop_claim, read_spec, take_claim
+from agent.containerizer.supervisor.child_setup import HANDLED_SIGNALS
 from agent.containerizer.supervisor.log_forwarder import make_program
-from agent.containerizer.supervisor.log_trim import Trimmer
-from agent.containerizer.supervisor.pool import Pool, Wanted
-from agent.containerizer.supervisor.supervisor import Known
+from agent.containerizer.supervisor.log_trim import LogTrimmer
+from agent.containerizer.supervisor.pool import LaunchRequest, Pool
+from agent.containerizer.supervisor.supervisor import LauncherState
 
 SOCKET, LOCK, LOG = "launcher.sock", "launcher.lock", "launcher.log"
 CONTAINERS = "containers"
@@ -45,11 +45,11 @@ CONTROL = struct.Struct("i")
 LOG_BYTES_MAX = 1 << 20
 BACKLOG = 8
 IDLE_S = 60.0  # without agent and containers; the next one starts a new launcher in some 50 ms
-KEEP_MS = 1000  # between looks at what containers write while there is no agent
+MAINTENANCE_MS = 1000  # between looks at what containers write while there is no agent
 SEND_TIMEOUT_S = 10
 REFILL_MS = 20  # of quiet: forking ahead must not slow down a launch
 OOM_SCORE = -500
-KEPT_BY_THE_C_LIBRARY = (32, 33)  # signals
+GLIBC_RESERVED_SIGNALS = (32, 33)  # signals
 
 
 class Launcher:
@@ -64,17 +64,19 @@ class Launcher:
         self._listener = listener
         self._agent: socket.socket | None = None
         self._supervisors: dict[int, str] = {}
-        enclosure, obstacles = make_enclosure(work_dir)
+        template, missing_features = create_template(work_dir)
         carrier, fault = make_program()
         monitor = make_monitor() if carrier >= 0 else -1
-        enclosure = enclosure._replace(carrier=carrier, monitor=monitor)
-        self._obstacles = obstacles._replace(ports=join_group(port_groups), outputs=fault)
+        template = template._replace(carrier=carrier, monitor=monitor)
+        self._obstacles = missing_features._replace(ports=join_group(port_groups), outputs=fault)
         self._port_groups = port_groups
-        self._oom, spared = protect_from_oom()
-        known = Known(read_boot_id(), self._oom, enclosure, spared)
-        self._pool = Pool(not self._obstacles.namespaces, known)
-        self._trimmer = Trimmer(self._containers)
-        self._left_s = self._kept_s = time.monotonic()  # when the last agent did, and `_keep` ran
+        self._oom, protected = protect_from_oom()
+        state = LauncherState(read_boot_id(), self._oom, template, protected)
+        self._pool = Pool(not self._obstacles.namespaces, state)
+        self._trimmer = LogTrimmer(self._containers)
+        self._disconnected_s = self._maintained_s = (
+            time.monotonic()
+        )  # when the last agent did, and `_maintain` ran
         self._woken, self._waker = os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK)
 
     def serve(self) -> None:
@@ -93,7 +95,7 @@ class Launcher:
             ready = poll.poll(self._choose_timeout_ms(wants_more))
             if not ready and wants_more:
                 self._refill()
-            elif not self._agent and not self._rest_ms and not self._keep():
+            elif not self._agent and not self._until_maintenance_ms and not self._maintain():
                 self._end()
                 return
             for descriptor, _ in ready:
@@ -103,7 +105,7 @@ class Launcher:
                         return
                     self._reap()
                 elif self._agent:
-                    if not self._hear():
+                    if not self._handle_request():
                         return
                 else:
                     self._accept()
@@ -116,18 +118,18 @@ class Launcher:
     def _choose_timeout_ms(self, wants_more: bool) -> float | None:
         if wants_more:
             return REFILL_MS
-        return None if self._agent else self._rest_ms
+        return None if self._agent else self._until_maintenance_ms
 
     @property
-    def _rest_ms(self) -> float:
-        """How long it is until `_keep` is due, however often tasks end meanwhile."""
-        return max(0.0, KEEP_MS - 1000 * (time.monotonic() - self._kept_s))
+    def _until_maintenance_ms(self) -> float:
+        """How long it is until `_maintain` is due, however often tasks end meanwhile."""
+        return max(0.0, MAINTENANCE_MS - 1000 * (time.monotonic() - self._maintained_s))
 
-    def _keep(self) -> bool:
+    def _maintain(self) -> bool:
         """Do without an agent what cannot wait for it; False when nobody needs us any more."""
         self._trimmer.sweep()
-        self._kept_s = time.monotonic()
-        return time.monotonic() - self._left_s < IDLE_S or self._trimmer.has_running
+        self._maintained_s = time.monotonic()
+        return time.monotonic() - self._disconnected_s < IDLE_S or self._trimmer.has_running
 
     def _refill(self) -> None:
         try:
@@ -141,7 +143,7 @@ class Launcher:
         agent.setsockopt(socket.SOL_SOCKET, socket.SO_SNDTIMEO, timeout)
         self._agent = agent
 
-    def _hear(self) -> bool:
+    def _handle_request(self) -> bool:
         """Do what one message asks; False when this launcher shall step aside."""
         assert self._agent
         try:
@@ -153,7 +155,7 @@ class Launcher:
         if not content:
             self._agent.close()
             self._agent = None
-            self._left_s = time.monotonic()
+            self._disconnected_s = time.monotonic()
             return True
         request = json.loads(content)
         if "launch" in request:
@@ -164,11 +166,13 @@ class Launcher:
             return True
         if "enter" in request:
             (control,) = CONTROL.unpack(ancillary[0][2])
-            self._admit(request["enter"], control)
+            self._fork_exec_helper(request["enter"], control)
             return True
-        is_whole = os.path.exists(f"{PACKAGES}/agent")  # else there is nothing to import late
-        version = self._version if is_whole else ""
-        self._tell({"version": version, "pid": os.getpid(), "obstacles": self._obstacles._asdict()})
+        is_installed = os.path.exists(f"{PACKAGES}/agent")  # else there is nothing to import late
+        version = self._version if is_installed else ""
+        self._reply(
+            {"version": version, "pid": os.getpid(), "obstacles": self._obstacles._asdict()}
+        )
         return bool(request["version"] == version)
 
     def _launch(self, container: str, given: tuple[int, ...]) -> None:
@@ -179,25 +183,25 @@ class Launcher:
             claim = take_claim(directory)
         except FileExistsError:
             text = "a container of this name was launched before"
-            self._tell({"container": container, "failed": ["claim", text]})
+            self._reply({"container": container, "failed": ["claim", text]})
             return
         except OSError as error:
-            self._tell({"container": container, "failed": ["claim", str(error)]})
+            self._reply({"container": container, "failed": ["claim", str(error)]})
             return
         try:
-            order = read_order(directory)
+            spec = read_spec(directory)
             agent = self._agent.fileno()
-            supervisor = self._pool.assign(Wanted(directory, order, claim, agent, given))
+            supervisor = self._pool.assign(LaunchRequest(directory, spec, claim, agent, given))
         except (OSError, StepError) as error:  # nobody has our claim: it may be tried again
             drop_claim(directory)
             failed = error if isinstance(error, StepError) else StepError("fork", str(error))
-            self._tell({"container": container, "failed": [failed.step, failed.text]})
+            self._reply({"container": container, "failed": [failed.step, failed.text]})
         else:
             self._supervisors[supervisor] = container
         finally:
             os.close(claim)
 
-    def _admit(self, container: str, control: int) -> None:
+    def _fork_exec_helper(self, container: str, control: int) -> None:
         """Let somebody run a command in a container; `control` closing unused says: not now."""
         assert "/" not in container
         try:
@@ -213,7 +217,7 @@ class Launcher:
             os.setsid()
             close_all_but([0, 1, 2, control])
             directory = f"{self._containers}/{container}"
-            run_visitor(socket.socket(fileno=control), directory, self._oom)
+            run_exec_helper(socket.socket(fileno=control), directory, self._oom)
         os.close(control)
 
     def _reap(self) -> None:
@@ -228,9 +232,9 @@ class Launcher:
             self._pool.forget(pid)
             container = self._supervisors.pop(pid, None)
             if container and status != 0 and self._agent:
-                self._tell({"container": container, "broken": True})
+                self._reply({"container": container, "broken": True})
 
-    def _tell(self, message: dict[str, object]) -> None:
+    def _reply(self, message: dict[str, object]) -> None:
         assert self._agent
         with contextlib.suppress(OSError):  # it went: the next read says so
             self._agent.send(json.dumps(message).encode())
@@ -240,12 +244,12 @@ def _wake(number: int, frame: FrameType | None) -> None:
     """Be there, so that Python writes the signal to the wakeup descriptor."""
 
 
-def forget_signals() -> None:
+def reset_inherited_signals() -> None:
     """Undo what our starter ignored or blocked: commands expect the defaults."""
     for number in range(1, signal.NSIG):
-        if number in KEPT_BY_THE_C_LIBRARY:
+        if number in GLIBC_RESERVED_SIGNALS:
             restore_signal(number)
-        elif number not in (signal.SIGKILL, signal.SIGSTOP, *OURS):
+        elif number not in (signal.SIGKILL, signal.SIGSTOP, *HANDLED_SIGNALS):
             signal.signal(number, signal.SIG_DFL)
     signal.pthread_sigmask(signal.SIG_SETMASK, [])
 
@@ -258,13 +262,13 @@ def protect_from_oom() -> tuple[str, str]:
     path = "/proc/self/oom_score_adj"
     with open(path, encoding="ascii") as file:
         before = int(file.read())
-    spared = min(OOM_SCORE, before)
+    protected = min(OOM_SCORE, before)
     try:
         with open(path, "w", encoding="ascii") as file:
-            file.write(str(spared))
+            file.write(str(protected))
     except OSError:  # not ours to lower without privileges
-        spared = before
-    return str(max(0, before)), str(spared)
+        protected = before
+    return str(max(0, before)), str(protected)
 
 
 def lock_work_dir(work_dir: str) -> int:
@@ -288,7 +292,7 @@ def listen(work_dir: str) -> socket.socket:
     return listener
 
 
-def leave_starter(work_dir: str) -> None:
+def daemonize(work_dir: str) -> None:
     """Go on as a process of our own session; the starter ends, which says that we listen."""
     if os.fork():
         os._exit(0)
@@ -313,8 +317,8 @@ def main() -> None:
         listener = listen(work_dir)
     except BlockingIOError:
         sys.exit("another launcher runs for this work directory")
-    leave_starter(work_dir)
-    forget_signals()
+    daemonize(work_dir)
+    reset_inherited_signals()
     Launcher(work_dir, sys.argv[3], sys.argv[4], lock, listener).serve()
 
 

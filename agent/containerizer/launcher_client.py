@@ -21,10 +21,10 @@ CONNECT_TRIES_MAX = 100  # at 50 ms: a launcher of an old version must have let 
 CONNECT_PAUSE_S = 0.05
 LOCK_TRIES_MAX = 20  # supervisors take the lock for an instant, to see whether an agent lives
 LOCK_PAUSE_S = 0.01
-WELCOME_TIMEOUT_S = 10.0
+HANDSHAKE_TIMEOUT_S = 10.0
 START_TIMEOUT_S = 30.0
-ANSWER_TIMEOUT_S = 30.0  # forks and fsyncs of a machine near its end
-ANSWER_BYTES_MAX = 16384
+REPLY_TIMEOUT_S = 30.0  # forks and fsyncs of a machine near its end
+REPLY_BYTES_MAX = 16384
 # As this process was started, before main raises it: tasks are to have what they always had.
 DESCRIPTORS_MAX = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
 
@@ -34,59 +34,59 @@ Message = dict[str, object]
 class LauncherConnection:
     """One open connection; what is asked is answered, or lost with the connection."""
 
-    def __init__(self, link: socket.socket) -> None:
+    def __init__(self, sock: socket.socket) -> None:
         """Take a connected, non-blocking socket that was welcomed."""
-        self._link = link
+        self._socket = sock
         self._loop = asyncio.get_running_loop()
         self._pending: dict[str, asyncio.Future[Message | None]] = {}
         self.is_open = True
-        self._loop.add_reader(link, self._hear)
+        self._loop.add_reader(sock, self._receive)
 
     @property
     def is_busy(self) -> bool:
         return bool(self._pending)
 
-    async def ask_launch(self, container: str, network: int = -1) -> Message | None:
+    async def request_launch(self, container: str, network: int = -1) -> Message | None:
         """Ask for a launch, in a network namespace of its own if one is given.
 
         None when the answer was lost, and with it the connection.
         """
         assert container not in self._pending
-        answer: asyncio.Future[Message | None] = self._loop.create_future()
-        self._pending[container] = answer
+        reply: asyncio.Future[Message | None] = self._loop.create_future()
+        self._pending[container] = reply
         try:
             message = json.dumps({"launch": container}).encode()
             if network < 0:
-                self._link.send(message)
+                self._socket.send(message)
             else:
-                socket.send_fds(self._link, [message], [network])
-            async with asyncio.timeout(ANSWER_TIMEOUT_S):  # quicker than `wait_for`
-                return await answer
+                socket.send_fds(self._socket, [message], [network])
+            async with asyncio.timeout(REPLY_TIMEOUT_S):  # quicker than `wait_for`
+                return await reply
         except (OSError, TimeoutError):  # BlockingIOError: it stopped reading long ago
             self.close()
             return None
         finally:
             self._pending.pop(container, None)
 
-    def ask_entry(self, container: str, control: socket.socket) -> None:
+    def request_exec(self, container: str, control: socket.socket) -> None:
         """Have a visitor forked who speaks over `control`. Raises: OSError."""
         rights = (socket.SOL_SOCKET, socket.SCM_RIGHTS, launcher.CONTROL.pack(control.fileno()))
-        self._link.sendmsg([json.dumps({"enter": container}).encode()], [rights])
+        self._socket.sendmsg([json.dumps({"enter": container}).encode()], [rights])
 
     def close(self) -> None:
         """Let go, which loses all answers; idempotent."""
         if not self.is_open:
             return
         self.is_open = False
-        self._loop.remove_reader(self._link)
-        self._link.close()
-        for answer in self._pending.values():
-            if not answer.done():
-                answer.set_result(None)
+        self._loop.remove_reader(self._socket)
+        self._socket.close()
+        for reply in self._pending.values():
+            if not reply.done():
+                reply.set_result(None)
 
-    def _hear(self) -> None:
+    def _receive(self) -> None:
         try:
-            content = self._link.recv(ANSWER_BYTES_MAX)
+            content = self._socket.recv(REPLY_BYTES_MAX)
         except BlockingIOError:
             return
         except OSError:
@@ -95,14 +95,14 @@ class LauncherConnection:
             self.close()
             return
         message: Message = json.loads(content)
-        answer = self._pending.get(str(message["container"]))
-        if answer is not None and not answer.done():
-            answer.set_result(message)
+        reply = self._pending.get(str(message["container"]))
+        if reply is not None and not reply.done():
+            reply.set_result(message)
 
 
 def lock_containers(work_dir: str) -> int:
     """Return the lock that makes this the only agent here. Raises WorkDirectoryInUse."""
-    path = f"{work_dir}/{runtime_dir.AGENT}"
+    path = f"{work_dir}/{runtime_dir.AGENT_LOCK}"
     handle = os.open(path, os.O_CREAT | os.O_RDWR | os.O_CLOEXEC, 0o600)
     for _ in range(LOCK_TRIES_MAX):
         try:
@@ -115,7 +115,7 @@ def lock_containers(work_dir: str) -> int:
     raise WorkDirectoryInUse(f"another agent runs its containers in {work_dir}")
 
 
-async def reach_launcher(work_dir: str) -> tuple[socket.socket, Message]:
+async def connect_launcher(work_dir: str) -> tuple[socket.socket, Message]:
     """Return a connection to a launcher of our version and its welcome, starting one if needed.
 
     Raises: LauncherUnavailable.
@@ -123,19 +123,19 @@ async def reach_launcher(work_dir: str) -> tuple[socket.socket, Message]:
     text = ""
     version = find_version(launcher.__file__)
     for _ in range(CONNECT_TRIES_MAX):
-        link = _connect(work_dir)
-        if link is None:
+        sock = _connect(work_dir)
+        if sock is None:
             text = await asyncio.get_running_loop().run_in_executor(None, _start, work_dir, version)
-            link = _connect(work_dir)
-        if link is not None:
+            sock = _connect(work_dir)
+        if sock is not None:
             try:
-                welcome = await _greet(link, version)
+                hello = await _handshake(sock, version)
             except TimeoutError:
-                link.close()
+                sock.close()
                 raise LauncherUnavailable("the launcher serves somebody else or hangs") from None
-            if welcome.get("version") == version:
-                return link, welcome
-            link.close()  # it steps aside, or ended just now
+            if hello.get("version") == version:
+                return sock, hello
+            sock.close()  # it steps aside, or ended just now
         await asyncio.sleep(CONNECT_PAUSE_S)
     raise LauncherUnavailable(f"the launcher did not start: {text or 'no reason given'}")
 
@@ -153,50 +153,50 @@ def find_version(program: str) -> str:
     return found.hexdigest()[:16]
 
 
-async def _greet(link: socket.socket, version: str) -> Message:
+async def _handshake(sock: socket.socket, version: str) -> Message:
     loop = asyncio.get_running_loop()
-    heard: asyncio.Future[bytes] = loop.create_future()
+    received: asyncio.Future[bytes] = loop.create_future()
 
-    def hear() -> None:
-        loop.remove_reader(link)
+    def receive() -> None:
+        loop.remove_reader(sock)
         try:
-            content = link.recv(ANSWER_BYTES_MAX)
+            content = sock.recv(REPLY_BYTES_MAX)
         except OSError:
             content = b""
-        if not heard.done():
-            heard.set_result(content)
+        if not received.done():
+            received.set_result(content)
 
-    loop.add_reader(link, hear)
+    loop.add_reader(sock, receive)
     try:
-        link.send(json.dumps({"version": version}).encode())
-        content = await asyncio.wait_for(heard, WELCOME_TIMEOUT_S)
+        sock.send(json.dumps({"version": version}).encode())
+        content = await asyncio.wait_for(received, HANDSHAKE_TIMEOUT_S)
     except ConnectionError:  # it ended just now
         return {}
     finally:
-        loop.remove_reader(link)
-    welcome: Message = json.loads(content) if content else {}
-    return welcome
+        loop.remove_reader(sock)
+    hello: Message = json.loads(content) if content else {}
+    return hello
 
 
 def _connect(work_dir: str) -> socket.socket | None:
     """Return a connection to whoever listens; named by descriptor, for paths of any length."""
-    link = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
-    link.setblocking(False)
+    sock = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+    sock.setblocking(False)
     directory = os.open(work_dir, os.O_RDONLY | os.O_DIRECTORY)
     try:
-        link.connect(f"/proc/self/fd/{directory}/{launcher.SOCKET}")
+        sock.connect(f"/proc/self/fd/{directory}/{launcher.SOCKET}")
     except OSError:
-        link.close()
+        sock.close()
         return None
     finally:
         os.close(directory)
-    return link
+    return sock
 
 
 def _start(work_dir: str, version: str) -> str:
     """Start a launcher that is nobody's child; returns what it said instead of listening."""
-    words = (work_dir, str(DESCRIPTORS_MAX), find_port_groups(work_dir), version)
-    command = [sys.executable, "-I", "-S", "-E", launcher.__file__, *words]
+    arguments = (work_dir, str(DESCRIPTORS_MAX), find_port_groups(work_dir), version)
+    command = [sys.executable, "-I", "-S", "-E", launcher.__file__, *arguments]
     try:
         starter = subprocess.run(
             command,

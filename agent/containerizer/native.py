@@ -14,33 +14,44 @@ from agent.cgroups.bpf_ports import allow_ports
 from agent.cgroups.hierarchy import Hierarchy, Limits
 from agent.cgroups.orphans import remove_leftovers
 from agent.containerizer import runtime_dir
-from agent.containerizer.cleanup import PAUSE_S, bury, remove_groups, remove_records, sweep
-from agent.containerizer.container import Watch, describe_exit, describe_loss, describe_start
+from agent.containerizer.cleanup import (
+    PAUSE_S,
+    kill_container,
+    remove_cgroups,
+    remove_orphans,
+    remove_runtime_dir,
+)
+from agent.containerizer.container import (
+    ContainerWatch,
+    describe_exit,
+    describe_loss,
+    describe_start,
+)
 from agent.containerizer.cpu_pinning import choose_cpus
-from agent.containerizer.exec_client import begin_attachment, begin_visit
-from agent.containerizer.exec_helper import Entry
-from agent.containerizer.host_features import NONE, choose_isolation, lock_groups
+from agent.containerizer.exec_client import attach_console, start_exec
+from agent.containerizer.exec_helper import ExecRequest
+from agent.containerizer.host_features import NO_ISOLATION, choose_isolation, lock_cgroups
 from agent.containerizer.interface import (
     Amounts,
     ContainerSpec,
+    ExecHandle,
     Exited,
     LauncherUnavailable,
     LaunchFailed,
     Started,
-    Visit,
 )
 from agent.containerizer.launcher import CONTAINERS
 from agent.containerizer.launcher_client import (
     LauncherConnection,
     Message,
+    connect_launcher,
     lock_containers,
-    reach_launcher,
 )
 from agent.containerizer.linux.processes import find_session, kill_all, read_boot_id
-from agent.containerizer.linux.template_namespaces import Obstacles
+from agent.containerizer.linux.template_namespaces import MissingFeatures
 from agent.containerizer.runtime_dir import ExitRecord, PidRecord, StepError
-from agent.containerizer.spec_builder import order_of
-from agent.containerizer.supervisor.log_trim import trim_last
+from agent.containerizer.spec_builder import build_launch_spec
+from agent.containerizer.supervisor.log_trim import trim_after_exit
 from agent.usage.pressure import Memory, read_memory
 from protocol.errors import Unavailable
 from protocol.messages.values import ContainerUsage
@@ -65,19 +76,19 @@ class NativeContainerizer:
         self._clock_ns = clock_ns
         self._backend = backend
         self._hierarchy: Hierarchy | None = None
-        self._chosen = NONE
+        self._chosen = NO_ISOLATION
         self._boot_id = read_boot_id()
         self._lock: int | None = None
         self._groups = -1  # open while they are ours
         self._connecting = asyncio.Lock()
         self._connection: LauncherConnection | None = None
-        self._watches: dict[str, Watch] = {}
-        self._burials: set[asyncio.Task[None]] = set()
+        self._watches: dict[str, ContainerWatch] = {}
+        self._background_tasks: set[asyncio.Task[None]] = set()
 
     async def start(self) -> None:
         if self._lock is None:
             self._lock = lock_containers(self._work_dir)
-            self._groups = -1 if self._backend == "process" else lock_groups(self._work_dir)
+            self._groups = -1 if self._backend == "process" else lock_cgroups(self._work_dir)
         try:
             await self._connect()
         except LauncherUnavailable:
@@ -90,7 +101,7 @@ class NativeContainerizer:
         for _ in range(LAUNCH_TRIES_MAX):
             try:
                 connection = await self._connect()
-                self._write_order(spec)
+                self._write_spec(spec)
             except LauncherUnavailable as error:
                 return LaunchFailed("launcher", str(error))
             except FileExistsError as error:
@@ -99,11 +110,11 @@ class NativeContainerizer:
                 return LaunchFailed("directory", str(error))
             except StepError as error:
                 return LaunchFailed(error.step, error.text)
-            answer = await connection.ask_launch(spec.container, spec.network)
-            if answer is None or "broken" in answer:
-                outcome = await self._settle_launch(spec.container)
+            reply = await connection.request_launch(spec.container, spec.network)
+            if reply is None or "broken" in reply:
+                outcome = await self._recover_launch(spec.container)
             else:
-                outcome = self._conclude_launch(spec.container, answer)
+                outcome = self._handle_launch_reply(spec.container, reply)
             if outcome is not None:
                 if spec.network >= 0:
                     self.usage(spec.container)  # its counters can be found only while it runs
@@ -113,17 +124,17 @@ class NativeContainerizer:
     async def adopt(self, container: str) -> Started | Exited | None:
         if container in self._watches:
             return describe_start(self._watches[container].record)
-        found = await self._look_up(container)
+        found = await self._read_latest_record(container)
         if found is None:
             return None
         if isinstance(found, ExitRecord):
-            trim_last(self._directory(container))
+            trim_after_exit(self._directory(container))
             return describe_exit(found)
         ended = self._watch(container, found)
         if ended is None:
             return describe_start(found)
         if ended.was_lost and found.boot_id == self._boot_id:
-            await bury(self._hierarchy, container, found)
+            await kill_container(self._hierarchy, container, found)
         return ended
 
     async def signal(self, container: str, signal: int) -> None:
@@ -131,7 +142,7 @@ class NativeContainerizer:
         if watch is None:
             return
         if signal == 9:
-            watch.end_tree(self._hierarchy, container)
+            watch.kill_tree(self._hierarchy, container)
         else:
             watch.signal(signal)
 
@@ -157,16 +168,16 @@ class NativeContainerizer:
         if container in self._watches and self._hierarchy and self._hierarchy.port_groups:
             allow_ports(f"{self._hierarchy.port_groups}/{container}", ports)
 
-    async def enter(self, container: str, entry: Entry) -> Visit | LaunchFailed:
+    async def enter(self, container: str, command: ExecRequest) -> ExecHandle | LaunchFailed:
         if container not in self._watches:
             return LaunchFailed("enter", "the task does not run")
         try:
-            return await begin_visit(await self._connect(), container, entry)
+            return await start_exec(await self._connect(), container, command)
         except OSError as error:
             raise LauncherUnavailable(error.strerror or str(error)) from None
 
-    async def attach(self, container: str) -> Visit | LaunchFailed:
-        return await begin_attachment(self._directory(container))
+    async def attach(self, container: str) -> ExecHandle | LaunchFailed:
+        return await attach_console(self._directory(container))
 
     def usage(self, container: str) -> ContainerUsage | None:
         watch = self._watches.get(container)
@@ -184,17 +195,17 @@ class NativeContainerizer:
         watch = self._watches.pop(container, None)
         if watch is not None:
             watch.close()
-        if not self._remove_empty_groups(container):
+        if not self._remove_empty_cgroups(container):
             record = runtime_dir.read_pid(directory)
             if record is not None and record.boot_id == self._boot_id:
-                await bury(self._hierarchy, container, record)
-            if self._hierarchy and not await remove_groups(self._hierarchy, container):
+                await kill_container(self._hierarchy, container, record)
+            if self._hierarchy and not await remove_cgroups(self._hierarchy, container):
                 raise Unavailable("its control group stays busy")
-        remove_records(directory)
+        remove_runtime_dir(directory)
 
     async def stop(self) -> None:
-        for burial in self._burials:
-            burial.cancel()
+        for task in self._background_tasks:
+            task.cancel()
         for watch in self._watches.values():
             watch.close()
         self._watches.clear()
@@ -220,21 +231,21 @@ class NativeContainerizer:
             if self._connection is not None and self._connection.is_open:
                 return self._connection
             os.makedirs(f"{self._work_dir}/{CONTAINERS}", 0o700, exist_ok=True)
-            link, welcome = await reach_launcher(self._work_dir)
+            link, hello = await connect_launcher(self._work_dir)
             self._connection = LauncherConnection(link)
             is_first = self.launcher_pid == 0
-            self.launcher_pid = int(str(welcome["pid"]))
+            self.launcher_pid = int(str(hello["pid"]))
             if is_first:
-                obstacles = welcome["obstacles"]
-                assert isinstance(obstacles, dict)
-                self._isolate(Obstacles(**obstacles))
-                await sweep(f"{self._work_dir}/{CONTAINERS}", self._hierarchy)
-                self._bury(_clear_leftovers())
+                missing_features = hello["obstacles"]
+                assert isinstance(missing_features, dict)
+                self._isolate(MissingFeatures(**missing_features))
+                await remove_orphans(f"{self._work_dir}/{CONTAINERS}", self._hierarchy)
+                self._run_in_background(_remove_orphaned_cgroups())
             return self._connection
 
-    def _isolate(self, obstacles: Obstacles) -> None:
-        is_fenced = self._backend != "process"
-        chosen = choose_isolation(self._work_dir, obstacles) if is_fenced else NONE
+    def _isolate(self, missing_features: MissingFeatures) -> None:
+        is_isolated = self._backend != "process"
+        chosen = choose_isolation(self._work_dir, missing_features) if is_isolated else NO_ISOLATION
         self._chosen, self._hierarchy = chosen, chosen.hierarchy
         self.isolation, self.reductions = chosen.enforced, chosen.reductions
 
@@ -243,7 +254,7 @@ class NativeContainerizer:
     def _directory(self, container: str) -> str:
         return f"{self._work_dir}/{CONTAINERS}/{container}"
 
-    def _write_order(self, spec: ContainerSpec) -> None:
+    def _write_spec(self, spec: ContainerSpec) -> None:
         """Write what the supervisor is to do. Raises FileExistsError when one did it before."""
         os.makedirs(spec.directory, 0o700, exist_ok=True)
         if runtime_dir.is_claimed(spec.directory):
@@ -251,17 +262,16 @@ class NativeContainerizer:
         cpus, containers = "", f"{self._work_dir}/{CONTAINERS}"
         if spec.isolation.is_pinned:
             cpus = choose_cpus(containers, spec.cpus_milli, self._hierarchy)
-        order = order_of(spec, self._chosen, cpus)
-        runtime_dir.write_order(spec.directory, order)
+        runtime_dir.write_spec(spec.directory, build_launch_spec(spec, self._chosen, cpus))
 
-    def _conclude_launch(self, container: str, answer: Message) -> Started | LaunchFailed:
-        if isinstance(failed := answer.get("failed"), list):
+    def _handle_launch_reply(self, container: str, reply: Message) -> Started | LaunchFailed:
+        if isinstance(failed := reply.get("failed"), list):
             return LaunchFailed(*failed)
-        started = answer["started"]
+        started = reply["started"]
         assert isinstance(started, dict)
         return self._begin(container, PidRecord(**started))
 
-    async def _settle_launch(self, container: str) -> Started | LaunchFailed | None:
+    async def _recover_launch(self, container: str) -> Started | LaunchFailed | None:
         """Find out what became of a launch that nobody answered; None: nobody will begin it."""
         directory = self._directory(container)
         try:
@@ -275,7 +285,7 @@ class NativeContainerizer:
                 return LaunchFailed("launcher", str(error))
             runtime_dir.drop_claim(directory)
             return None
-        found = await self._look_up(container)
+        found = await self._read_latest_record(container)
         if found is None:
             return None
         if isinstance(found, PidRecord):
@@ -293,7 +303,7 @@ class NativeContainerizer:
             self._report(container, ended)
         return describe_start(record)
 
-    async def _look_up(self, container: str) -> PidRecord | ExitRecord | None:
+    async def _read_latest_record(self, container: str) -> PidRecord | ExitRecord | None:
         """Return the newest record; None when nothing was or will be run of it.
 
         Raises: LauncherUnavailable when its supervisor lives but records nothing.
@@ -316,7 +326,7 @@ class NativeContainerizer:
         """Watch a container; returns its end instead when it is over."""
         if record.boot_id != self._boot_id:
             return describe_loss("the machine restarted while it ran")
-        watch = Watch(record, lambda: self._end_seen(container))
+        watch = ContainerWatch(record, lambda: self._on_process_exit(container))
         ended = runtime_dir.read_exit(
             self._directory(container)
         )  # after looking for the supervisor
@@ -329,7 +339,7 @@ class NativeContainerizer:
             return describe_exit(ended, usage)
         return describe_loss("its supervisor was killed")
 
-    def _end_seen(self, container: str) -> None:
+    def _on_process_exit(self, container: str) -> None:
         watch = self._watches[container]
         record = runtime_dir.read_exit(self._directory(container))
         if record is None and watch.follow_task():
@@ -340,32 +350,32 @@ class NativeContainerizer:
         if record is not None:
             self._report(container, describe_exit(record, usage))
             return
-        self._bury(self._report_loss(container, watch.record))
+        self._run_in_background(self._report_loss(container, watch.record))
 
-    def _bury(self, work: Coroutine[object, object, None]) -> None:
-        burial = asyncio.get_running_loop().create_task(work)
-        self._burials.add(burial)
-        burial.add_done_callback(self._burials.discard)
+    def _run_in_background(self, work: Coroutine[object, object, None]) -> None:
+        task = asyncio.get_running_loop().create_task(work)
+        self._background_tasks.add(task)
+        task.add_done_callback(self._background_tasks.discard)
 
     async def _report_loss(self, container: str, record: PidRecord) -> None:
         if self._hierarchy is None:  # its leader ended just now: the number is still its own
             kill_all(find_session(record.pid))
-        await bury(self._hierarchy, container, record)
+        await kill_container(self._hierarchy, container, record)
         self._report(container, describe_loss("its supervisor was killed"))
 
     def _report(self, container: str, exited: Exited) -> None:
-        trim_last(self._directory(container))
+        trim_after_exit(self._directory(container))
         # In a later turn, so that whoever launched it has heard of the start.
         asyncio.get_running_loop().call_soon(lambda: self.on_exit(container, exited))
 
-    def _remove_empty_groups(self, container: str) -> bool:
+    def _remove_empty_cgroups(self, container: str) -> bool:
         """Remove the groups of a container that ended; False when somebody may still be there."""
         if runtime_dir.read_exit(self._directory(container)) is None:
             return False
         return self._hierarchy is None or self._hierarchy.remove(container)
 
 
-async def _clear_leftovers() -> None:
+async def _remove_orphaned_cgroups() -> None:
     """Remove groups that agents left behind which will not come back."""
     removed = await asyncio.get_running_loop().run_in_executor(None, remove_leftovers)
     if removed:

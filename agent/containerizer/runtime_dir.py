@@ -25,7 +25,7 @@ from typing import NamedTuple
 from agent.cgroups.files import parse_keyed, parse_number
 
 CLAIM, SPEC, PID, EXIT = "claim", "spec.json", "pid.json", "exit.json"
-AGENT = "containers.lock"  # in the work directory: locked by the agent as long as it lives
+AGENT_LOCK = "containers.lock"  # in the work directory: locked by the agent as long as it lives
 # What a monitor finds in the claim, the task and its pid 1, and what it adds: 1 when it is over,
 # the wait status, and of struct rusage the times and the memory. Then what the control groups say.
 ENDING = struct.Struct("4i5q")
@@ -41,7 +41,7 @@ class StepError(Exception):
         self.text = text
 
 
-class Order(NamedTuple):
+class LaunchSpec(NamedTuple):
     """What a supervisor is to run; `hierarchy` empty: no control groups."""
 
     container: str
@@ -106,32 +106,32 @@ class ExitRecord(NamedTuple):
     failed_step: str = ""
 
 
-def write_order(directory: str, order: Order) -> None:
+def write_spec(directory: str, spec: LaunchSpec) -> None:
     """Write the order for the launcher."""
     handle = os.open(f"{directory}/{SPEC}", os.O_CREAT | os.O_WRONLY | os.O_TRUNC, 0o600)
     with open(handle, "wb") as file:
-        file.write(describe_order(order))
+        file.write(encode_spec(spec))
 
 
-def describe_order(order: Order) -> bytes:
-    """Return what is not as usual in an order, for `parse_order`."""
-    usual = Order._field_defaults
-    words = order._asdict().items()
-    return json.dumps({k: v for k, v in words if k not in usual or v != usual[k]}).encode()
+def encode_spec(spec: LaunchSpec) -> bytes:
+    """Return what is not as usual in an order, for `decode_spec`."""
+    defaults = LaunchSpec._field_defaults
+    words = spec._asdict().items()
+    return json.dumps({k: v for k, v in words if k not in defaults or v != defaults[k]}).encode()
 
 
-def read_order(directory: str) -> Order:
+def read_spec(directory: str) -> LaunchSpec:
     """Return the order. Raises: OSError, ValueError."""
-    return parse_order(_read(f"{directory}/{SPEC}"))
+    return decode_spec(_read(f"{directory}/{SPEC}"))
 
 
-def parse_order(content: bytes) -> Order:
+def decode_spec(content: bytes) -> LaunchSpec:
     """Return the order that was described so. Raises: ValueError."""
     fields = json.loads(content)
     for name, value in fields.items():
         if isinstance(value, list) and name != "argv":  # JSON knows no tuples
             fields[name] = tuple(tuple(each) if isinstance(each, list) else each for each in value)
-    return Order(**fields)
+    return LaunchSpec(**fields)
 
 
 def take_claim(directory: str) -> int:
@@ -151,9 +151,9 @@ def is_supervised(directory: str) -> bool:
     return _is_locked(f"{directory}/{CLAIM}")
 
 
-def is_heard(directory: str) -> bool:
+def is_agent_running(directory: str) -> bool:
     """Whether an agent lives that hears of this container's end, and remembers it."""
-    return _is_locked(f"{os.path.dirname(os.path.dirname(directory))}/{AGENT}")
+    return _is_locked(f"{os.path.dirname(os.path.dirname(directory))}/{AGENT_LOCK}")
 
 
 def _is_locked(path: str) -> bool:
@@ -177,7 +177,7 @@ def drop_claim(directory: str) -> None:
     os.unlink(f"{directory}/{CLAIM}")
 
 
-def describe_pid(record: PidRecord) -> bytes:
+def encode_pid(record: PidRecord) -> bytes:
     """Return the record as it is written."""
     return json.dumps(record._asdict()).encode()
 
@@ -197,18 +197,18 @@ def write_exit(directory: str, record: ExitRecord) -> None:
 
     It survives a power cut when nobody else remembers the end.
     """
-    is_alone = not is_heard(directory)
+    is_unobserved = not is_agent_running(directory)
     content = json.dumps(record._asdict()).encode()
     temporary = f"{directory}/{EXIT}.tmp"
     try:
-        _overwrite(temporary, content, is_synced=is_alone)
+        _overwrite(temporary, content, is_synced=is_unobserved)
     except OSError as error:
         if error.errno != errno.ENOSPC:
             raise
         os.rename(f"{directory}/{SPEC}", temporary)  # longer, and of no use any more
-        _overwrite(temporary, content, is_synced=is_alone)
+        _overwrite(temporary, content, is_synced=is_unobserved)
     os.rename(temporary, f"{directory}/{EXIT}")
-    if is_alone:
+    if is_unobserved:
         handle = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         try:
             os.fsync(handle)

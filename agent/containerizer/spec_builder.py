@@ -2,14 +2,14 @@
 
 from agent.containerizer.host_features import Isolation
 from agent.containerizer.interface import ContainerSpec
-from agent.containerizer.runtime_dir import Order
+from agent.containerizer.runtime_dir import LaunchSpec
 from protocol.model.capabilities import CAPABILITIES
 
 
-def order_of(spec: ContainerSpec, chosen: Isolation, cpus: str) -> Order:
+def build_launch_spec(spec: ContainerSpec, chosen: Isolation, cpus: str) -> LaunchSpec:
     """Return the order for a container with the fences that there are."""
     wanted, hierarchy = spec.isolation, chosen.hierarchy
-    return Order(
+    return LaunchSpec(
         container=spec.container,
         argv=list(spec.argv),
         environment=dict(spec.environment),

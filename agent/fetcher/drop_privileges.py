@@ -11,9 +11,9 @@ from typing import TypeAlias
 
 from agent.containerizer.linux.namespaces import PR_SET_NO_NEW_PRIVS, check, libc
 from agent.containerizer.linux.passwd import Account
-from agent.containerizer.linux.privileges import become, set_capabilities
-from agent.containerizer.linux.seccomp import filter_calls
-from agent.containerizer.linux.userns import MAKERS
+from agent.containerizer.linux.privileges import set_capabilities, switch_user
+from agent.containerizer.linux.seccomp import install_filter
+from agent.containerizer.linux.userns import USERNS_OWNER_ID_BASE
 
 NOBODY = 65534
 SETGID, SETUID = 6, 7
@@ -39,7 +39,7 @@ def confine(limits: Limits) -> None:
     _write_only(())
     if os.geteuid() == 0:
         _become_nobody(())
-    filter_calls(())
+    install_filter(())
 
 
 def confine_to(
@@ -59,7 +59,7 @@ def confine_to(
         libc.setfsgid(owner[1])
         libc.setfsuid(owner[0])
         set_capabilities(capabilities)
-    filter_calls(())
+    install_filter(())
 
 
 def end_with_input() -> None:
@@ -77,13 +77,13 @@ def _limit(limits: Limits) -> None:
 
 
 def _become_nobody(capabilities: Sequence[int]) -> None:
-    number = MAKERS + os.getpid()
+    number = USERNS_OWNER_ID_BASE + os.getpid()
     try:
-        become(Account(number, number), -1, capabilities)
+        switch_user(Account(number, number), -1, capabilities)
     except OSError as error:
         if error.errno != errno.EINVAL:  # an agent within a container has few users
             raise
-        become(Account(NOBODY, NOBODY), -1, capabilities)
+        switch_user(Account(NOBODY, NOBODY), -1, capabilities)
 
 
 def _write_only(paths: Sequence[str]) -> None:

@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from agent.containerizer.interface import ContainerSpec
-from agent.containerizer.linux.passwd import FILE_BYTES_MAX, Account, find_inside
+from agent.containerizer.linux.passwd import FILE_BYTES_MAX, Account, find_image_account
 from agent.containerizer.runtime_dir import StepError
 from agent.fetcher.extract.archive import Owner
 from agent.images.layers import LayerTree
@@ -38,7 +38,7 @@ def make_room(
     layers = tuple(str(store.layers / name) for name in reversed(image.layers))
     user = task_user or image.runtime.user or usual
     try:
-        account = find_inside(user, lambda path: read_in(layers, path))
+        account = find_image_account(user, lambda path: read_in(layers, path))
     except StepError as error:
         raise ValueError(error.text) from None
     return Room(layers, str(directory), image.runtime, user, account)

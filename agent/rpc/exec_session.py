@@ -1,4 +1,4 @@
-"""Onlookers: operators whose terminals and streams are joined to commands in containers."""
+"""Streams the input and output of `exec` and `attach` between an operator and a container."""
 
 import asyncio
 import fcntl
@@ -8,40 +8,40 @@ import termios
 from collections import deque
 from collections.abc import Callable
 
-from agent.containerizer.interface import Visit
+from agent.containerizer.interface import ExecHandle
 from protocol.codecs.operator import encode_operator_message
 from protocol.messages.operator import StreamEnded, StreamInput, StreamOutput
 from protocol.transport.connection import Peer
 
-CREDIT_BYTES = 256 << 10  # on their way in one direction; protocol/operator.capnp promises it
+CREDIT_BYTES = 256 << 10  # Flow control window per direction, fixed by protocol/operator.capnp.
 CHUNK_BYTES = 64 << 10
-WINDOW_SIZE = struct.Struct("4H")  # struct winsize: rows, columns, and pixels that nobody knows
+WINDOW_SIZE = struct.Struct("4H")  # struct winsize: rows, columns and two unused pixel sizes
 
 
 class Onlooker:
-    """Moves bytes between a command's streams and the link of who looks on, as fast as both can."""
+    """Copies bytes between a command's streams and an operator's connection, with flow control."""
 
     def __init__(
-        self, peer: Peer, call: int, visit: Visit, on_end: Callable[["Onlooker"], None]
+        self, peer: Peer, call: int, visit: ExecHandle, on_end: Callable[["Onlooker"], None]
     ) -> None:
-        """Take over an open visit; `on_end` is called once, when it is closed."""
+        """Take ownership of an open exec session. `on_end` is called once, when it closes."""
         self.peer = peer
         self.call = call
         self._visit = visit
         self._on_end = on_end
         self._loop = asyncio.get_running_loop()
-        self._unread = dict(visit.outputs)  # outputs that may bring more
-        self._sent_bytes = self._taken_bytes = 0  # of output: by us, by the other side
+        self._unread = dict(visit.outputs)  # Output streams that have not reached EOF.
+        self._sent_bytes = self._taken_bytes = 0  # Output sent, and output acknowledged.
         self._input: deque[bytes] = deque()
-        self._input_bytes = self._written_bytes = 0  # waiting here; passed on to the command
+        self._input_bytes = self._written_bytes = 0  # Input buffered, and input written.
         self._is_input_over = False
         self._is_closed = False
-        self._send(StreamOutput(call))  # from now on there is somebody to take input
+        self._send(StreamOutput(call))  # An empty message signals that input is accepted.
         visit.ended.add_done_callback(lambda ended: self._read_rest())
         self._listen()
 
     def take(self, message: StreamInput) -> None:
-        """Pass on what the other side typed, take its credit, and fit the terminal to its."""
+        """Forward the client's input, and apply its acknowledgement and terminal size."""
         self._taken_bytes = max(self._taken_bytes, min(message.taken, self._sent_bytes))
         terminal = self._visit.terminal
         if terminal is not None and message.rows and message.columns:
@@ -50,7 +50,7 @@ class Onlooker:
         self._is_input_over = self._is_input_over or message.is_end
         self._input_bytes += len(message.content)
         if self._input_bytes > CREDIT_BYTES:
-            self.peer.refuse("TOO_MUCH", f"over {CREDIT_BYTES} bytes of input are on their way")
+            self.peer.refuse("TOO_MUCH", f"more than {CREDIT_BYTES} bytes of unacknowledged input")
             return
         if message.content:
             self._input.append(message.content)
@@ -61,7 +61,7 @@ class Onlooker:
             self._listen()
 
     def close(self) -> None:
-        """End the command if it still runs; idempotent."""
+        """Close the stream and end the command if it still runs. The call is idempotent."""
         if self._is_closed:
             return
         self._is_closed = True
@@ -70,7 +70,7 @@ class Onlooker:
         self._on_end(self)
 
     def _listen(self) -> None:
-        """Read outputs for as long as there is credit."""
+        """Watch the output streams while the flow control window has room."""
         has_credit = self._sent_bytes - self._taken_bytes < CREDIT_BYTES
         for number, descriptor in self._unread.items():
             if has_credit:
@@ -79,7 +79,7 @@ class Onlooker:
                 self._loop.remove_reader(descriptor)
 
     def _read(self, number: int) -> bool:
-        """Send a piece of an output; False when there is none now, or for ever."""
+        """Send one chunk of an output stream. Return False if nothing could be read."""
         credit = CREDIT_BYTES - (self._sent_bytes - self._taken_bytes)
         if credit <= 0 or number not in self._unread:
             self._listen()
@@ -88,7 +88,7 @@ class Onlooker:
             content = os.read(self._unread[number], min(CHUNK_BYTES, credit))
         except BlockingIOError:
             return False
-        except OSError:  # how a terminal says that nobody has it open any more
+        except OSError:  # A pty raises EIO when its other side is closed.
             content = b""
         if not content:
             self._loop.remove_reader(self._unread.pop(number))
@@ -98,14 +98,14 @@ class Onlooker:
         return True
 
     def _read_rest(self) -> None:
-        """The command has ended: send what it left, and not what others may still write."""
+        """Send the remaining output and the exit status, without waiting for other writers."""
         if self._is_closed:
             return
         for number in tuple(self._unread):
             while self._read(number):
                 pass
         if self._unread and self._sent_bytes - self._taken_bytes >= CREDIT_BYTES:
-            return  # goes on with the next credit
+            return  # The next acknowledgement resumes this.
         status = os.waitstatus_to_exitcode(self._visit.ended.result())
         missed = self._visit.missed_bytes
         text = f"{missed:,} bytes were written too fast to be shown" if missed else ""
@@ -113,7 +113,7 @@ class Onlooker:
         self.close()
 
     def _write(self) -> None:
-        """Pass input on; what the command does not read is dropped when it cannot any more."""
+        """Write buffered input to the command. Input is discarded once its stdin is closed."""
         written = 0
         descriptor = self._visit.input
         while self._input:
@@ -134,7 +134,7 @@ class Onlooker:
             else:
                 self._loop.remove_writer(descriptor)
         if self._is_input_over and not self._input:
-            self._is_input_over = False  # is said once
+            self._is_input_over = False  # Close the input only once.
             self._visit.close_input()
         if written:
             self._input_bytes -= written

@@ -1,4 +1,4 @@
-"""Operators: their links to this agent, to read files of tasks and to run commands beside them."""
+"""The agent's operator API: sandbox files, usage, `exec` and `attach`."""
 
 import asyncio
 from collections.abc import Callable
@@ -6,8 +6,8 @@ from collections.abc import Callable
 import structlog
 
 from agent.containerizer.container import EXITS_OF_STEPS
-from agent.containerizer.exec_helper import Entry
-from agent.containerizer.interface import Containerizer, LaunchFailed, Visit
+from agent.containerizer.exec_helper import ExecRequest
+from agent.containerizer.interface import Containerizer, ExecHandle, LaunchFailed
 from agent.core.state import State
 from agent.rpc.exec_session import Onlooker
 from agent.rpc.sandbox_files import Files
@@ -32,11 +32,11 @@ from protocol.transport.connection import Peer
 
 log = structlog.get_logger()
 
-ONLOOKERS_MAX = 256  # commands at once; each is two processes and some descriptors
+ONLOOKERS_MAX = 256  # Each session costs two processes and several file descriptors.
 
 
 class Operators:
-    """Receives operators' links on the agent's own server."""
+    """Handles operator connections to the agent's own server."""
 
     def __init__(
         self,
@@ -49,22 +49,25 @@ class Operators:
         self._containerizer = containerizer
         self._state = state
         self._series = series
-        self._onlookers: dict[tuple[Peer, int], Onlooker | None] = {}  # None: it is being begun
+        self._onlookers: dict[tuple[Peer, int], Onlooker | None] = {}  # None while starting.
         self._beginnings: set[asyncio.Task[None]] = set()
 
     def connected(self, peer: Peer) -> None:
-        """Operators ask when they like."""
+        """Do nothing. The operator sends the first request."""
 
     def disconnected(self, peer: Peer, reason: str) -> None:
-        """End what runs for it; what is being read for it is dropped when sent."""
+        """Close the connection's exec sessions. Replies to its pending reads are dropped."""
         for onlooker in [each for each in self._onlookers.values() if each and each.peer is peer]:
             onlooker.close()
 
     def leader_changed(self, peer: Peer, leader: Leader) -> None:
-        """Operators do not say who leads."""
+        """Do nothing. Operators do not announce leaders."""
 
     def received(self, peer: Peer, payload: bytes, epoch: int) -> None:
-        """Answer one request. Raises: Malformed."""
+        """Handle one request.
+
+        Raises: Malformed.
+        """
         request = decode_operator_message(payload)
         match request:
             case ReadFile() | ListFiles():
@@ -75,14 +78,14 @@ class Operators:
                 self._join(peer, request)
             case StreamInput():
                 onlooker = self._onlookers.get((peer, request.call))
-                if onlooker is not None:  # else it has ended
+                if onlooker is not None:  # Input for an ended session is dropped.
                     onlooker.take(request)
             case _:
-                text = f"an agent does not answer {type(request).__name__}"
+                text = f"an agent does not support {type(request).__name__}"
                 _answer(peer, Failed(request.call, "UNSUPPORTED", text))
 
     def stop(self) -> None:
-        """End every command that runs for an operator."""
+        """Close all exec sessions."""
         for beginning in tuple(self._beginnings):
             beginning.cancel()
         for onlooker in [each for each in self._onlookers.values() if each]:
@@ -91,30 +94,32 @@ class Operators:
     def _join(self, peer: Peer, request: ExecInTask | AttachToTask) -> None:
         launch = self._state().live.get(task_key(request.framework_id, request.task_id), 0)
         if not launch:
-            text = f"the task {request.task_id} of {request.framework_id} does not run here"
+            text = f"task {request.task_id} of {request.framework_id} is not running on this agent"
             _answer(peer, Failed(request.call, "UNKNOWN_TASK", text))
         elif len(self._onlookers) >= ONLOOKERS_MAX:
-            text = f"{ONLOOKERS_MAX} commands run here for operators"
+            text = f"the agent has reached its limit of {ONLOOKERS_MAX} exec sessions"
             _answer(peer, Failed(request.call, "TOO_MANY", text))
         elif (peer, request.call) not in self._onlookers:
             log.info(
-                "operator joins a task",
+                "exec session started",
                 principal=peer.principal,
                 operator=peer.name,
                 task=request.task_id,
                 launch=launch,
-                command=request.command if isinstance(request, ExecInTask) else "its own",
+                command=request.command if isinstance(request, ExecInTask) else "(attach)",
             )
             self._onlookers[peer, request.call] = None
             beginning = asyncio.get_running_loop().create_task(self._begin(peer, request, launch))
             self._beginnings.add(beginning)
             beginning.add_done_callback(self._beginnings.discard)
 
-    async def _enter(self, request: ExecInTask | AttachToTask, launch: int) -> Visit | LaunchFailed:
+    async def _enter(
+        self, request: ExecInTask | AttachToTask, launch: int
+    ) -> ExecHandle | LaunchFailed:
         if isinstance(request, AttachToTask):
             return await self._containerizer.attach(str(launch))
         environment = {"TERM": request.terminal} if request.terminal else {}
-        entry = Entry(
+        entry = ExecRequest(
             argv=list(request.command),
             environment=environment,
             has_terminal=request.has_terminal,

@@ -1,4 +1,4 @@
-"""Prober: asks running tasks what their checks ask, from inside their containers."""
+"""Runs TCP, HTTP and command checks inside the namespaces of running tasks."""
 
 import asyncio
 import errno
@@ -10,8 +10,8 @@ from weakref import WeakValueDictionary
 
 import structlog
 
-from agent.containerizer.exec_helper import LAUNCHER, Entry
-from agent.containerizer.interface import Containerizer, LaunchFailed, Visit
+from agent.containerizer.exec_helper import LAUNCHER, ExecRequest
+from agent.containerizer.interface import Containerizer, ExecHandle, LaunchFailed
 from agent.containerizer.linux.namespaces import join_namespaces
 from agent.core.state import TaskRecord, timeout_of
 from agent.metrics_hooks import AgentProbe
@@ -21,24 +21,25 @@ from protocol.model.port_mappings import find_published
 
 log = structlog.get_logger()
 
-ASKED_MAX, OF_FRAMEWORK_MAX = 256, 64  # at once: questions may take a day, and others wait
-# Between two questions: what each costs is the agent's, whatever its task may have of the machine.
+# Limits on concurrent checks. A timeout may be a day long, so one framework gets only a part.
+ASKED_MAX, OF_FRAMEWORK_MAX = 256, 64
+# Minimum pauses between checks. Their cost falls on the agent and not on the task's resources.
 PORT_PAUSE_S, COMMAND_PAUSE_S = 0.005, 0.05
-BEGIN_S_MAX = 60.0  # for a command to begin, which is not the task's doing
-# What this agent or its machine lacks, whoever used it up, says nothing of the task that is asked.
+BEGIN_S_MAX = 60.0  # Time for starting a command. It does not count toward the check's timeout.
+# These errors mean that the agent or the host ran out of a resource. They do not fail the check.
 LACKS = (errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ENOBUFS, errno.EADDRNOTAVAIL)
-LINE_BYTES_MAX = 4096  # of an answer's first line
+LINE_BYTES_MAX = 4096  # Limit for the HTTP status line.
 READ_BYTES_MAX = 65536
-WORDS_BYTES_MAX = 200  # of what a command says
+WORDS_BYTES_MAX = 200  # The tail of a command's output that goes into the error message.
 LOOPBACK = "127.0.0.1"
 CLONE_NEWNET = 0x40000000
 
 
 class Prober:
-    """Asks one question at a time; an answer is empty, or says what is wrong.
+    """Runs checks. A result is an error message, or "" if the check passed.
 
-    None is asked before the owner calls `open`: while an agent still looks for the containers of
-    the one before it, whoever runs well seems not to.
+    Checks wait until the owner calls `open`. During recovery, a healthy task whose container is not
+    adopted yet would otherwise fail them.
     """
 
     def __init__(self, containerizer: Containerizer, probe: AgentProbe) -> None:
@@ -49,19 +50,19 @@ class Prober:
         self._free = asyncio.Semaphore(ASKED_MAX)
         self._frameworks: WeakValueDictionary[str, asyncio.Semaphore] = WeakValueDictionary()
         self._next = asyncio.Lock()
-        self._thread = ThreadPoolExecutor(1, "ask")  # of its own: others may be busy with files
+        self._thread = ThreadPoolExecutor(1, "ask")  # The default pool may be busy with file I/O.
         self._tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        self._tls.check_hostname = False  # a task's own certificate is for its clients to trust
+        self._tls.check_hostname = False  # The check tests liveness, not the task's certificate.
         self._tls.verify_mode = ssl.CERT_NONE
 
     def open(self) -> None:
-        """Containers that run are known from now on."""
+        """Allow checks to run. Call this after all containers are adopted."""
         self._opened.set()
 
     async def ask(self, record: TaskRecord, place: int) -> str | None:
-        """Return why a running task does not pass one of its checks, or nothing when it does.
+        """Run one check of a task, and return the error message or "" if it passed.
 
-        None: it could not be asked, which is no fault of the task; or it is being asked.
+        Return None if the check is already running, or could not run for a reason outside the task.
         """
         key = (record.launch, place)
         if key in self._asked:
@@ -77,27 +78,30 @@ class Prober:
                 await self._keep_pace(check)
                 return await self._ask(record, check)
         except Unavailable as error:
-            log.warning("a task could not be asked how it is", launch=key[0], reason=str(error))
+            log.warning("cannot run a task's check", launch=key[0], reason=str(error))
             self._probe.check_lost()
             return None
         finally:
             self._asked.remove(key)
 
     async def _keep_pace(self, check: Check) -> None:
-        """Wait for our turn; the next one's comes a moment later."""
+        """Wait until the pause after the previous check is over."""
         pause_s = COMMAND_PAUSE_S if check.kind is CheckKind.COMMAND else PORT_PAUSE_S
         await self._next.acquire()
         asyncio.get_running_loop().call_later(pause_s, self._next.release)
 
     async def _ask(self, record: TaskRecord, check: Check) -> str:
-        """Raises: Unavailable when that is not the task's fault."""
+        """Run the check.
+
+        Raises: Unavailable if it could not run for a reason outside the task.
+        """
         timeout_s = timeout_of(check) / 1e9
         try:
             if check.kind is CheckKind.COMMAND:
                 return await self._ask_command(record, check, timeout_s)
             return await self._ask_port(record, check, timeout_s)
         except TimeoutError:
-            return f"no answer within {timeout_s:g} s"
+            return f"no response within {timeout_s:g} s"
         except (OSError, asyncio.LimitOverrunError, ValueError) as error:
             text = getattr(error, "strerror", None) or str(error) or type(error).__name__
             if isinstance(error, OSError) and error.errno in LACKS:
@@ -122,13 +126,13 @@ class Prober:
         return ""
 
     async def _ask_command(self, record: TaskRecord, check: Check, timeout_s: float) -> str:
-        """Have a command answer, whose time begins when it does."""
+        """Run a command check. Its timeout starts when the command starts."""
         try:
             async with asyncio.timeout(BEGIN_S_MAX):
-                entry = Entry([*check.command], {})
+                entry = ExecRequest([*check.command], {})
                 visit = await self._containerizer.enter(str(record.launch), entry)
         except TimeoutError:
-            raise Unavailable(f"no command began within {BEGIN_S_MAX:g} s") from None
+            raise Unavailable(f"the command did not start within {BEGIN_S_MAX:g} s") from None
         if isinstance(visit, LaunchFailed):
             if visit.step == LAUNCHER:
                 raise Unavailable(visit.text)
@@ -143,7 +147,7 @@ class Prober:
             visit.close()
 
     async def _ask_http(self, link: socket.socket, check: Check, port: int) -> str:
-        """Ask over a connected socket, which is closed."""
+        """Send an HTTP GET over a connected socket, and close the socket."""
         tls = self._tls if check.kind is CheckKind.HTTPS else None
         reader, writer = await asyncio.open_connection(
             sock=link, limit=LINE_BYTES_MAX, ssl=tls, server_hostname="localhost" if tls else None
@@ -155,24 +159,24 @@ class Prober:
             )
             line = await reader.readline()
         finally:
-            writer.transport.abort()  # TLS would wait half a minute for the other side to agree
+            writer.transport.abort()  # A TLS shutdown could wait 30 s for the peer.
         words = line.decode("latin-1").split()
         if len(words) < 2 or not words[0].startswith("HTTP/") or not words[1].isdecimal():
-            return "the answer is not HTTP"
+            return "the response is not HTTP"
         return "" if 200 <= int(words[1]) < 400 else f"HTTP status {words[1]}"
 
 
 class LastWords:
-    """Reads what a command writes, so that it never waits for that, and keeps the end of it."""
+    """Drains a command's output so that the command never blocks, and keeps the last bytes."""
 
-    def __init__(self, visit: Visit) -> None:
+    def __init__(self, visit: ExecHandle) -> None:
         self._visit = visit
         self._words = b""
         for output in visit.outputs.values():
             asyncio.get_running_loop().add_reader(output, self._read, output)
 
     def describe(self, code: int) -> str:
-        """Return how a command ended, with what it said last."""
+        """Return the command's exit status and the tail of its output."""
         for output in self._visit.outputs.values():
             self._read(output)
         text = f"exit status {code}" if code > 0 else f"ended by signal {-code}"
@@ -190,7 +194,7 @@ class LastWords:
 
 
 def open_socket(pid: int) -> socket.socket:
-    """Return a socket that lives in the network of a process, whichever thread uses it.
+    """Create a socket in the network namespace of a process. Any thread may use the socket.
 
     Raises: OSError.
     """
@@ -198,7 +202,7 @@ def open_socket(pid: int) -> socket.socket:
     if ours == theirs:
         return _make_socket()
     with open("/proc/thread-self/ns/net") as back, open(f"/proc/{pid}/ns/net") as inside:
-        join_namespaces(inside.fileno(), CLONE_NEWNET)  # this thread alone
+        join_namespaces(inside.fileno(), CLONE_NEWNET)  # Affects only this thread.
         try:
             return _make_socket()
         finally:

@@ -1,4 +1,4 @@
-"""Sandbox: the working directory of a launch, removed long after it ended."""
+"""Sandboxes, the working directories of launches: their users, creation and removal."""
 
 import os
 import pwd
@@ -15,23 +15,23 @@ from agent.disk.walk import remove_tree
 from agent.fetcher.extract.archive import Owner
 from agent.paths import Paths, Sandbox
 from protocol.errors import QuorateError
-from protocol.model.task_permissions import USER, may_be
+from protocol.model.task_permissions import USER, may_run_as
 
-KEPT_MIN = 200  # ended sandboxes that stay whatever their age
-KEPT_MAX = 5000  # ended sandboxes that stay whatever their youth: a disk has only so many inodes
+KEPT_MIN = 200  # This many ended sandboxes are kept regardless of their age.
+KEPT_MAX = 5000  # Beyond this many, ended sandboxes are removed at any age to save inodes.
 MAKE_TRIES = 3
 NOBODY = (65534, 65534)
 
 
 class NoSuchUser(QuorateError):
-    """The task's user cannot be had here; the text says why."""
+    """The task cannot run as the requested user on this host."""
 
 
 @dataclass(frozen=True, slots=True)
 class Account:
-    """Whom a task runs as: `user` empty and no owner mean the agent's own.
+    """The Unix account of a task. An empty `user` with no `owner` means the agent's own account.
 
-    A stranger has the number of somebody whom it may not be on this machine.
+    `is_untrusted` marks a task in an image that has the UID of a host user that it may not act as.
     """
 
     user: str = ""
@@ -40,18 +40,19 @@ class Account:
 
     @property
     def reader(self) -> Owner:
-        """Who must be allowed to read what the agent reads for the task; None: the agent may.
+        """The user that must have access to local files fetched for the task; None for the agent.
 
-        Who is root in a container is nobody to the machine.
+        A task that runs as root reads host files as the unprivileged user 65534.
         """
         is_root = os.geteuid() == 0 and (self.owner is None or self.owner[0] == 0)
         return NOBODY if is_root or self.is_stranger else self.owner
 
 
 def account_of(task_user: str, framework_user: str, default_user: str) -> Account:
-    """Whom a task runs as: who it names, else its framework's, else the agent's default.
+    """Return the task's account: its own user, else its framework's, else the agent's default.
 
-    An agent that is not root runs everything as itself and refuses a task that names another.
+    A non-root agent runs all tasks as itself, and rejects a task that requests another user.
+
     Raises: NoSuchUser.
     """
     if os.geteuid() != 0:
@@ -65,25 +66,30 @@ def account_of(task_user: str, framework_user: str, default_user: str) -> Accoun
     try:
         found = pwd.getpwnam(user)
     except (KeyError, ValueError):
-        raise NoSuchUser(f"there is no user {user!r} on this machine") from None
+        raise NoSuchUser(f"user {user!r} does not exist on this host") from None
     return Account(user, (found.pw_uid, found.pw_gid))
 
 
 def stranger_of(
     task_user: str, framework_user: str, default_user: str, allowed: Collection[str]
 ) -> Account:
-    """Who a task in an image is to this machine: nobody, if only the image knows its user, or it
-    may not be who has that name here."""
+    """Return the host account of a task that runs in an image.
+
+    The account is unprivileged if the user exists only in the image, or if the task may not act as
+    the host user of that name.
+    """
     try:
         account = account_of(task_user, framework_user, default_user)
     except NoSuchUser:
         return Account(owner=NOBODY)
-    return replace(account, is_stranger=not may_be(task_user or framework_user, allowed))
+    return replace(account, is_stranger=not may_run_as(task_user or framework_user, allowed))
 
 
 def list_permissions(allow: Collection[str], default_user: str) -> tuple[str, ...]:
-    """Return what tasks may ask of this agent: what its operator allows, and to be who they are
-    when they name nobody. Only root can make them somebody else."""
+    """Return the permissions that tasks may request: `allow`, and running as the default user.
+
+    A non-root agent cannot switch users, so it grants no user permissions.
+    """
     if os.geteuid() != 0:
         return tuple(permission for permission in allow if not permission.startswith(USER))
     usual = default_user or _name_of(os.geteuid())
@@ -91,9 +97,10 @@ def list_permissions(allow: Collection[str], default_user: str) -> tuple[str, ..
 
 
 def make_sandbox(sandbox: Sandbox, owner: Owner, disk: DiskKeeper, disk_bytes: int) -> None:
-    """Make an empty directory that belongs to the task's user, and can hold so much; 0: anything.
+    """Create an empty sandbox that the task's user owns, limited to `disk_bytes` unless it is 0.
 
-    What an earlier attempt of the same launch left is removed: it never ran.
+    Files from an earlier attempt of the same launch are removed, because that attempt never ran.
+
     Raises: OSError.
     """
     remove_tree(sandbox.path)
@@ -102,7 +109,7 @@ def make_sandbox(sandbox: Sandbox, owner: Owner, disk: DiskKeeper, disk_bytes: i
             os.makedirs(sandbox.path.parent, mode=0o755, exist_ok=True)
             disk.make_directory(str(sandbox.path))
             break
-        except FileNotFoundError:  # the parent was empty and has just been removed
+        except FileNotFoundError:  # Garbage collection just removed the empty parent.
             if attempt == MAKE_TRIES - 1:
                 raise
     disk.limit_sandbox(str(sandbox.path), sandbox.launch, disk_bytes)
@@ -111,11 +118,13 @@ def make_sandbox(sandbox: Sandbox, owner: Owner, disk: DiskKeeper, disk_bytes: i
 
 
 def guard_sandboxes(paths: Paths, live: Iterable[int], *, has_mounts: bool) -> int:
-    """Let nobody else go where tasks write: root inside of a container may leave a program there
-    that makes root of whoever starts it.
+    """Restrict access to the sandbox directories, and return the mode that was set.
 
-    Tasks without mounts of their own, which may be from before, have no other way. Returns the mode
-    of directories that hold any. Raises: OSError.
+    A container's root user could leave a setuid program there. Tasks without a mount namespace,
+    including any adopted from an earlier run, need to traverse these directories, so the mode is
+    then 0711 instead of 0700.
+
+    Raises: OSError.
     """
     is_closed = has_mounts and all(_has_mounts(str(paths.container(each))) for each in live)
     mode = 0o700 if is_closed else 0o711
@@ -128,13 +137,13 @@ def guard_sandboxes(paths: Paths, live: Iterable[int], *, has_mounts: bool) -> i
 def _has_mounts(directory: str) -> bool:
     try:
         order = read_spec(directory)
-    except (OSError, ValueError):  # it does not run yet
+    except (OSError, ValueError):  # The container has not started yet.
         return True
     return order.has_namespaces or bool(order.runtime)
 
 
 def mark_ended(sandbox: Sandbox, stamp_ns: int) -> None:
-    """Let the time until removal begin."""
+    """Set the sandbox's mtime, from which garbage collection measures its age."""
     try:
         os.utime(sandbox.path, ns=(stamp_ns, stamp_ns), follow_symlinks=False)
     except FileNotFoundError:
@@ -144,9 +153,9 @@ def mark_ended(sandbox: Sandbox, stamp_ns: int) -> None:
 def choose_expired(
     ended: Collection[tuple[int, Sandbox]], now_ns: int, age_ns: int
 ) -> list[Sandbox]:
-    """The sandboxes to remove, oldest first: beyond the newest ones and old, or far too many.
+    """Return the sandboxes to remove by age and count, oldest first.
 
-    Shapes: `ended` holds pairs of the end's time in nanoseconds and the sandbox.
+    `ended` holds pairs of the end time in nanoseconds and the sandbox.
     """
     newest_first = sorted(ended, key=lambda pair: (pair[0], pair[1].launch), reverse=True)
     expired = [
@@ -160,7 +169,7 @@ def choose_expired(
 def collect_sandboxes(
     paths: Paths, live: Collection[int], now_ns: int, age_ns: int
 ) -> list[Sandbox]:
-    """Remove what has expired of the launches that are not live; return what was removed."""
+    """Remove the expired sandboxes of launches that are not live, and return them."""
     expired = choose_expired(_ended(paths, live), now_ns, age_ns)
     for sandbox in expired:
         _remove(sandbox)
@@ -170,7 +179,7 @@ def collect_sandboxes(
 def free_sandboxes(
     paths: Paths, live: Collection[int], ended_until_ns: int, is_short: Callable[[], bool]
 ) -> list[Sandbox]:
-    """Remove sandboxes of what ended by then, oldest first, as long as the disk is short."""
+    """Remove sandboxes that ended by `ended_until_ns`, oldest first, while space is low."""
     removed = []
     for stamp_ns, sandbox in sorted(_ended(paths, live), key=lambda pair: pair[0]):
         if stamp_ns > ended_until_ns or not is_short():
@@ -183,8 +192,7 @@ def free_sandboxes(
 def empty_sandboxes(
     paths: Paths, live: Collection[int], ended_until_ns: int, is_short: Callable[[], bool]
 ) -> list[Sandbox]:
-    """Leave sandboxes of what ended by then only their outputs, the biggest first, as long as the
-    disk is short."""
+    """Strip ended sandboxes to their stdout and stderr, largest first, while space is low."""
     sizes = [
         (measure(str(sandbox.path)).size_bytes, stamp_ns, sandbox)
         for stamp_ns, sandbox in _ended(paths, live)
@@ -201,7 +209,7 @@ def empty_sandboxes(
 
 
 def _empty(directory: Path) -> bool:
-    """Remove all but outputs; False when there was nothing else."""
+    """Remove everything except stdout and stderr, and return whether anything was removed."""
     has_removed = False
     with suppress(OSError), os.scandir(directory) as found:
         for entry in found:
@@ -226,7 +234,7 @@ def _ended(paths: Paths, live: Collection[int]) -> list[tuple[int, Sandbox]]:
 
 def _remove(sandbox: Sandbox) -> None:
     remove_tree(sandbox.path)
-    with suppress(OSError):  # other sandboxes are in it
+    with suppress(OSError):  # The directory still has other sandboxes.
         sandbox.path.parent.rmdir()
 
 

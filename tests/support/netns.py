@@ -19,8 +19,8 @@ from agent.containerizer.linux.namespaces import (
     CLONE_NEWNS,
     check,
     join_namespaces,
-    leave_namespaces,
     libc,
+    unshare_namespaces,
 )
 
 HERE, OUTSIDE = "192.168.77.1", "192.168.77.2"
@@ -99,7 +99,7 @@ def with_own_mounts(work: Callable[[], T]) -> T:
     """Return what `work` returns where nobody else sees, or keeps, what it mounts."""
 
     def run() -> T:
-        leave_namespaces(CLONE_NEWNS)
+        unshare_namespaces(CLONE_NEWNS)
         mount("none", "/", "none", MS_REC | MS_PRIVATE)
         return work()
 

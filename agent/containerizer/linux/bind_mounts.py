@@ -12,18 +12,18 @@ from agent.containerizer.linux.mounts import (
     NO_DEVICES,
     NO_SETUID,
     READ_ONLY,
+    move_mount_to_fd,
     open_tree,
-    put_up_in,
     restrict,
 )
 from agent.containerizer.linux.passwd import Account
 
-INSIDE = os.O_PATH | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
+DIRECTORY_FLAGS = os.O_PATH | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
 
 Bind = tuple[str, str, bool]  # the volume's directory, the path in the sandbox, is it read-only
 
 
-def make_places(sandbox: str, binds: Sequence[Bind], account: Account | None) -> None:
+def make_mount_points(sandbox: str, binds: Sequence[Bind], account: Account | None) -> None:
     """Make the directories over which volumes are mounted. Raises: OSError."""
     for _, path, _ in binds:
         os.close(_walk(sandbox, path.split("/"), account))
@@ -50,23 +50,23 @@ def open_binds(binds: Sequence[Bind], users: int) -> list[tuple[int, str]]:
     return opened
 
 
-def put_up_binds(sandbox: str, opened: Sequence[tuple[int, str]]) -> None:
+def mount_binds(sandbox: str, opened: Sequence[tuple[int, str]]) -> None:
     """Mount the volumes over their places. Raises: OSError."""
     for tree, path in opened:
-        place = _walk(sandbox, path.split("/"), None)
-        put_up_in(tree, place)
-        os.close(place)
+        target = _walk(sandbox, path.split("/"), None)
+        move_mount_to_fd(tree, target)
+        os.close(target)
 
 
 def _walk(sandbox: str, names: Sequence[str], account: Account | None) -> int:
     """Return a directory below the sandbox, made where it is missing."""
-    inside = os.open(sandbox, INSIDE)
+    inside = os.open(sandbox, DIRECTORY_FLAGS)
     for name in names:
         try:
-            found = os.open(name, INSIDE, dir_fd=inside)
+            found = os.open(name, DIRECTORY_FLAGS, dir_fd=inside)
         except FileNotFoundError:
             os.mkdir(name, 0o755, dir_fd=inside)
-            found = os.open(name, INSIDE, dir_fd=inside)
+            found = os.open(name, DIRECTORY_FLAGS, dir_fd=inside)
             if account is not None:
                 os.chown(f"/proc/self/fd/{found}", account.uid, account.gid)
         os.close(inside)

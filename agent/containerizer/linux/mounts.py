@@ -10,7 +10,7 @@ from agent.containerizer.runtime_dir import StepError
 SYS_OPEN_TREE, SYS_MOVE_MOUNT, SYS_MOUNT_SETATTR = 428, 429, 442  # the same on every architecture
 OPEN_TREE_CLONE, AT_RECURSIVE, AT_EMPTY_PATH, AT_FDCWD = 1, 0x8000, 0x1000, -100
 MOVE_MOUNT_F_EMPTY_PATH, MOVE_MOUNT_T_SYMLINKS, MOVE_MOUNT_T_EMPTY_PATH = 0x4, 0x10, 0x40
-READ_ONLY, NO_SETUID, NO_DEVICES, NO_PROGRAMS, MAPPED = 1, 2, 4, 8, 0x100000  # MOUNT_ATTR_…
+READ_ONLY, NO_SETUID, NO_DEVICES, NO_EXEC, MAPPED = 1, 2, 4, 8, 0x100000  # MOUNT_ATTR_…
 MS_REMOUNT, MS_BIND, MS_REC, MS_PRIVATE, MNT_DETACH = 32, 4096, 16384, 1 << 18, 2
 MOUNT_ATTR = struct.Struct("4Q")  # struct mount_attr: set, clear, propagation, user namespace
 
@@ -33,14 +33,14 @@ def open_named_tree(path: str) -> int:
     Who may write there may have made a link of it, at any time. Raises: StepError, OSError.
     """
     flags = os.O_CLOEXEC  # no copy yet; as O_PATH, but what is mounted on demand is
-    place = check(libc.syscall(SYS_OPEN_TREE, AT_FDCWD, path.encode(), flags), f"open {path}")
+    handle = check(libc.syscall(SYS_OPEN_TREE, AT_FDCWD, path.encode(), flags), f"open {path}")
     try:
-        found = f"/proc/self/fd/{place}"
+        found = f"/proc/self/fd/{handle}"
         if (real := os.readlink(found)) != path:
             raise StepError("root", f"{path} is a link to {real}; ask for that itself")
         return open_tree(found)
     finally:
-        os.close(place)
+        os.close(handle)
 
 
 def open_tree(path: str, *, is_recursive: bool = False) -> int:
@@ -68,14 +68,14 @@ def restrict(tree: int, attributes: int, users: int = -1, *, is_recursive: bool 
     check(int(result), "mount_setattr")
 
 
-def put_up(tree: int, target: str) -> None:
+def move_mount(tree: int, target: str) -> None:
     """Mount a tree at a path of our namespace."""
     flags = MOVE_MOUNT_F_EMPTY_PATH | MOVE_MOUNT_T_SYMLINKS
     result = libc.syscall(SYS_MOVE_MOUNT, tree, b"", AT_FDCWD, target.encode(), flags)
     check(int(result), f"move_mount {target}")
 
 
-def put_up_in(tree: int, directory: int) -> None:
+def move_mount_to_fd(tree: int, directory: int) -> None:
     """Mount a tree over the directory behind a descriptor."""
     flags = MOVE_MOUNT_F_EMPTY_PATH | MOVE_MOUNT_T_EMPTY_PATH
     check(int(libc.syscall(SYS_MOVE_MOUNT, tree, b"", directory, b"", flags)), "move_mount")

@@ -11,7 +11,7 @@ from collections.abc import Iterable
 CLONE_NEWNS, CLONE_NEWCGROUP, CLONE_NEWUTS, CLONE_NEWIPC = 0x20000, 0x2000000, 0x4000000, 0x8000000
 CLONE_PARENT, CLONE_INTO_CGROUP = 0x8000, 0x200000000
 CLONE_NEWUSER, CLONE_NEWPID, CLONE_NEWNET = 0x10000000, 0x20000000, 0x40000000
-JOINED = {  # by whoever visits a container, but for its users
+NAMESPACE_FLAGS_BY_NAME = {  # by whoever visits a container, but for its users
     "pid": CLONE_NEWPID,
     "mnt": CLONE_NEWNS,
     "uts": CLONE_NEWUTS,
@@ -34,15 +34,15 @@ for _name in ("capset", "mount", "pivot_root", "prctl", "setns", "syscall", "umo
     getattr(libc, _name)  # found now, once, rather than by each process that we fork
 
 
-def check(result: int, what: str) -> int:
+def check(result: int, operation: str) -> int:
     """Return the result, or raise the OSError that errno tells."""
     if result < 0:
         number = ctypes.get_errno()
-        raise OSError(number, f"{what}: {os.strerror(number)}")
+        raise OSError(number, f"{operation}: {os.strerror(number)}")
     return result
 
 
-def fork_plainly(flags: int = 0) -> int:
+def fork_raw(flags: int = 0) -> int:
     """Fork without what Python does around a fork, which takes memory.
 
     Raw, so only from a process with a single thread: the child goes on in Python. With CLONE_PARENT
@@ -53,10 +53,10 @@ def fork_plainly(flags: int = 0) -> int:
     return check(int(libc.syscall(SYS_CLONE3, arguments, CLONE_ARGS.size)), "clone3")
 
 
-def fork_into_group(directory: str, flags: int = 0) -> int:
+def fork_into_cgroup(directory: str, flags: int = 0) -> int:
     """Fork; the child belongs to a control group of version 2 from its first moment.
 
-    Raw, as `fork_plainly`. Without a directory it is a usual fork.
+    Raw, as `fork_raw`. Without a directory it is a usual fork.
     """
     if not directory:
         return os.fork()
@@ -74,13 +74,13 @@ def fork_into_group(directory: str, flags: int = 0) -> int:
 def find_foreign_namespaces(pid: int) -> int:
     """Return the flags of the namespaces that a process does not share with us."""
     found = 0
-    for name, flag in JOINED.items():
+    for name, flag in NAMESPACE_FLAGS_BY_NAME.items():
         if os.readlink(f"/proc/{pid}/ns/{name}") != os.readlink(f"/proc/self/ns/{name}"):
             found |= flag
     return found
 
 
-def open_users(pid: int) -> int:
+def open_userns(pid: int) -> int:
     """Return the user namespace of a process, or -1 if it is ours."""
     path = f"/proc/{pid}/ns/user"
     if os.readlink(path) == os.readlink("/proc/self/ns/user"):
@@ -97,7 +97,7 @@ def join_namespaces(handle: int, flags: int) -> None:
         check(int(libc.setns(handle, flags)), "setns")
 
 
-def leave_namespaces(kinds: int) -> None:
+def unshare_namespaces(kinds: int) -> None:
     """Have namespaces of our own from now on, copies of those we are in."""
     check(libc.unshare(kinds), "unshare")
 
@@ -112,7 +112,7 @@ def set_subreaper() -> None:
     check(libc.prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0), "prctl subreaper")
 
 
-def set_end_with_parent(*, is_bound: bool) -> None:
+def set_die_with_parent(*, is_bound: bool) -> None:
     """Be killed when our parent ends, or no more."""
     number = signal.SIGKILL if is_bound else 0
     check(libc.prctl(PR_SET_PDEATHSIG, ctypes.c_ulong(number), 0, 0, 0), "prctl parent")

@@ -47,13 +47,13 @@ def read_file(path: str) -> bytes:
         return b""
 
 
-def find_inside(words: str, read: Callable[[str], bytes] = read_file) -> Account:
+def find_image_account(user_spec: str, read: Callable[[str], bytes] = read_file) -> Account:
     """Return whom `name`, `uid`, `name:group` or `uid:gid` means in the root that we are in.
 
     The files are read as they are: libraries of a strange root are not to run here. `read` may know
     another root. Raises: StepError.
     """
-    name, _, group = words.partition(":") if words else ("0", "", "")
+    name, _, group = user_spec.partition(":") if user_spec else ("0", "", "")
     accounts, groups = read("/etc/passwd"), read("/etc/group")
     for fields in _entries(accounts):
         if name in (fields[0], fields[2]):
@@ -69,7 +69,7 @@ def find_inside(words: str, read: Callable[[str], bytes] = read_file) -> Account
     if group:
         account = account._replace(gid=_find_group(groups, group), groups=())
     if max(account.uid, account.gid, *account.groups) > ID_MAX:
-        raise StepError("user", f"no user or group can have a number as in {words[:40]!r}")
+        raise StepError("user", f"no user or group can have a number as in {user_spec[:40]!r}")
     return account
 
 

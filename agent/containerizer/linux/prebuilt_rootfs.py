@@ -12,20 +12,20 @@ import socket
 from typing import NamedTuple
 
 from agent.containerizer.linux.namespaces import CLONE_NEWNS, join_namespaces
-from agent.containerizer.linux.rootfs import leave_machine, make_root, open_devices, open_machine
-from agent.containerizer.linux.template_namespaces import Enclosure
-from agent.containerizer.runtime_dir import Order
+from agent.containerizer.linux.rootfs import enter_template, make_root, open_devices, open_host_root
+from agent.containerizer.linux.template_namespaces import TemplateNamespaces
+from agent.containerizer.runtime_dir import LaunchSpec
 
 TOP = os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC
 MOUNTS, NAMESPACE = "/proc/self/mountinfo", "/proc/self/ns/mnt"
 CHANGED = select.POLLPRI
 # Other runtimes mount and unmount a program of theirs for each container.
-MOMENT_MS = 50
+SETTLE_MS = 50
 PAUSE_MS = 1000  # from a change to another root: many mounts come together
 READ_BYTES = 1 << 16
 
 
-class ReadyRoot(NamedTuple):
+class PrebuiltRoot(NamedTuple):
     """Descriptors: of its mounts and its top, and of the machine's mounts, which tell changes.
 
     `mounted`: what these were when they were copied; empty when they changed meanwhile.
@@ -41,70 +41,72 @@ class ReadyRoot(NamedTuple):
         """Whether the machine has the same mounts again, or still."""
         return _read_all(self.changes) == self.mounted
 
-    def choose(self, order: Order) -> ReadyRoot | None:
+    def take_if_suitable(self, spec: LaunchSpec) -> PrebuiltRoot | None:
         """Return it if it is what an order asks for, and all that the machine has mounted now.
 
         Otherwise it is closed.
         """
-        others = (order.layers, order.devices, order.is_root_writable, order.has_network)
-        is_usual = order.has_namespaces and not order.runtime and not any(others)
-        if is_usual and (not await_events({self.changes: CHANGED}, 0) or self.is_current):
+        others = (spec.layers, spec.devices, spec.is_root_writable, spec.has_network)
+        is_usual = spec.has_namespaces and not spec.runtime and not any(others)
+        if is_usual and (not poll_events({self.changes: CHANGED}, 0) or self.is_current):
             return self
         self.close()
         return None
 
     def enter(self) -> None:
         """Leave the machine's files for it."""
-        _go(self.inside, self.top)
+        _switch_root(self.inside, self.top)
         self.close()
 
     def close(self) -> None:
         for handle in (self.inside, self.top, self.changes):
             os.close(handle)
 
-    def lasts_until(self, order: dict[int, int]) -> bool:
+    def stays_current_until(self, request: dict[int, int]) -> bool:
         """Wait for the event of an order; False: before that the machine's mounts changed."""
         while self.mounted:
-            if self.changes not in await_events({**order, self.changes: CHANGED}):
+            if self.changes not in poll_events({**request, self.changes: CHANGED}):
                 return True
             # The kernel tells a change once, so nobody after us would know.
-            is_asked = await_events(order, MOMENT_MS)
+            has_request = poll_events(request, SETTLE_MS)
             if not self.is_current:
                 return False
-            if is_asked:
+            if has_request:
                 return True
         return False
 
 
-def await_order(control: socket.socket, enclosure: Enclosure) -> ReadyRoot | None:
+def prebuild_until_request(
+    control: socket.socket, template: TemplateNamespaces
+) -> PrebuiltRoot | None:
     """Return once there is something to hear from `control`, with what is ready by then."""
-    order = {control.fileno(): select.POLLIN}
+    request = {control.fileno(): select.POLLIN}
     while True:
         try:
-            ready = _make_ready(enclosure)
+            prebuilt = _prebuild(template)
         except OSError:  # who is launched meets it too, and tells
             return None
-        if ready.lasts_until(order):
-            return ready
-        ready.close()
-        if await_events(order, PAUSE_MS):
+        if prebuilt.stays_current_until(request):
+            return prebuilt
+        prebuilt.close()
+        if poll_events(request, PAUSE_MS):
             return None
 
 
-def _make_ready(enclosure: Enclosure) -> ReadyRoot:
+def _prebuild(template: TemplateNamespaces) -> PrebuiltRoot:
     changes = os.open(MOUNTS, os.O_RDONLY | os.O_CLOEXEC)  # from before they are copied
     mounted = _read_all(changes)
-    home, outside = _open_place()
-    machine = open_machine()
-    leave_machine(enclosure)
-    make_root(machine, open_devices({}))
-    os.close(machine)
-    inside, top = _open_place()
-    _go(home, outside)
+    home, outside = _open_current_root()
+    host_root = open_host_root()
+    enter_template(template)
+    make_root(host_root, open_devices({}))
+    os.close(host_root)
+    inside, top = _open_current_root()
+    _switch_root(home, outside)
     for handle in (home, outside):
         os.close(handle)
-    is_whole = not await_events({changes: CHANGED}, 0)
-    return ReadyRoot(inside, top, changes, mounted if is_whole else b"")
+    is_whole = not poll_events({changes: CHANGED}, 0)
+    return PrebuiltRoot(inside, top, changes, mounted if is_whole else b"")
 
 
 def _read_all(handle: int) -> bytes:
@@ -115,18 +117,18 @@ def _read_all(handle: int) -> bytes:
     return bytes(found)
 
 
-def _open_place() -> tuple[int, int]:
+def _open_current_root() -> tuple[int, int]:
     """Return descriptors of the mounts that we see, and of the top that we have among them."""
     return os.open(NAMESPACE, os.O_RDONLY | os.O_CLOEXEC), os.open("/", TOP)
 
 
-def _go(mounts: int, top: int) -> None:
+def _switch_root(mounts: int, top: int) -> None:
     join_namespaces(mounts, CLONE_NEWNS)
     os.fchdir(top)
     os.chroot(".")
 
 
-def await_events(events: dict[int, int], timeout_ms: int | None = None) -> list[int]:
+def poll_events(events: dict[int, int], timeout_ms: int | None = None) -> list[int]:
     """Return the descriptors with an event, once there is one or the time is over."""
     poll = select.poll()
     for handle, event in events.items():

@@ -7,16 +7,24 @@ from collections.abc import Collection, Sequence
 
 from agent.containerizer.linux.namespaces import CLONE_NEWUSER, check, join_namespaces, libc
 from agent.containerizer.linux.passwd import ROOT, Account
-from agent.containerizer.runtime_dir import Order, StepError
+from agent.containerizer.runtime_dir import LaunchSpec, StepError
 
 PR_SET_KEEPCAPS, PR_CAPBSET_DROP, PR_CAP_AMBIENT, PR_CAP_AMBIENT_RAISE = 8, 24, 47, 2
 CAPABILITY_VERSION = 0x20080522
 UNLIMITED = (1 << 63) - 1
 # Of a root that is nobody outside: enough for programs that begin as root and go on as another.
-INSIDE = (0, 1, 3, 4, 5, 6, 7)  # CHOWN, DAC_OVERRIDE, FOWNER, FSETID, KILL, SETGID, SETUID
+USERNS_ROOT_CAPABILITIES = (
+    0,
+    1,
+    3,
+    4,
+    5,
+    6,
+    7,
+)  # CHOWN, DAC_OVERRIDE, FOWNER, FSETID, KILL, SETGID, SETUID
 
 
-def become(account: Account | None, users: int, capabilities: Collection[int]) -> None:
+def switch_user(account: Account | None, users: int, capabilities: Collection[int]) -> None:
     """Have the rights of an account, and of all capabilities only these.
 
     `users`: the user namespace in which it is one, or -1. Raises: OSError.
@@ -49,24 +57,26 @@ def set_capabilities(capabilities: Collection[int]) -> None:
     check(int(libc.capset(header, struct.pack("6I", low, low, low, high, high, high))), "capset")
 
 
-def needs_root(order: Order) -> bool:
+def needs_root(spec: LaunchSpec) -> bool:
     """Whether a task that runs as root was promised what only the machine's root can do."""
-    return bool(order.capabilities or order.is_root_writable)
+    return bool(spec.capabilities or spec.is_root_writable)
 
 
-def may_leave_programs(order: Order) -> bool:
+def could_leave_setuid_files(spec: LaunchSpec) -> bool:
     """Whether others on the machine could start what a task writes, with the task's rights.
 
     Who may change all of its files needs no such program.
     """
-    is_writing = any(not is_read_only for _, _, is_read_only in order.paths)
-    return is_writing and not order.is_root_writable
+    is_writing = any(not is_read_only for _, _, is_read_only in spec.paths)
+    return is_writing and not spec.is_root_writable
 
 
-def choose_capabilities(order: Order, account: Account | None, *, has_users: bool) -> Sequence[int]:
+def choose_capabilities(
+    spec: LaunchSpec, account: Account | None, *, has_users: bool
+) -> Sequence[int]:
     """Return what a task keeps of root's capabilities, or of those of a root that is one inside."""
     is_root = account is None or account.uid == ROOT.uid
-    return INSIDE if has_users and is_root else order.capabilities
+    return USERNS_ROOT_CAPABILITIES if has_users and is_root else spec.capabilities
 
 
 def limit_resources(limits: Sequence[tuple[str, int, int]]) -> None:

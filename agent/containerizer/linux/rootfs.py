@@ -12,45 +12,65 @@ import stat
 from typing import TYPE_CHECKING, NamedTuple
 
 from agent.cgroups.mounts import OURS
-from agent.containerizer.cgroup_setup import Places
-from agent.containerizer.linux.bind_mounts import open_binds, put_up_binds
+from agent.containerizer.cgroup_setup import CgroupPaths
+from agent.containerizer.linux.bind_mounts import mount_binds, open_binds
 from agent.containerizer.linux.mounts import (
     MNT_DETACH,
     MS_BIND,
     MS_REMOUNT,
     NO_DEVICES,
-    NO_PROGRAMS,
+    NO_EXEC,
     NO_SETUID,
     READ_ONLY,
     mount,
+    move_mount,
     open_device,
     open_named_tree,
     open_tree,
-    put_up,
     restrict,
     unmount,
 )
-from agent.containerizer.linux.namespaces import CLONE_NEWNS, join_namespaces, leave_namespaces
-from agent.containerizer.linux.template_namespaces import NODES, Enclosure, fill_devices, make_node
+from agent.containerizer.linux.namespaces import CLONE_NEWNS, join_namespaces, unshare_namespaces
+from agent.containerizer.linux.template_namespaces import (
+    NODES,
+    TemplateNamespaces,
+    fill_devices,
+    make_node,
+)
 from agent.containerizer.linux.userns import find_first_id
-from agent.containerizer.runtime_dir import Order, StepError
+from agent.containerizer.runtime_dir import LaunchSpec, StepError
 
 if TYPE_CHECKING:
-    from agent.containerizer.linux.prebuilt_rootfs import ReadyRoot
+    from agent.containerizer.linux.prebuilt_rootfs import PrebuiltRoot
 
-PLAIN = NO_SETUID | NO_DEVICES
-INERT = PLAIN | NO_PROGRAMS
-HIDDEN_FILES = ("kcore", "keys", "kpagecount", "kpageflags", "sysrq-trigger", "timer_list")  # /proc
-GUARDED = ("sys", "irq", "bus", "fs")  # directories of /proc that only the machine may write
-NAMING = ("/etc/resolv.conf", "/etc/hosts")  # how hosts are found, the same as on the machine
-GROUPS = "/sys/fs/cgroup"
-KERNEL_PLACES = ("/proc", "/sys", "/dev")
-PLACES = (*KERNEL_PLACES, "/tmp", "/run", "/etc")  # noqa: S108
+NOSUID_NODEV = NO_SETUID | NO_DEVICES
+NOSUID_NODEV_NOEXEC = NOSUID_NODEV | NO_EXEC
+MASKED_PROC_FILES = (
+    "kcore",
+    "keys",
+    "kpagecount",
+    "kpageflags",
+    "sysrq-trigger",
+    "timer_list",
+)  # /proc
+READ_ONLY_PROC_DIRS = (
+    "sys",
+    "irq",
+    "bus",
+    "fs",
+)  # directories of /proc that only the machine may write
+RESOLVER_FILES = (
+    "/etc/resolv.conf",
+    "/etc/hosts",
+)  # how hosts are found, the same as on the machine
+CGROUP_ROOT = "/sys/fs/cgroup"
+KERNEL_MOUNT_POINTS = ("/proc", "/sys", "/dev")
+MOUNT_POINTS = (*KERNEL_MOUNT_POINTS, "/tmp", "/run", "/etc")  # noqa: S108
 TERMINALS_MAX = 64  # of the 3,072 that all containers of a machine have, unless told otherwise
 TERMINALS = f"newinstance,ptmxmode=0666,max={TERMINALS_MAX}"
 
 
-class Parts(NamedTuple):
+class RootMounts(NamedTuple):
     """Trees of the machine on their way into the container; `files` with their paths there."""
 
     users: int  # a namespace whose owners the disk has, or -1
@@ -63,72 +83,72 @@ class Parts(NamedTuple):
 
 
 def enter_root(
-    order: Order,
-    parts: Parts,
+    spec: LaunchSpec,
+    mounts: RootMounts,
     groups: list[tuple[int, str]],
-    enclosure: Enclosure,
+    template: TemplateNamespaces,
     work_dir: str,
-    ready: ReadyRoot | None,
+    prebuilt: PrebuiltRoot | None,
 ) -> None:
     """Go from the machine's files to the container's, with the sandbox where it was.
 
-    `ready`: a root that fits; then `parts` have no top. Raises: StepError, OSError.
+    `prebuilt`: a root that fits; then `mounts` have no top. Raises: StepError, OSError.
     """
-    owner = find_first_id(parts.users)
-    has_run = bool(order.layers and order.changes)  # programs of an image have made places there
-    if ready is not None:
-        ready.enter()
+    owner = find_first_id(mounts.users)
+    has_run = bool(spec.layers and spec.changes)  # programs of an image have made places there
+    if prebuilt is not None:
+        prebuilt.enter()
     else:
-        leave_machine(enclosure)
-        devices = open_devices(parts.devices)
-        top = join_layers(parts, owner) if order.layers else parts.tops[0]
-        has_system = bool(order.layers) or order.has_network
+        enter_template(template)
+        devices = open_devices(mounts.devices)
+        top = mount_overlay(mounts, owner) if spec.layers else mounts.tops[0]
+        has_system = bool(spec.layers) or spec.has_network
         make_root(top, devices, has_system=has_system, has_run=has_run)
-    for path in ("/run", "/etc") if order.layers else ("/run",):
+    for path in ("/run", "/etc") if spec.layers else ("/run",):
         if os.path.isdir(path) and os.stat(path).st_uid == 0:  # we made it, not the image
             os.chown(path, owner, owner)
     if groups and not os.path.isdir(groups[0][1]):  # of version 1, in a new /sys
-        mount("tmpfs", GROUPS, "tmpfs", INERT, "mode=755,size=1m")
-    for tree, path in (*groups, *parts.files):
-        _put_up_file(tree, path, owner)
-    if not order.layers and os.path.isdir(work_dir):
-        mount("tmpfs", work_dir, "tmpfs", PLAIN, "mode=755,size=1m")
-    make_directories(order.sandbox, owner)
-    put_up(parts.sandbox, order.sandbox)
-    if order.working_directory:
-        make_directories(order.working_directory, owner)
-    put_up_binds(order.sandbox, parts.binds)
-    for path in find_hidden(order):
+        mount("tmpfs", CGROUP_ROOT, "tmpfs", NOSUID_NODEV_NOEXEC, "mode=755,size=1m")
+    for tree, path in (*groups, *mounts.files):
+        _mount_creating_target(tree, path, owner)
+    if not spec.layers and os.path.isdir(work_dir):
+        mount("tmpfs", work_dir, "tmpfs", NOSUID_NODEV, "mode=755,size=1m")
+    make_directories(spec.sandbox, owner)
+    move_mount(mounts.sandbox, spec.sandbox)
+    if spec.working_directory:
+        make_directories(spec.working_directory, owner)
+    mount_binds(spec.sandbox, mounts.binds)
+    for path in find_hidden(spec):
         if os.path.isdir(path):
-            mount("tmpfs", path, "tmpfs", INERT | READ_ONLY, "mode=755,size=1m")
+            mount("tmpfs", path, "tmpfs", NOSUID_NODEV_NOEXEC | READ_ONLY, "mode=755,size=1m")
         elif os.path.exists(path):
             mount(os.devnull, path, "none", MS_BIND)
-    if order.layers and not order.changes:
+    if spec.layers and not spec.changes:
         mount("none", "/", "none", MS_BIND | MS_REMOUNT | READ_ONLY | NO_SETUID)
 
 
-def find_hidden(order: Order) -> list[str]:
+def find_hidden(spec: LaunchSpec) -> list[str]:
     """Return where a container would see what is hidden from it; it need not be there.
 
     What its sandbox is in cannot be hidden.
     """
-    shown = [(os.path.realpath(layer), "/") for layer in order.layers or ("/",)]
-    shown += [(source, path) for source, path, _ in order.paths]
+    shown = [(os.path.realpath(layer), "/") for layer in spec.layers or ("/",)]
+    shown += [(source, path) for source, path, _ in spec.paths]
     found = []
-    for hidden in order.hidden:
+    for hidden in spec.hidden:
         for source, path in shown:
             common = os.path.commonpath((hidden, source))
             if common == source:  # it is in there
                 found.append(os.path.normpath(f"{path}/{os.path.relpath(hidden, source)}"))
             elif common == hidden:
                 found.append(path)
-    return [path for path in found if os.path.commonpath((path, order.sandbox)) != path]
+    return [path for path in found if os.path.commonpath((path, spec.sandbox)) != path]
 
 
-def leave_machine(enclosure: Enclosure) -> None:
+def enter_template(template: TemplateNamespaces) -> None:
     """Have mounts of our own, that hold nothing yet of the machine's."""
-    join_namespaces(enclosure.mounts, CLONE_NEWNS)
-    leave_namespaces(CLONE_NEWNS)
+    join_namespaces(template.mounts, CLONE_NEWNS)
+    unshare_namespaces(CLONE_NEWNS)
 
 
 def make_root(top: int, devices: int, *, has_system: bool = False, has_run: bool = False) -> None:
@@ -138,95 +158,95 @@ def make_root(top: int, devices: int, *, has_system: bool = False, has_run: bool
     `has_run`: its /run is the container's already.
     """
     nothing = open_tree("/empty")
-    put_up(top, "/")
+    move_mount(top, "/")
     os.fchdir(top)
     os.chroot(".")
     if has_system:
-        _make_places()
-        mount("sysfs", "/sys", "sysfs", READ_ONLY | INERT)
-    _furnish(devices)
+        _make_mount_points()
+        mount("sysfs", "/sys", "sysfs", READ_ONLY | NOSUID_NODEV_NOEXEC)
+    _mount_private_filesystems(devices)
     if not has_run and os.path.isdir("/run"):
-        mount("tmpfs", "/run", "tmpfs", PLAIN, "mode=755")
+        mount("tmpfs", "/run", "tmpfs", NOSUID_NODEV, "mode=755")
     if os.path.isdir("/sys/firmware"):
-        put_up(nothing, "/sys/firmware")
+        move_mount(nothing, "/sys/firmware")
 
 
-def _make_places() -> None:
+def _make_mount_points() -> None:
     """See that there are directories to mount on, whatever an image has there.
 
     Links are followed, as programs do, but not where the kernel's own files belong.
     """
-    for path in PLACES:
-        if os.path.isdir(path) and not (path in KERNEL_PLACES and os.path.islink(path)):
+    for path in MOUNT_POINTS:
+        if os.path.isdir(path) and not (path in KERNEL_MOUNT_POINTS and os.path.islink(path)):
             continue
         if os.path.lexists(path):
             os.unlink(path)
         os.mkdir(path, 0o755)
 
 
-def open_machine(*, is_writable: bool = False) -> int:
+def open_host_root(*, is_writable: bool = False) -> int:
     """Return all that the machine has mounted."""
     top = open_tree("/", is_recursive=True)
     restrict(top, NO_SETUID if is_writable else NO_SETUID | READ_ONLY, is_recursive=True)
     return top
 
 
-def open_parts(order: Order, users: int, *, has_top: bool = True) -> Parts:
+def open_root_mounts(spec: LaunchSpec, users: int, *, has_top: bool = True) -> RootMounts:
     """Return what an order asks for; `has_top`: and the machine's files, where it has no layers.
 
     `users`: a user namespace whose owners the disk shall have, or -1. Raises: StepError, OSError.
     """
     try:
-        sandbox = open_tree(order.sandbox)
-        restrict(sandbox, PLAIN, users)
+        sandbox = open_tree(spec.sandbox)
+        restrict(sandbox, NOSUID_NODEV, users)
     except OSError as error:
         raise StepError("sandbox", f"{error.strerror}") from None
     changes = -1
-    if order.layers:
-        tops = [open_named_tree(layer) for layer in order.layers]
+    if spec.layers:
+        tops = [open_named_tree(layer) for layer in spec.layers]
         for layer in tops:
             restrict(layer, NO_SETUID | READ_ONLY, users)
-        if order.changes:
-            changes = open_tree(order.changes)
-        files = [(open_tree(os.path.realpath(path)), path) for path in NAMING]
+        if spec.changes:
+            changes = open_tree(spec.changes)
+        files = [(open_tree(os.path.realpath(path)), path) for path in RESOLVER_FILES]
     else:
-        tops = [open_machine(is_writable=order.is_root_writable)] if has_top else []
-        paths = [os.path.realpath(path) for path in NAMING]  # /run is hidden
+        tops = [open_host_root(is_writable=spec.is_root_writable)] if has_top else []
+        paths = [os.path.realpath(path) for path in RESOLVER_FILES]  # /run is hidden
         files = [(open_tree(path), path) for path in paths if path.startswith("/run/")]
     for tree, _ in files:
-        restrict(tree, PLAIN | READ_ONLY)
-    for source, path in order.files:
+        restrict(tree, NOSUID_NODEV | READ_ONLY)
+    for source, path in spec.files:
         files.append((open_tree(source), path))
-        restrict(files[-1][0], PLAIN | READ_ONLY)
-    for source, path, is_read_only in order.paths:
+        restrict(files[-1][0], NOSUID_NODEV | READ_ONLY)
+    for source, path, is_read_only in spec.paths:
         files.append((open_named_tree(source), path))
-        restrict(files[-1][0], PLAIN | (READ_ONLY if is_read_only else 0), users)
-    devices = {path.removeprefix("/dev/"): os.stat(path) for path in order.devices}
-    binds = open_binds(order.binds, users)
-    return Parts(users, tops, changes, sandbox, binds, files, devices)
+        restrict(files[-1][0], NOSUID_NODEV | (READ_ONLY if is_read_only else 0), users)
+    devices = {path.removeprefix("/dev/"): os.stat(path) for path in spec.devices}
+    binds = open_binds(spec.binds, users)
+    return RootMounts(users, tops, changes, sandbox, binds, files, devices)
 
 
-def show_groups(places: Places) -> list[tuple[int, str]]:
+def open_cgroup_mounts(cgroups: CgroupPaths) -> list[tuple[int, str]]:
     """Return the container's control groups, which it sees as those of the whole machine.
 
     Programs that ask there how much memory and cpu they have find their own limits.
     """
-    found = [os.path.dirname(path) for path in places.entrances]
-    found += filter(None, [places.birthplace])
-    groups = [(open_tree(place), place.partition(f"/{OURS}/")[0]) for place in found]
+    found = [os.path.dirname(path) for path in cgroups.entrances]
+    found += filter(None, [cgroups.birthplace])
+    groups = [(open_tree(directory), directory.partition(f"/{OURS}/")[0]) for directory in found]
     for tree, _ in groups:
-        restrict(tree, INERT | READ_ONLY)
+        restrict(tree, NOSUID_NODEV_NOEXEC | READ_ONLY)
     return groups
 
 
-def open_devices(promised: dict[str, os.stat_result]) -> int:
+def open_devices(granted: dict[str, os.stat_result]) -> int:
     """Return the /dev that all share, or one with what a container was promised."""
-    if not promised:
+    if not granted:
         return open_tree("/dev", is_recursive=True)
     usual = {name: open_device(f"/dev/{name}") for name in NODES}
-    mount("tmpfs", "/changes", "tmpfs", NO_SETUID | NO_PROGRAMS, "mode=755,size=1m")
+    mount("tmpfs", "/changes", "tmpfs", NO_SETUID | NO_EXEC, "mode=755,size=1m")
     fill_devices("/changes", usual)
-    for name, device in promised.items():
+    for name, device in granted.items():
         if name not in usual:
             make_node(f"/changes/{name}", device)
     devices = open_tree("/changes", is_recursive=True)
@@ -234,38 +254,38 @@ def open_devices(promised: dict[str, os.stat_result]) -> int:
     return devices
 
 
-def join_layers(parts: Parts, owner: int) -> int:
+def mount_overlay(mounts: RootMounts, owner: int) -> int:
     """Return the layers as one tree; what is changed goes to a directory that root inside owns."""
-    for number, layer in enumerate(parts.tops):
-        put_up(layer, f"/layers/{number}")
-    if parts.changes >= 0:
-        put_up(parts.changes, "/changes")
+    for number, layer in enumerate(mounts.tops):
+        move_mount(layer, f"/layers/{number}")
+    if mounts.changes >= 0:
+        move_mount(mounts.changes, "/changes")
     else:  # in memory: places for what is mounted
-        mount("tmpfs", "/changes", "tmpfs", PLAIN, "mode=755,size=1m")
+        mount("tmpfs", "/changes", "tmpfs", NOSUID_NODEV, "mode=755,size=1m")
     for name in ("upper", "work"):
         os.makedirs(f"/changes/{name}", 0o755, exist_ok=True)
     os.chown("/changes/upper", owner, owner)
-    lower = ":".join(f"/layers/{number}" for number in range(len(parts.tops)))
+    lower = ":".join(f"/layers/{number}" for number in range(len(mounts.tops)))
     options = f"lowerdir={lower},upperdir=/changes/upper,workdir=/changes/work"
     mount("overlay", "/root", "overlay", NO_SETUID, options)
     return open_tree("/root")
 
 
-def _furnish(devices: int) -> None:
+def _mount_private_filesystems(devices: int) -> None:
     """Put up what each container has of its own."""
-    put_up(devices, "/dev")
-    mount("proc", "/proc", "proc", INERT)
-    for name in HIDDEN_FILES:
+    move_mount(devices, "/dev")
+    mount("proc", "/proc", "proc", NOSUID_NODEV_NOEXEC)
+    for name in MASKED_PROC_FILES:
         if os.path.exists(f"/proc/{name}"):
             mount("/dev/null", f"/proc/{name}", "none", MS_BIND)
-    for name in GUARDED:
+    for name in READ_ONLY_PROC_DIRS:
         path = f"/proc/{name}"
         if os.path.exists(path):
             mount(path, path, "none", MS_BIND)
-            mount("none", path, "none", MS_BIND | MS_REMOUNT | READ_ONLY | INERT)
-    mount("tmpfs", "/dev/shm", "tmpfs", INERT, "mode=1777")  # noqa: S108
-    mount("devpts", "/dev/pts", "devpts", NO_SETUID | NO_PROGRAMS, TERMINALS)
-    mount("tmpfs", "/tmp", "tmpfs", PLAIN, "mode=1777")  # noqa: S108
+            mount("none", path, "none", MS_BIND | MS_REMOUNT | READ_ONLY | NOSUID_NODEV_NOEXEC)
+    mount("tmpfs", "/dev/shm", "tmpfs", NOSUID_NODEV_NOEXEC, "mode=1777")  # noqa: S108
+    mount("devpts", "/dev/pts", "devpts", NO_SETUID | NO_EXEC, TERMINALS)
+    mount("tmpfs", "/tmp", "tmpfs", NOSUID_NODEV, "mode=1777")  # noqa: S108
     if os.path.isdir("/var/tmp"):  # noqa: S108
         mount("/tmp", "/var/tmp", "none", MS_BIND)  # noqa: S108
 
@@ -283,10 +303,10 @@ def make_directories(path: str, owner: int) -> None:
     os.chown(path, owner, owner)
 
 
-def _put_up_file(tree: int, path: str, owner: int) -> None:
+def _mount_creating_target(tree: int, path: str, owner: int) -> None:
     """Mount a file or directory at a path, made if it is missing."""
     try:
-        put_up(tree, path)
+        move_mount(tree, path)
     except OSError:
         if os.path.exists(path):
             raise
@@ -303,4 +323,4 @@ def _put_up_file(tree: int, path: str, owner: int) -> None:
     except OSError as error:
         text = f"nothing can be shown at {path}, which is not there: {error.strerror}"
         raise StepError("root", text) from None
-    put_up(tree, path)
+    move_mount(tree, path)

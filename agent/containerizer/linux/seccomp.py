@@ -21,10 +21,13 @@ NEWEST = 462  # mseal; what came later is said not to exist
 NAMESPACE_FLAGS = 0x7E020000  # CLONE_NEW…
 CLONE, CLONE3, SOCKET, IOCTL = (56, 220), (435, 435), (41, 198), (16, 29)
 FAMILIES = (38, 40)  # AF_ALG, the kernel's ciphers, and AF_VSOCK, which leads to the hypervisor
-TERMINAL_TRICKS = (0x5412, 0x541C)  # TIOCSTI, TIOCLINUX: typing on the terminal of who looks on
+TERMINAL_INJECTION_IOCTLS = (
+    0x5412,
+    0x541C,
+)  # TIOCSTI, TIOCLINUX: typing on the terminal of who looks on
 # Numbers of capabilities, and none.
 DAC_READ_SEARCH, SYS_MODULE, SYS_RAWIO, SYS_PTRACE, SYS_PACCT, SYS_ADMIN = 2, 16, 17, 19, 20, 21
-SYS_BOOT, SYS_TIME, SYS_TTY_CONFIG, SYSLOG, NOBODY = 22, 25, 26, 34, -1
+SYS_BOOT, SYS_TIME, SYS_TTY_CONFIG, SYSLOG, NO_CAPABILITY = 22, 25, 26, 34, -1
 # By the capability that allows them; numbers on x86_64 and aarch64, -1: there is none.
 DENIED: dict[int, dict[str, tuple[int, int]]] = {
     SYS_ADMIN: {
@@ -63,7 +66,7 @@ DENIED: dict[int, dict[str, tuple[int, int]]] = {
     DAC_READ_SEARCH: {"name_to_handle_at": (303, 264), "open_by_handle_at": (304, 265)},
     SYS_PTRACE: {"kcmp": (312, 272), "userfaultfd": (323, 282), "pidfd_getfd": (438, 438)},
     SYS_TTY_CONFIG: {"vhangup": (153, 58)},
-    NOBODY: {
+    NO_CAPABILITY: {
         "add_key": (248, 217),
         "request_key": (249, 218),
         "keyctl": (250, 219),
@@ -107,13 +110,13 @@ def make_filter(machine: str, capabilities: Collection[int] = ()) -> bytes:
     if machine not in ARCHITECTURES:
         return b""
     column, architecture = ARCHITECTURES[machine]
-    answers = {
+    actions = {
         SOCKET[column]: _refuse_argument(FIRST, FAMILIES),
-        IOCTL[column]: _refuse_argument(SECOND, TERMINAL_TRICKS),
+        IOCTL[column]: _refuse_argument(SECOND, TERMINAL_INJECTION_IOCTLS),
     }
     if SYS_ADMIN not in capabilities:
-        answers[CLONE3[column]] = _refuse(errno.ENOSYS)  # flags out of reach: clone
-        answers[CLONE[column]] = (
+        actions[CLONE3[column]] = _refuse(errno.ENOSYS)  # flags out of reach: clone
+        actions[CLONE[column]] = (
             (LOAD, 0, 0, FIRST),
             (AND, 0, 0, NAMESPACE_FLAGS),
             (JUMP_EQUAL, 1, 0, 0),
@@ -122,8 +125,8 @@ def make_filter(machine: str, capabilities: Collection[int] = ()) -> bytes:
         )
     for capability, calls in DENIED.items():
         if capability not in capabilities:
-            answers |= {numbers[column]: _refuse(errno.EPERM) for numbers in calls.values()}
-    return _assemble(answers, architecture)
+            actions |= {numbers[column]: _refuse(errno.EPERM) for numbers in calls.values()}
+    return _assemble(actions, architecture)
 
 
 def make_mode_filter(machine: str) -> bytes:
@@ -131,24 +134,24 @@ def make_mode_filter(machine: str) -> bytes:
     if machine not in ARCHITECTURES:
         return b""
     column, architecture = ARCHITECTURES[machine]
-    answers = {OPENAT2[column]: _refuse(errno.ENOSYS)}  # its mode is out of reach: openat
-    for numbers, place in MODES.values():
-        answers[numbers[column]] = _refuse_set_id(place)
-    for numbers, place in OPENING.values():
-        refusal = _refuse_set_id(place)
-        answers[numbers[column]] = (
-            (LOAD, 0, 0, FIRST + 8 * (place - 1)),
+    actions = {OPENAT2[column]: _refuse(errno.ENOSYS)}  # its mode is out of reach: openat
+    for numbers, index in MODES.values():
+        actions[numbers[column]] = _refuse_set_id(index)
+    for numbers, index in OPENING.values():
+        refusal = _refuse_set_id(index)
+        actions[numbers[column]] = (
+            (LOAD, 0, 0, FIRST + 8 * (index - 1)),
             (AND, 0, 0, MAKES_FILES),
             (JUMP_EQUAL, len(refusal) - 1, 0, 0),
             *refusal,
         )
-    return _assemble(answers, architecture)
+    return _assemble(actions, architecture)
 
 
-def _refuse_set_id(place: int) -> Block:
+def _refuse_set_id(index: int) -> Block:
     """Refuse a call whose mode, the argument at a place, has one of these bits."""
     return (
-        (LOAD, 0, 0, FIRST + 8 * place),
+        (LOAD, 0, 0, FIRST + 8 * index),
         (AND, 0, 0, SET_ID),
         (JUMP_EQUAL, 1, 0, 0),
         *_refuse(errno.EPERM),
@@ -156,24 +159,24 @@ def _refuse_set_id(place: int) -> Block:
     )
 
 
-def _assemble(answers: Mapping[int, Block], architecture: int) -> bytes:
+def _assemble(actions: Mapping[int, Block], architecture: int) -> bytes:
     program = (
         (LOAD, 0, 0, ARCHITECTURE),
         (JUMP_EQUAL, 1, 0, architecture),
         (RETURN, 0, 0, KILL),  # calls of 32-bit programs have other numbers
         (LOAD, 0, 0, NUMBER),
-        *_search(_find_ranges(answers)),
+        *_search(_find_ranges(actions)),
     )
     return b"".join(struct.pack("HBBI", *instruction) for instruction in program)
 
 
-def _find_ranges(answers: Mapping[int, Block]) -> list[tuple[int, Block]]:
+def _find_ranges(actions: Mapping[int, Block]) -> list[tuple[int, Block]]:
     """Return from which number on each answer holds, up to the next."""
     ranges: list[tuple[int, Block]] = []
     for number in range(NEWEST + 2):
-        answer = answers.get(number, ALLOWED) if number <= NEWEST else _refuse(errno.ENOSYS)
-        if not ranges or ranges[-1][1] != answer:
-            ranges.append((number, answer))
+        action = actions.get(number, ALLOWED) if number <= NEWEST else _refuse(errno.ENOSYS)
+        if not ranges or ranges[-1][1] != action:
+            ranges.append((number, action))
     return ranges
 
 
@@ -204,32 +207,32 @@ def _refuse_argument(offset: int, values: tuple[int, int]) -> Block:
     )
 
 
-def _describe(program: bytes) -> bytes:
+def _pack_fprog(program: bytes) -> bytes:
     """Return a struct sock_fprog, which is good as long as the program is there."""
-    place = ctypes.cast(ctypes.c_char_p(program), ctypes.c_void_p).value
-    return struct.pack("HxxxxxxP", len(program) // 8, place) if program else b""
+    index = ctypes.cast(ctypes.c_char_p(program), ctypes.c_void_p).value
+    return struct.pack("HxxxxxxP", len(program) // 8, index) if program else b""
 
 
-USUAL = make_filter(os.uname().machine)  # once, for all that a launcher forks
-USUAL_DESCRIPTION = _describe(USUAL)
+DEFAULT_FILTER = make_filter(os.uname().machine)  # once, for all that a launcher forks
+DEFAULT_FPROG = _pack_fprog(DEFAULT_FILTER)
 
 
-def filter_calls(capabilities: Collection[int]) -> None:
+def install_filter(capabilities: Collection[int]) -> None:
     """Have the kernel filter our calls from now on; needs no_new_privs. Raises: OSError."""
     if capabilities:
         program = make_filter(os.uname().machine, capabilities)
-        _set(_describe(program))
+        _set(_pack_fprog(program))
     else:
-        _set(USUAL_DESCRIPTION)
+        _set(DEFAULT_FPROG)
 
 
-def keep_modes() -> None:
-    """Have the kernel refuse to make any file set-uid or set-gid; needs what `filter_calls` does.
+def forbid_setuid_modes() -> None:
+    """Have the kernel refuse to make any file set-uid or set-gid; needs what `install_filter` does.
 
     Source: RestrictSUIDSGID of systemd.
     """
     program = make_mode_filter(os.uname().machine)
-    _set(_describe(program))
+    _set(_pack_fprog(program))
 
 
 def _set(description: bytes) -> None:

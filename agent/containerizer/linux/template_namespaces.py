@@ -19,19 +19,19 @@ from agent.containerizer.linux.mounts import (
     MS_REC,
     MS_REMOUNT,
     NO_DEVICES,
-    NO_PROGRAMS,
+    NO_EXEC,
     NO_SETUID,
     READ_ONLY,
     mount,
+    move_mount,
     open_device,
     open_tree,
     pivot_root,
-    put_up,
     restrict,
     unmount,
 )
-from agent.containerizer.linux.namespaces import CLONE_NEWNS, join_namespaces, leave_namespaces
-from agent.containerizer.linux.userns import make_users
+from agent.containerizer.linux.namespaces import CLONE_NEWNS, join_namespaces, unshare_namespaces
+from agent.containerizer.linux.userns import create_userns
 from agent.containerizer.supervisor.init import INSTRUCTIONS, PATH, start_init, write_init
 
 NODES = ("null", "zero", "full", "random", "urandom", "tty")
@@ -42,11 +42,11 @@ LINKS = {
     "stderr": "/proc/self/fd/2",
     "ptmx": "pts/ptmx",
 }
-PLACE = "/tmp"  # noqa: S108 – something is mounted there, in a namespace that nobody else sees
+STAGING_DIR = "/tmp"  # noqa: S108 – something is mounted there, in a namespace that nobody else sees
 LAYERS_MAX = 128  # of a root file system
 
 
-class Enclosure(NamedTuple):
+class TemplateNamespaces(NamedTuple):
     """Descriptors of namespaces and programs; -1: there is nothing of that kind."""
 
     mounts: int = -1
@@ -58,12 +58,12 @@ class Enclosure(NamedTuple):
         """Return what a process must keep open to use it."""
         return {handle for handle in self if handle >= 0}
 
-    def separate_users(self, supervisor: int) -> Enclosure:
+    def with_new_userns(self, supervisor: int) -> TemplateNamespaces:
         """Return it with users for one container alone, if they have any. Raises: OSError."""
-        return self if self.users < 0 else self._replace(users=make_users(supervisor))
+        return self if self.users < 0 else self._replace(users=create_userns(supervisor))
 
 
-class Obstacles(NamedTuple):
+class MissingFeatures(NamedTuple):
     """Why containers cannot have namespaces, or users, of their own here; empty: they can."""
 
     namespaces: str = ""
@@ -72,41 +72,43 @@ class Obstacles(NamedTuple):
     outputs: str = ""  # why tasks write into files and not into pipes
 
 
-def make_enclosure(work_dir: str) -> tuple[Enclosure, Obstacles]:
+def create_template(work_dir: str) -> tuple[TemplateNamespaces, MissingFeatures]:
     """Return what containers can have here, and why not more."""
     if os.geteuid() != 0:
-        return Enclosure(), Obstacles("the agent does not run as root", "")
+        return TemplateNamespaces(), MissingFeatures("the agent does not run as root", "")
     if os.uname().machine not in INSTRUCTIONS:
-        return Enclosure(), Obstacles(f"no first process is known for {os.uname().machine}", "")
+        return TemplateNamespaces(), MissingFeatures(
+            f"no first process is known for {os.uname().machine}", ""
+        )
     try:
-        mounts = _keep_mounts()
-        _try(mounts)
+        mounts = _create_mount_namespace()
+        _probe_namespaces(mounts)
     except OSError as error:
-        return Enclosure(), Obstacles(error.strerror or str(error), "")
+        return TemplateNamespaces(), MissingFeatures(error.strerror or str(error), "")
     try:
-        users = make_users(os.getpid())
+        users = create_userns(os.getpid())
     except OSError as error:
-        return Enclosure(mounts), Obstacles("", error.strerror or str(error))
+        return TemplateNamespaces(mounts), MissingFeatures("", error.strerror or str(error))
     tree = open_tree(work_dir)
     try:
         restrict(tree, NO_SETUID, users)
     except OSError:
         os.close(users)
         text = f"the file system of {work_dir} cannot show files as another user's"
-        return Enclosure(mounts), Obstacles("", text)
+        return TemplateNamespaces(mounts), MissingFeatures("", text)
     finally:
         os.close(tree)
-    return Enclosure(mounts, users), Obstacles()
+    return TemplateNamespaces(mounts, users), MissingFeatures()
 
 
-def _keep_mounts() -> int:
-    """Return a descriptor of what `_empty_mounts` makes in a process of its own."""
+def _create_mount_namespace() -> int:
+    """Return a descriptor of what `_build_empty_root` makes in a process of its own."""
     ours, theirs = socket.socketpair()
     pid = os.fork()
     if pid == 0:
         try:
             ours.close()
-            _empty_mounts()
+            _build_empty_root()
             theirs.send(b"0")
             theirs.recv(1)
         except OSError as error:
@@ -124,14 +126,14 @@ def _keep_mounts() -> int:
             os.waitpid(pid, 0)
 
 
-def _empty_mounts() -> None:
+def _build_empty_root() -> None:
     """Leave the machine's mounts for new ones: /dev, and places for the layers of a root."""
     os.umask(0)
-    leave_namespaces(CLONE_NEWNS)
+    unshare_namespaces(CLONE_NEWNS)
     mount("none", "/", "none", MS_REC | MS_PRIVATE)
     nodes = {name: open_device(f"/dev/{name}") for name in NODES}
-    mount("tmpfs", PLACE, "tmpfs", NO_SETUID, "mode=755,size=1m")
-    os.chdir(PLACE)
+    mount("tmpfs", STAGING_DIR, "tmpfs", NO_SETUID, "mode=755,size=1m")
+    os.chdir(STAGING_DIR)
     for name in ("dev", "empty", "root", "changes", "layers"):
         os.mkdir(name, 0o755)
     for number in range(LAYERS_MAX):
@@ -151,7 +153,7 @@ def fill_devices(directory: str, nodes: Mapping[str, int]) -> None:
         path = f"{directory}/{name}"
         os.makedirs(os.path.dirname(path), 0o755, exist_ok=True)
         os.close(os.open(path, os.O_CREAT | os.O_WRONLY | os.O_CLOEXEC, 0o666))
-        put_up(node, path)
+        move_mount(node, path)
         os.close(node)
     for name, target in LINKS.items():
         os.symlink(target, f"{directory}/{name}")
@@ -164,7 +166,7 @@ def make_node(path: str, device: os.stat_result) -> None:
     os.chmod(path, 0o666)  # noqa: S103 – as of /dev/null
 
 
-def _try(mounts: int) -> None:
+def _probe_namespaces(mounts: int) -> None:
     """See that a container can get as far as its own /proc. Raises OSError."""
     pid = os.fork()
     if pid == 0:
@@ -173,8 +175,8 @@ def _try(mounts: int) -> None:
             if inside := os.fork():
                 os._exit(os.waitstatus_to_exitcode(os.waitpid(inside, 0)[1]))
             join_namespaces(mounts, CLONE_NEWNS)
-            leave_namespaces(CLONE_NEWNS)
-            mount("proc", "/empty", "proc", NO_SETUID | NO_DEVICES | NO_PROGRAMS)
+            unshare_namespaces(CLONE_NEWNS)
+            mount("proc", "/empty", "proc", NO_SETUID | NO_DEVICES | NO_EXEC)
         except OSError as error:
             os._exit(error.errno or 1)
         os._exit(0)

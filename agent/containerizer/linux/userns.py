@@ -11,7 +11,7 @@ from agent.containerizer.linux.namespaces import CLONE_NEWUSER, check, libc
 from agent.containerizer.linux.passwd import ROOT, Account
 
 # Ids that no distribution gives to anybody; those above 2^31 are negative to some programs.
-MAKERS = 1_880_000_000  # and the highest pid, 2^22, behind it
+USERNS_OWNER_ID_BASE = 1_880_000_000  # and the highest pid, 2^22, behind it
 FIRST_ID, IDS, RANGES = 1_900_000_000, 65_536, 3_774
 CLONE_VM, CLONE_VFORK = 0x100, 0x4000
 STACK_BYTES = 4096
@@ -19,15 +19,15 @@ ANY_CHILD = 0x40000000  # __WALL: also one that ends without a signal
 PR_SET_SECUREBITS, NO_SETUID_FIXUP = 28, 4
 
 
-def make_users(owner: int) -> int:
+def create_userns(owner: int) -> int:
     """Return a new user namespace, made by an id that nobody else has while `owner` lives.
 
     Not for who handles signals. Raises: OSError.
     """
     libc.prctl(PR_SET_SECUREBITS, NO_SETUID_FIXUP, 0, 0, 0)  # some machines want capabilities of us
     try:
-        os.seteuid(MAKERS + owner)
-        pid = _end_at_once(CLONE_NEWUSER)
+        os.seteuid(USERNS_OWNER_ID_BASE + owner)
+        pid = _clone_zombie(CLONE_NEWUSER)
     finally:
         os.seteuid(0)
         libc.prctl(PR_SET_SECUREBITS, 0, 0, 0, 0)
@@ -44,7 +44,7 @@ def make_users(owner: int) -> int:
     return users
 
 
-def _end_at_once(flags: int) -> int:
+def _clone_zombie(flags: int) -> int:
     """Return a process that has ended, and is there until somebody waits for ANY_CHILD.
 
     It tells nobody of its end, so it stays though we may ignore that of others.

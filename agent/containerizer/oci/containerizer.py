@@ -9,7 +9,7 @@ from collections.abc import Callable
 from agent.containerizer.host_features import Runtime, choose_isolation
 from agent.containerizer.interface import ContainerSpec, Exited, LaunchFailed
 from agent.containerizer.launcher import CONTAINERS
-from agent.containerizer.linux.template_namespaces import Obstacles
+from agent.containerizer.linux.template_namespaces import MissingFeatures
 from agent.containerizer.native import NativeContainerizer
 from protocol.errors import Broken
 
@@ -61,10 +61,10 @@ class OciContainerizer(NativeContainerizer):
             await self._try_runtime()
             self._is_tried = True
 
-    def _isolate(self, obstacles: Obstacles) -> None:
-        if obstacles.namespaces:
-            raise self._refuse(obstacles.namespaces)
-        chosen = choose_isolation(self._work_dir, obstacles, self._runtime)
+    def _isolate(self, missing_features: MissingFeatures) -> None:
+        if missing_features.namespaces:
+            raise self._refuse(missing_features.namespaces)
+        chosen = choose_isolation(self._work_dir, missing_features, self._runtime)
         if chosen.hierarchy is None:
             raise self._refuse(chosen.reductions[0])
         self._chosen, self._hierarchy = chosen, chosen.hierarchy

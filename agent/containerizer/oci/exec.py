@@ -4,54 +4,58 @@ import json
 import os
 import socket
 
-from agent.containerizer.exec_helper import TERMINAL, Entry
-from agent.containerizer.oci.cgroups import enter_port_group, hide_groups
-from agent.containerizer.oci.rootfs import restore_place
+from agent.containerizer.exec_helper import TERMINAL, ExecRequest
+from agent.containerizer.oci.cgroups import enter_port_group, hide_unused_cgroups
+from agent.containerizer.oci.rootfs import recreate_root_path
 from agent.containerizer.oci.runtime import (
     CONFIGURATION,
-    ask_runtime,
     check_command,
     explain_command,
+    run_runtime,
 )
 from agent.containerizer.oci.spec import describe_command
 from agent.containerizer.oci.terminal import TerminalSocket
-from agent.containerizer.runtime_dir import Order, StepError
+from agent.containerizer.runtime_dir import LaunchSpec, StepError
 
 
 def enter_container(
-    control: socket.socket, order: Order, directory: str, entry: Entry, streams: tuple[int, ...]
+    control: socket.socket,
+    spec: LaunchSpec,
+    directory: str,
+    request: ExecRequest,
+    streams: tuple[int, ...],
 ) -> int:
     """Begin a command like the container's own; return its pid, a child of ours.
 
     Its terminal is sent to `control`, if it has one. Raises: StepError, OSError.
     """
-    check_command(entry.argv)
-    enter_port_group(order)
-    hide_groups(order)
+    check_command(request.argv)
+    enter_port_group(spec)
+    hide_unused_cgroups(spec)
     with open(f"{directory}/{CONFIGURATION}", encoding="utf-8") as file:
         configuration = json.load(file)
     process = configuration["process"]
-    restore_place(configuration["root"]["path"])
-    process |= describe_command(entry.argv, order.environment | entry.environment)
-    process["terminal"] = entry.has_terminal
-    process["consoleSize"] = {"height": entry.rows, "width": entry.columns}
+    recreate_root_path(configuration["root"]["path"])
+    process |= describe_command(request.argv, spec.environment | request.environment)
+    process["terminal"] = request.has_terminal
+    process["consoleSize"] = {"height": request.rows, "width": request.columns}
     for target, stream in enumerate(streams):
         os.dup2(stream, target)
-    terminal = TerminalSocket(directory) if entry.has_terminal else None
-    pid = _begin(order, directory, process, ["--console-socket", terminal.path] if terminal else [])
+    terminal = TerminalSocket(directory) if request.has_terminal else None
+    pid = _begin(spec, directory, process, ["--console-socket", terminal.path] if terminal else [])
     if terminal:
         rights = (socket.SOL_SOCKET, socket.SCM_RIGHTS, TERMINAL.pack(terminal.receive()))
         control.sendmsg([b'{"terminal": true}'], [rights])
     return pid
 
 
-def _begin(order: Order, directory: str, process: dict[str, object], options: list[str]) -> int:
+def _begin(spec: LaunchSpec, directory: str, process: dict[str, object], options: list[str]) -> int:
     paths = [f"{directory}/{kind}-{os.getpid()}" for kind in ("process", "pid")]
     with open(paths[0], "w", encoding="utf-8") as file:
         json.dump(process, file)
     words = ["exec", "--detach", "--process", paths[0], "--pid-file", paths[1], *options]
     try:
-        ask_runtime(order, directory, *words, order.container)
+        run_runtime(spec, directory, *words, spec.container)
         with open(paths[1], encoding="ascii") as file:
             return int(file.read())
     except StepError as error:

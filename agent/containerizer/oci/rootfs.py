@@ -7,36 +7,36 @@ a container with users of its own see its processes and network. So this is done
 import os
 import stat
 
-from agent.containerizer.cgroup_setup import find_places
-from agent.containerizer.linux.bind_mounts import make_places
+from agent.containerizer.cgroup_setup import find_cgroup_paths
+from agent.containerizer.linux.bind_mounts import make_mount_points
 from agent.containerizer.linux.mounts import (
     NO_SETUID,
     READ_ONLY,
     mount,
+    move_mount,
     open_device,
     open_tree,
-    put_up,
 )
-from agent.containerizer.linux.namespaces import CLONE_NEWNS, join_namespaces, leave_namespaces
-from agent.containerizer.linux.passwd import ROOT, Account, find_account, find_inside
+from agent.containerizer.linux.namespaces import CLONE_NEWNS, join_namespaces, unshare_namespaces
+from agent.containerizer.linux.passwd import ROOT, Account, find_account, find_image_account
 from agent.containerizer.linux.privileges import needs_root
 from agent.containerizer.linux.rootfs import (
-    GROUPS,
-    INERT,
-    PLAIN,
-    Parts,
-    join_layers,
+    CGROUP_ROOT,
+    NOSUID_NODEV,
+    NOSUID_NODEV_NOEXEC,
+    RootMounts,
     make_directories,
-    open_parts,
-    show_groups,
+    mount_overlay,
+    open_cgroup_mounts,
+    open_root_mounts,
 )
-from agent.containerizer.linux.template_namespaces import Enclosure, make_node
+from agent.containerizer.linux.template_namespaces import TemplateNamespaces, make_node
 from agent.containerizer.linux.userns import find_first_id
-from agent.containerizer.oci.spec import Room, Shown
-from agent.containerizer.runtime_dir import Order, StepError
+from agent.containerizer.oci.spec import StagedContainer, StagedMount
+from agent.containerizer.runtime_dir import LaunchSpec, StepError
 
 # Everybody may look into these, and no runtime needs them; the stage covers one.
-PLACES = ("/media", "/mnt", "/srv", "/opt", "/run")
+STAGING_CANDIDATES = ("/media", "/mnt", "/srv", "/opt", "/run")
 TEMPORARY, ALSO_TEMPORARY = "/tmp", "/var/tmp"  # noqa: S108 – of the container, one and the same
 FORBIDDEN = {
     os.ST_RDONLY: "ro",
@@ -46,113 +46,122 @@ FORBIDDEN = {
 }
 
 
-def set_stage(order: Order, enclosure: Enclosure, directories: str) -> Room:
+def stage_container(
+    spec: LaunchSpec, template: TemplateNamespaces, directories: str
+) -> StagedContainer:
     """Mount what a container is to see; `directories`: those of all containers.
 
     Raises: StepError, OSError.
     """
-    account = None if order.layers else find_account(order.user)
-    users = enclosure.users if account is None and not needs_root(order) else -1
-    make_places(order.sandbox, order.binds, account)
-    parts, groups = open_parts(order, users), show_groups(find_places(order))
-    top = parts.tops[0]
-    if order.layers:
-        top, account = _join_layers(order, parts, enclosure, find_first_id(users))
-    place = _find_place((directories, os.path.realpath(order.runtime)))
-    _cover(place)
-    put_up(open_device(os.devnull), os.devnull)  # crun gives its input to the container's user
-    for number, path in enumerate(order.devices):  # runtimes may not make some for every container
-        node = f"{place}/devices/{number}"
+    account = None if spec.layers else find_account(spec.user)
+    users = template.users if account is None and not needs_root(spec) else -1
+    make_mount_points(spec.sandbox, spec.binds, account)
+    mounts, groups = open_root_mounts(spec, users), open_cgroup_mounts(find_cgroup_paths(spec))
+    top = mounts.tops[0]
+    if spec.layers:
+        top, account = _mount_image(spec, mounts, template, find_first_id(users))
+    staging = _find_staging_dir((directories, os.path.realpath(spec.runtime)))
+    _mount_staging_tmpfs(staging)
+    move_mount(open_device(os.devnull), os.devnull)  # crun gives its input to the container's user
+    for number, path in enumerate(spec.devices):  # runtimes may not make some for every container
+        node = f"{staging}/devices/{number}"
         make_node(node, os.stat(path))
-        put_up(open_tree(node), path)
-    root = _put_up(top, f"{place}/root")
-    system = _show_system(place, groups) if order.layers or order.has_network else []
-    temporary = _show_temporary(place)
-    if not order.layers:
-        temporary.append(Shown(os.path.dirname(directories)))  # of the agent: not to be seen
-    trees = [*groups, *parts.files, (parts.sandbox, order.sandbox)]
-    trees += [(tree, f"{order.sandbox}/{path}") for tree, path in parts.binds]
-    shown = [_show(_put_up(tree, f"{place}/{n}"), path) for n, (tree, path) in enumerate(trees)]
+        move_mount(open_tree(node), path)
+    root = _mount_on_new_path(top, f"{staging}/root")
+    system = _mount_sysfs(staging, groups) if spec.layers or spec.has_network else []
+    temporary = _mount_tmp(staging)
+    if not spec.layers:
+        temporary.append(StagedMount(os.path.dirname(directories)))  # of the agent: not to be seen
+    trees = [*groups, *mounts.files, (mounts.sandbox, spec.sandbox)]
+    trees += [(tree, f"{spec.sandbox}/{path}") for tree, path in mounts.binds]
+    shown = [
+        _describe_mount(_mount_on_new_path(tree, f"{staging}/{n}"), path)
+        for n, (tree, path) in enumerate(trees)
+    ]
     if account is not None:
-        account = account._replace(groups=(*account.groups, *order.groups))
-    return Room(root, (*system, *temporary, *shown), {}, account or ROOT, users)
+        account = account._replace(groups=(*account.groups, *spec.groups))
+    return StagedContainer(root, (*system, *temporary, *shown), {}, account or ROOT, users)
 
 
-def restore_place(root: str) -> None:
+def recreate_root_path(root: str) -> None:
     """Have an empty directory where the root was: runtimes go there for all that they do."""
     if not os.path.isdir(root):
-        _cover(os.path.dirname(root))
+        _mount_staging_tmpfs(os.path.dirname(root))
         os.mkdir(root, 0o755)
 
 
-def _cover(place: str) -> None:
-    mount("tmpfs", place, "tmpfs", NO_SETUID, "mode=755,size=1m")
+def _mount_staging_tmpfs(staging: str) -> None:
+    mount("tmpfs", staging, "tmpfs", NO_SETUID, "mode=755,size=1m")
 
 
-def _join_layers(
-    order: Order, parts: Parts, enclosure: Enclosure, owner: int
+def _mount_image(
+    spec: LaunchSpec, mounts: RootMounts, template: TemplateNamespaces, owner: int
 ) -> tuple[int, Account]:
     """Return the layers as one tree, and who the order's user is there."""
     home = os.open("/proc/self/ns/mnt", os.O_RDONLY | os.O_CLOEXEC)
-    join_namespaces(enclosure.mounts, CLONE_NEWNS)
-    leave_namespaces(CLONE_NEWNS)
-    top = join_layers(parts, owner)
+    join_namespaces(template.mounts, CLONE_NEWNS)
+    unshare_namespaces(CLONE_NEWNS)
+    top = mount_overlay(mounts, owner)
     os.chroot("/root")  # links in there lead nowhere else
     os.chdir("/")
-    account = find_inside(order.user)
-    if order.working_directory:
-        make_directories(order.working_directory, owner)
+    account = find_image_account(spec.user)
+    if spec.working_directory:
+        make_directories(spec.working_directory, owner)
     join_namespaces(home, CLONE_NEWNS)  # which ends the other root, too
     os.close(home)
     return top, account
 
 
-def _find_place(needed: tuple[str, ...]) -> str:
+def _find_staging_dir(needed: tuple[str, ...]) -> str:
     """Return a directory below which there is nothing that the runtime needs."""
-    for place in PLACES:
-        if os.path.isdir(place) and not any(f"{path}/".startswith(f"{place}/") for path in needed):
-            return place
-    raise StepError("root", f"none of {', '.join(PLACES)} is there to be covered")
+    for staging in STAGING_CANDIDATES:
+        if os.path.isdir(staging) and not any(
+            f"{path}/".startswith(f"{staging}/") for path in needed
+        ):
+            return staging
+    raise StepError("root", f"none of {', '.join(STAGING_CANDIDATES)} is there to be covered")
 
 
-def _put_up(tree: int, path: str) -> str:
+def _mount_on_new_path(tree: int, path: str) -> str:
     """Mount a tree on a new file or directory; return its path."""
     if stat.S_ISDIR(os.fstat(tree).st_mode):
         os.mkdir(path, 0o755)
     else:
         os.close(os.open(path, os.O_CREAT | os.O_WRONLY | os.O_CLOEXEC, 0o644))
-    put_up(tree, path)
+    move_mount(tree, path)
     return path
 
 
-def _show(source: str, path: str) -> Shown:
+def _describe_mount(source: str, path: str) -> StagedMount:
     """Say what is forbidden in a mount: crun allows whatever it is not told."""
     flags = os.statvfs(source).f_flag
-    return Shown(path, source, tuple(name for flag, name in FORBIDDEN.items() if flags & flag))
+    return StagedMount(
+        path, source, tuple(name for flag, name in FORBIDDEN.items() if flags & flag)
+    )
 
 
-def _show_system(place: str, shown_groups: list[tuple[int, str]]) -> list[Shown]:
+def _mount_sysfs(staging: str, shown_groups: list[tuple[int, str]]) -> list[StagedMount]:
     """Return a /sys of the container's own, where its network's devices are."""
-    system, groups = f"{place}/system", f"{place}/groups"
+    system, groups = f"{staging}/system", f"{staging}/groups"
     os.mkdir(system, 0o755)
-    mount("sysfs", system, "sysfs", READ_ONLY | INERT)
-    shown = [_show(system, "/sys")]
-    names = [os.path.relpath(path, GROUPS) for _, path in shown_groups]
+    mount("sysfs", system, "sysfs", READ_ONLY | NOSUID_NODEV_NOEXEC)
+    shown = [_describe_mount(system, "/sys")]
+    names = [os.path.relpath(path, CGROUP_ROOT) for _, path in shown_groups]
     if names and names != ["."]:  # of version 1
         os.mkdir(groups)
-        mount("tmpfs", groups, "tmpfs", INERT, "mode=755,size=1m")
+        mount("tmpfs", groups, "tmpfs", NOSUID_NODEV_NOEXEC, "mode=755,size=1m")
         for name in names:
             os.mkdir(f"{groups}/{name}", 0o755)
-        shown.append(_show(groups, GROUPS))
+        shown.append(_describe_mount(groups, CGROUP_ROOT))
     return shown
 
 
-def _show_temporary(place: str) -> list[Shown]:
+def _mount_tmp(staging: str) -> list[StagedMount]:
     """Return the places of the container that are gone with it."""
-    source = f"{place}/temporary"
+    source = f"{staging}/temporary"
     os.mkdir(source)
-    mount("tmpfs", source, "tmpfs", PLAIN, "mode=1777")
-    shown = [_show(source, TEMPORARY), Shown("/run")]
-    if os.path.isdir(f"{place}/root{ALSO_TEMPORARY}"):
-        shown.append(_show(source, ALSO_TEMPORARY))
+    mount("tmpfs", source, "tmpfs", NOSUID_NODEV, "mode=1777")
+    shown = [_describe_mount(source, TEMPORARY), StagedMount("/run")]
+    if os.path.isdir(f"{staging}/root{ALSO_TEMPORARY}"):
+        shown.append(_describe_mount(source, ALSO_TEMPORARY))
     return shown

@@ -6,18 +6,18 @@ import os
 import select
 import signal
 
-from agent.containerizer.linux.privileges import may_leave_programs
-from agent.containerizer.linux.seccomp import keep_modes
-from agent.containerizer.oci.cgroups import hide_groups
-from agent.containerizer.runtime_dir import Order, StepError
+from agent.containerizer.linux.privileges import could_leave_setuid_files
+from agent.containerizer.linux.seccomp import forbid_setuid_modes
+from agent.containerizer.oci.cgroups import hide_unused_cgroups
+from agent.containerizer.runtime_dir import LaunchSpec, StepError
 from agent.containerizer.supervisor.child_exec import EXEC, LOOKUP, NAME_CHARS_MAX, PATH_DEFAULT
 from agent.containerizer.supervisor.child_setup import reset_signals
 
 STATE, LOG, CONFIGURATION = "runtime", "runtime.log", "config.json"
 RUNTIME = "runtime"  # the step of a launch
 RUNTIME_S_MAX = 120.0  # of one command; they take some 50 ms, and seconds on a machine in distress
-COMPLAINT_BYTES_MAX = 64 << 10
-ABOUT_COMMANDS = ('exec: "', "executable")  # so runc and crun speak of these
+LOG_BYTES_MAX = 64 << 10
+EXEC_ERROR_MARKERS = ('exec: "', "executable")  # so runc and crun speak of these
 UNRUNNABLE = {
     "no such file": (LOOKUP, "no such file"),
     "not found": (LOOKUP, "no such file"),
@@ -27,31 +27,33 @@ UNRUNNABLE = {
 }
 
 
-def ask_runtime(order: Order, directory: str, *words: str) -> None:
+def run_runtime(spec: LaunchSpec, directory: str, *words: str) -> None:
     """Run one command of the runtime; its streams are ours. Raises: StepError in its words."""
     log = f"{directory}/{LOG}-{os.getpid()}"
     options = ("--root", f"{directory}/{STATE}", "--log", log, "--log-format", "json")
-    argv = (order.runtime, *options, *words)
+    argv = (spec.runtime, *options, *words)
     pid = os.fork()  # posix_spawn would have a signal ignored, and so would the command
     if pid == 0:
         try:
             os.setsid()  # crun does not for commands that join, which can be signalled so
             reset_signals()
-            if order.is_filtered and may_leave_programs(order):  # it may not know all such calls
-                keep_modes()
-            os.execve(order.runtime, argv, {"PATH": PATH_DEFAULT})  # noqa: S606
+            if spec.is_filtered and could_leave_setuid_files(
+                spec
+            ):  # it may not know all such calls
+                forbid_setuid_modes()
+            os.execve(spec.runtime, argv, {"PATH": PATH_DEFAULT})  # noqa: S606
         finally:
             os._exit(127)
     is_late = not select.select([os.pidfd_open(pid)], [], [], RUNTIME_S_MAX)[0]
     if is_late:
         os.kill(pid, signal.SIGKILL)
     status = os.waitpid(pid, 0)[1]
-    complaint = _take_complaint(log)
+    logged_error = _take_logged_error(log)
     if is_late:
-        text = f"{order.runtime} {words[0]} did not end within {RUNTIME_S_MAX:.0f} s"
+        text = f"{spec.runtime} {words[0]} did not end within {RUNTIME_S_MAX:.0f} s"
         raise StepError(RUNTIME, text)
     if status:
-        raise StepError(RUNTIME, complaint or f"{order.runtime} {words[0]} failed")
+        raise StepError(RUNTIME, logged_error or f"{spec.runtime} {words[0]} failed")
 
 
 def check_command(argv: list[str]) -> None:
@@ -64,7 +66,7 @@ def check_command(argv: list[str]) -> None:
 
 def explain_command(command: str, error: StepError) -> StepError:
     """Return what is wrong with a command, in our words, if that is what a runtime means."""
-    if not any(words in error.text for words in ABOUT_COMMANDS):
+    if not any(words in error.text for words in EXEC_ERROR_MARKERS):
         return error
     name = command if len(command) <= NAME_CHARS_MAX else f"{command[:NAME_CHARS_MAX]}…"
     if "found in $PATH" in error.text and "/" not in command:
@@ -75,23 +77,23 @@ def explain_command(command: str, error: StepError) -> StepError:
     return error
 
 
-def delete_container(order: Order, directory: str) -> None:
+def delete_container(spec: LaunchSpec, directory: str) -> None:
     """Have the runtime forget a container that has ended."""
     pid = os.fork()
     if pid == 0:
         try:
-            hide_groups(order)
-            ask_runtime(order, directory, "delete", "--force", order.container)
+            hide_unused_cgroups(spec)
+            run_runtime(spec, directory, "delete", "--force", spec.container)
         finally:
             os._exit(0)
     os.waitpid(pid, 0)
 
 
-def _take_complaint(log: str) -> str:
+def _take_logged_error(log: str) -> str:
     """Return the last error that a runtime has logged, and remove its log."""
     try:
         with open(log, "rb") as file:
-            lines = file.read(COMPLAINT_BYTES_MAX).splitlines()
+            lines = file.read(LOG_BYTES_MAX).splitlines()
         os.unlink(log)
     except OSError:
         return ""

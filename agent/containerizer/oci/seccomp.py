@@ -9,7 +9,7 @@ from agent.containerizer.linux.seccomp import (
     FAMILIES,
     NAMESPACE_FLAGS,
     SYS_ADMIN,
-    TERMINAL_TRICKS,
+    TERMINAL_INJECTION_IOCTLS,
 )
 
 ARCHITECTURES = {"x86_64": "SCMP_ARCH_X86_64", "aarch64": "SCMP_ARCH_AARCH64"}
@@ -25,7 +25,7 @@ def describe_filter(capabilities: Collection[int]) -> Rule:
     """
     rules = [
         *(_refuse(["socket"], argument=(0, WORD, family)) for family in FAMILIES),
-        *(_refuse(["ioctl"], argument=(1, WORD, trick)) for trick in TERMINAL_TRICKS),
+        *(_refuse(["ioctl"], argument=(1, WORD, request)) for request in TERMINAL_INJECTION_IOCTLS),
     ]
     if SYS_ADMIN not in capabilities:
         rules.append(_refuse(["clone3"], errno.ENOSYS))  # its flags are out of reach: clone

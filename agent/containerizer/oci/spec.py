@@ -7,10 +7,15 @@ from typing import NamedTuple
 
 from agent.containerizer.linux.passwd import Account
 from agent.containerizer.linux.privileges import UNLIMITED, choose_capabilities
-from agent.containerizer.linux.rootfs import GUARDED, HIDDEN_FILES, TERMINALS_MAX, find_hidden
+from agent.containerizer.linux.rootfs import (
+    MASKED_PROC_FILES,
+    READ_ONLY_PROC_DIRS,
+    TERMINALS_MAX,
+    find_hidden,
+)
 from agent.containerizer.linux.userns import IDS, find_first_id
 from agent.containerizer.oci.seccomp import describe_filter
-from agent.containerizer.runtime_dir import Order
+from agent.containerizer.runtime_dir import LaunchSpec
 from agent.containerizer.supervisor.child_exec import PATH_DEFAULT
 from protocol.model.capabilities import CAPABILITIES
 
@@ -24,7 +29,7 @@ ACCESS = "rwm"
 Configuration = dict[str, object]
 
 
-class Shown(NamedTuple):
+class StagedMount(NamedTuple):
     """A file or directory under the path where a container sees it, and what is forbidden there.
 
     Without a source it is an empty directory that is gone with the container.
@@ -35,59 +40,59 @@ class Shown(NamedTuple):
     options: tuple[str, ...] = ("nosuid", "nodev")
 
 
-class Room(NamedTuple):
+class StagedContainer(NamedTuple):
     """What was made ready for a container before its runtime is asked.
 
     `shown`: in the order in which it is mounted. `namespaces`: those that there are already.
     """
 
     root: str
-    shown: tuple[Shown, ...]
+    shown: tuple[StagedMount, ...]
     namespaces: dict[str, str]
     account: Account
     users: int  # a namespace of its own for them, or -1
     devices: tuple[tuple[str, int, int, int], ...] = ()  # path, kind as in `cgroups.devices`, …
 
 
-def configure(order: Order, room: Room, groups: str, oom: int) -> Configuration:
+def configure(spec: LaunchSpec, staged: StagedContainer, groups: str, oom: int) -> Configuration:
     """Return what is in config.json; `groups`: the path of its control groups."""
     linux: Configuration = {
-        "namespaces": _name_namespaces(room),
+        "namespaces": _name_namespaces(staged),
         "cgroupsPath": groups,
-        "resources": {"devices": _allow_devices(room)},
-        "devices": [_describe_device(*device) for device in room.devices],
+        "resources": {"devices": _allow_devices(staged)},
+        "devices": [_describe_device(*device) for device in staged.devices],
         "maskedPaths": [
-            *(f"/proc/{name}" for name in HIDDEN_FILES),
+            *(f"/proc/{name}" for name in MASKED_PROC_FILES),
             "/sys/firmware",
-            *find_hidden(order),
+            *find_hidden(spec),
         ],
-        "readonlyPaths": [f"/proc/{name}" for name in GUARDED],
+        "readonlyPaths": [f"/proc/{name}" for name in READ_ONLY_PROC_DIRS],
     }
-    if room.users >= 0:
-        ids = [{"containerID": 0, "hostID": find_first_id(room.users), "size": IDS}]
+    if staged.users >= 0:
+        ids = [{"containerID": 0, "hostID": find_first_id(staged.users), "size": IDS}]
         linux |= {"uidMappings": ids, "gidMappings": ids}
-    if order.is_filtered:
-        linux["seccomp"] = describe_filter(order.capabilities)
+    if spec.is_filtered:
+        linux["seccomp"] = describe_filter(spec.capabilities)
     configuration: Configuration = {
         "ociVersion": VERSION,
-        "process": _describe_process(order, room, oom),
-        "root": {"path": room.root, "readonly": is_root_fixed(order)},
-        "mounts": _list_mounts(room),
+        "process": _describe_process(spec, staged, oom),
+        "root": {"path": staged.root, "readonly": is_root_fixed(spec)},
+        "mounts": _list_mounts(staged),
         "linux": linux,
     }
-    if order.hostname:
-        configuration["hostname"] = order.hostname
-    changed = amend(configuration, order.runtime_changes or {})
+    if spec.hostname:
+        configuration["hostname"] = spec.hostname
+    changed = merge_patch(configuration, spec.runtime_changes or {})
     assert isinstance(changed, dict)
     return changed
 
 
-def is_root_fixed(order: Order) -> bool:
+def is_root_fixed(spec: LaunchSpec) -> bool:
     """Whether nothing of the root file system can be changed."""
-    return not (order.changes if order.layers else order.is_root_writable)
+    return not (spec.changes if spec.layers else spec.is_root_writable)
 
 
-def amend(value: object, changes: object) -> object:
+def merge_patch(value: object, changes: object) -> object:
     """Return a JSON value with changes: objects are joined, null removes, all else replaces.
 
     Source: RFC 7396.
@@ -95,7 +100,7 @@ def amend(value: object, changes: object) -> object:
     if not isinstance(changes, dict):
         return changes
     kept = value if isinstance(value, dict) else {}
-    amended = {name: amend(kept.get(name), each) for name, each in changes.items()}
+    amended = {name: merge_patch(kept.get(name), each) for name, each in changes.items()}
     return {name: each for name, each in (kept | amended).items() if each is not None}
 
 
@@ -105,40 +110,40 @@ def describe_command(argv: list[str], environment: dict[str, str]) -> Configurat
     return {"args": argv, "env": [f"{name}={value}" for name, value in variables.items()]}
 
 
-def _describe_process(order: Order, room: Room, oom: int) -> Configuration:
-    account = room.account
-    numbers = choose_capabilities(order, account, has_users=room.users >= 0)
+def _describe_process(spec: LaunchSpec, staged: StagedContainer, oom: int) -> Configuration:
+    account = staged.account
+    numbers = choose_capabilities(spec, account, has_users=staged.users >= 0)
     names = [f"CAP_{CAPABILITIES[number]}" for number in numbers]
     sets = SETS if not account.uid else (*SETS, *KEPT_SETS)
     user: Configuration = {"uid": account.uid, "gid": account.gid, "umask": UMASK}
     if account.groups:
         user["additionalGids"] = list(account.groups)
     return {
-        **describe_command(order.argv, order.environment),
-        "terminal": order.console == "terminal",
+        **describe_command(spec.argv, spec.environment),
+        "terminal": spec.console == "terminal",
         "user": user,
-        "cwd": order.working_directory or order.sandbox,
+        "cwd": spec.working_directory or spec.sandbox,
         "capabilities": dict.fromkeys(sets, names),
-        "rlimits": [_limit(*limit) for limit in order.process_limits],
+        "rlimits": [_describe_rlimit(*limit) for limit in spec.process_limits],
         "noNewPrivileges": True,
         "oomScoreAdj": oom,
     }
 
 
-def _limit(name: str, soft: int, hard: int) -> Configuration:
+def _describe_rlimit(name: str, soft: int, hard: int) -> Configuration:
     amounts = [ALL_ONES if amount >= UNLIMITED else amount for amount in (soft, hard)]
     return {"type": f"RLIMIT_{name}", "soft": amounts[0], "hard": amounts[1]}
 
 
-def _name_namespaces(room: Room) -> list[Configuration]:
-    kinds = ["pid", "mount", "uts", "ipc", "cgroup", *(["user"] if room.users >= 0 else [])]
+def _name_namespaces(staged: StagedContainer) -> list[Configuration]:
+    kinds = ["pid", "mount", "uts", "ipc", "cgroup", *(["user"] if staged.users >= 0 else [])]
     found: list[Configuration] = [
-        {"type": kind, "path": path} for kind, path in room.namespaces.items()
+        {"type": kind, "path": path} for kind, path in staged.namespaces.items()
     ]
-    return found + [{"type": kind} for kind in kinds if kind not in room.namespaces]
+    return found + [{"type": kind} for kind in kinds if kind not in staged.namespaces]
 
 
-def _list_mounts(room: Room) -> list[Configuration]:
+def _list_mounts(staged: StagedContainer) -> list[Configuration]:
     """Return the mounts in their order: what comes later may be inside of what was before."""
     terminals = ["nosuid", "noexec", "newinstance", "ptmxmode=0666", "mode=0620"]
     terminals.append(f"max={TERMINALS_MAX}")
@@ -148,7 +153,7 @@ def _list_mounts(room: Room) -> list[Configuration]:
         _mount("devpts", "/dev/pts", *terminals),
         _mount("tmpfs", "/dev/shm", "nosuid", "noexec", "nodev", "mode=1777"),  # noqa: S108
     ]
-    for path, source, options in room.shown:
+    for path, source, options in staged.shown:
         if source:
             mounts.append(_mount("bind", path, "bind", *options) | {"source": source})
         else:
@@ -160,9 +165,9 @@ def _mount(kind: str, path: str, *options: str) -> Configuration:
     return {"destination": path, "type": kind, "source": kind, "options": list(options)}
 
 
-def _allow_devices(room: Room) -> list[Configuration]:
+def _allow_devices(staged: StagedContainer) -> list[Configuration]:
     rules: list[Configuration] = [{"allow": False, "access": ACCESS}]
-    for _, kind, major, minor in room.devices:
+    for _, kind, major, minor in staged.devices:
         numbers = {"type": "cb"[kind == 1], "major": major, "minor": minor}
         rules.append({"allow": True, **numbers, "access": ACCESS})
     return rules

@@ -12,9 +12,9 @@ class TerminalSocket:
 
     def __init__(self, directory: str) -> None:
         """Listen in a directory that is ours."""
-        self._place = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+        self._directory_fd = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         self._name = f"terminal-{os.getpid()}"
-        self.path = f"/proc/{os.getpid()}/fd/{self._place}/{self._name}"
+        self.path = f"/proc/{os.getpid()}/fd/{self._directory_fd}/{self._name}"
         self._listener = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
         self._listener.settimeout(RECEIVE_TIMEOUT_S)
         self._listener.bind(self.path)
@@ -23,14 +23,14 @@ class TerminalSocket:
     def receive(self) -> int:
         """Return the terminal, and wait no more. Raises: OSError."""
         try:
-            link, _ = self._listener.accept()
-            with link:
-                return socket.recv_fds(link, NAME_BYTES_MAX, 1)[1][0]
+            sock, _ = self._listener.accept()
+            with sock:
+                return socket.recv_fds(sock, NAME_BYTES_MAX, 1)[1][0]
         finally:
             self.close()
 
     def close(self) -> None:
         """Leave nothing in the directory."""
         self._listener.close()
-        os.unlink(self._name, dir_fd=self._place)
-        os.close(self._place)
+        os.unlink(self._name, dir_fd=self._directory_fd)
+        os.close(self._directory_fd)

@@ -7,46 +7,46 @@ from typing import NoReturn
 from agent.containerizer.linux.namespaces import close_on_exec_from, set_no_new_privileges
 from agent.containerizer.linux.passwd import Account
 from agent.containerizer.linux.privileges import (
-    become,
     choose_capabilities,
+    could_leave_setuid_files,
     limit_resources,
-    may_leave_programs,
+    switch_user,
 )
-from agent.containerizer.linux.seccomp import filter_calls, keep_modes
-from agent.containerizer.runtime_dir import Order, StepError
+from agent.containerizer.linux.seccomp import forbid_setuid_modes, install_filter
+from agent.containerizer.runtime_dir import LaunchSpec, StepError
 
 PATH_DEFAULT = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 NAME_CHARS_MAX = 100  # of a command, so that what is wrong with it still fits behind
 LOOKUP, EXEC = "lookup", "exec"  # the command is not there; it cannot be run
 
 
-def confine(order: Order, account: Account | None, users: int) -> None:
+def confine(spec: LaunchSpec, account: Account | None, users: int) -> None:
     """Go where the command begins, and give up what no command in a container may have: the task's
     own, and those that join it.
 
     We go there before, as other runtimes do, for images name places that their user may not enter,
     and being there opens nothing to it. Raises: StepError, OSError.
     """
-    is_there = _enter_directory(order)
+    is_there = _enter_directory(spec)
     if account is not None:
-        account = account._replace(groups=(*account.groups, *order.groups))
-    become(account, users, choose_capabilities(order, account, has_users=users >= 0))
-    if not is_there and not _enter_directory(order):  # on some disks only their owner may
+        account = account._replace(groups=(*account.groups, *spec.groups))
+    switch_user(account, users, choose_capabilities(spec, account, has_users=users >= 0))
+    if not is_there and not _enter_directory(spec):  # on some disks only their owner may
         raise StepError("sandbox", "the command may not enter the directory that it begins in")
-    limit_resources(order.process_limits)  # now: the kernel lets nobody raise what binds us
+    limit_resources(spec.process_limits)  # now: the kernel lets nobody raise what binds us
     set_no_new_privileges()
-    if order.is_filtered:
-        if may_leave_programs(order):
-            keep_modes()
-        filter_calls(order.capabilities)
+    if spec.is_filtered:
+        if could_leave_setuid_files(spec):
+            forbid_setuid_modes()
+        install_filter(spec.capabilities)
 
 
-def _enter_directory(order: Order) -> bool:
+def _enter_directory(spec: LaunchSpec) -> bool:
     """Go where the command begins; False when we may not. Raises: StepError, out of its root too.
 
     An image may name any path, such as that of a descriptor which its maker hopes we have open.
     """
-    directory = order.working_directory or order.sandbox
+    directory = spec.working_directory or spec.sandbox
     try:
         os.chdir(directory)
         os.getcwd()
@@ -64,7 +64,7 @@ def find_paths(argv: list[str], environment: dict[str, str]) -> list[str]:
     environment.setdefault("PATH", PATH_DEFAULT)
     if "/" in argv[0]:
         return [argv[0]]
-    return [os.path.join(place, argv[0]) for place in environment["PATH"].split(":")]
+    return [os.path.join(directory, argv[0]) for directory in environment["PATH"].split(":")]
 
 
 def run_command(argv: list[str], environment: dict[str, str]) -> NoReturn:

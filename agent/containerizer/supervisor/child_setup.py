@@ -9,56 +9,65 @@ import socket
 import sys
 from typing import NamedTuple, NoReturn
 
-from agent.containerizer.cgroup_setup import Places, describe_places, find_places, parse_places
+from agent.containerizer.cgroup_setup import (
+    CgroupPaths,
+    decode_cgroup_paths,
+    encode_cgroup_paths,
+    find_cgroup_paths,
+)
 from agent.containerizer.handover import Program, forget_imports, replace_self
-from agent.containerizer.linux.bind_mounts import link_binds, make_places
-from agent.containerizer.linux.mounts import put_up
+from agent.containerizer.linux.bind_mounts import link_binds, make_mount_points
+from agent.containerizer.linux.mounts import move_mount
 from agent.containerizer.linux.namespaces import (
     CLONE_NEWCGROUP,
     CLONE_NEWNET,
     CLONE_PARENT,
     close_all_but,
     close_on_exec_from,
-    fork_plainly,
+    fork_raw,
     join_namespaces,
-    leave_namespaces,
-    set_end_with_parent,
+    set_die_with_parent,
     set_hostname,
+    unshare_namespaces,
 )
-from agent.containerizer.linux.passwd import Account, find_account, find_inside
-from agent.containerizer.linux.prebuilt_rootfs import await_events, await_order
+from agent.containerizer.linux.passwd import Account, find_account, find_image_account
+from agent.containerizer.linux.prebuilt_rootfs import poll_events, prebuild_until_request
 from agent.containerizer.linux.privileges import needs_root
 from agent.containerizer.linux.processes import read_start_ticks
 from agent.containerizer.linux.rootfs import (
-    Parts,
+    RootMounts,
     enter_root,
     make_directories,
-    open_parts,
-    show_groups,
+    open_cgroup_mounts,
+    open_root_mounts,
 )
-from agent.containerizer.linux.template_namespaces import Enclosure
+from agent.containerizer.linux.template_namespaces import TemplateNamespaces
 from agent.containerizer.linux.userns import find_first_id, find_owner
 from agent.containerizer.runtime_dir import (
-    Order,
+    LaunchSpec,
     PidRecord,
     StepError,
-    describe_order,
-    describe_pid,
-    parse_order,
-    read_order,
+    decode_spec,
+    encode_pid,
+    encode_spec,
+    read_spec,
     write_pid,
 )
 from agent.containerizer.supervisor.child_exec import EXEC, confine, explain_exec, find_paths
 from agent.containerizer.supervisor.console import OUTPUT, open_console
 
-OURS = (signal.SIGPIPE, signal.SIGXFSZ, signal.SIGTERM)  # signals that we treat in our own way
+HANDLED_SIGNALS = (
+    signal.SIGPIPE,
+    signal.SIGXFSZ,
+    signal.SIGTERM,
+)  # signals that we treat in our own way
 BEGIN, GO = b"begin ", b"go"
 APART, READY = b"apart", b"ready"  # a copy of who would be the task has a runtime make it
 MESSAGE_BYTES_MAX = 8192
 OOM_FIRST = "1000"  # the kernel ends it before all others when the machine is out of memory
 TEXT_CHARS_MAX = 500  # of an error; a character takes up to 12 bytes of the message
 NOWHERE = {"version": 1, "directories": {"cpu": "/none", "pids": "/none"}, "port_groups": "/none"}
-REHEARSED = describe_order(Order("none", [], {}, "/", 0, 0, 0, "", "", True, NOWHERE))
+REHEARSED = encode_spec(LaunchSpec("none", [], {}, "/", 0, 0, 0, "", "", True, NOWHERE))
 
 
 class Progress:
@@ -78,7 +87,7 @@ class Birth(NamedTuple):
     orders: socket.socket  # of the launcher: a directory, BEGIN with its groups, GO: they hold us
     lifeline: int  # of pid 1, which stays once a byte has come; -1: there is none
     record: PidRecord  # without the task
-    enclosure: Enclosure
+    template: TemplateNamespaces
 
 
 def begin_task(birth: Birth) -> Program | None:
@@ -98,38 +107,38 @@ def begin_task(birth: Birth) -> Program | None:
 
 
 def _become_task(birth: Birth, progress: Progress) -> Program | None:
-    control, orders, enclosure = birth.control, birth.orders, birth.enclosure
-    set_end_with_parent(is_bound=True)
+    control, orders, template = birth.control, birth.orders, birth.template
+    set_die_with_parent(is_bound=True)
     reset_signals()
     os.umask(0o022)
     links = {control.fileno(), orders.fileno(), birth.lifeline} - {-1}
-    close_all_but(sorted({0, 1, 2, *links, *enclosure.descriptors()}))
+    close_all_but(sorted({0, 1, 2, *links, *template.descriptors()}))
     ready = None
-    if not await_events({orders.fileno(): select.POLLIN}, 0):  # nobody waits yet
-        _rehearse(enclosure)
-        ready = await_order(orders, enclosure) if birth.record.init else None
+    if not poll_events({orders.fileno(): select.POLLIN}, 0):  # nobody waits yet
+        _rehearse(template)
+        ready = prebuild_until_request(orders, template) if birth.record.init else None
     directory, network = _hear_with_handle(orders)
-    order = read_order(directory)
-    ready = ready and ready.choose(order)
+    spec = read_spec(directory)
+    ready = ready and ready.take_if_suitable(spec)
     progress.step = "hostname"
-    _be_told_apart(order)
-    if not order.console and enclosure.carrier >= 0:
-        order = order._replace(console=OUTPUT)
-    if order.runtime:
+    _be_told_apart(spec)
+    if not spec.console and template.carrier >= 0:
+        spec = spec._replace(console=OUTPUT)
+    if spec.runtime:
         for _ in (BEGIN, GO):
             _hear(orders)
-        _leave_to_runtime(control, order, directory, enclosure, network)
+        _leave_to_runtime(control, spec, directory, template, network)
         return None
-    account, parts = _gather(order, enclosure, progress, has_top=ready is None)
-    places = parse_places(_hear(orders).removeprefix(BEGIN).decode())
+    account, mounts = _gather(spec, template, progress, has_top=ready is None)
+    cgroups = decode_cgroup_paths(_hear(orders).removeprefix(BEGIN).decode())
     progress.step = "cgroup"
-    if places.birthplace:
-        replace_self(places.birthplace)
-        set_end_with_parent(is_bound=True)
-    entrances = open_groups(places)
+    if cgroups.birthplace:
+        replace_self(cgroups.birthplace)
+        set_die_with_parent(is_bound=True)
+    entrances = open_cgroups(cgroups)
     while len(entrances) > 1:
-        enter_group(entrances.pop(0))
-    groups = show_groups(places) if parts else []
+        enter_cgroup(entrances.pop(0))
+    groups = open_cgroup_mounts(cgroups) if mounts else []
     _hear(orders)
     _record_start(birth, directory, progress)
     progress.step = "network"
@@ -137,41 +146,45 @@ def _become_task(birth: Birth, progress: Progress) -> Program | None:
         join_namespaces(network, CLONE_NEWNET)
         os.close(network)
     forget_imports()
-    if parts:
+    if mounts:
         progress.step = "root"
         work_dir = os.path.dirname(os.path.dirname(directory))
-        enter_root(order, parts, groups, enclosure, work_dir, ready)
-    users = parts.users if parts else -1
-    account = _settle(order, account, users, progress)
+        enter_root(spec, mounts, groups, template, work_dir, ready)
+    users = mounts.users if mounts else -1
+    account = _settle(spec, account, users, progress)
     for entrance in entrances:
-        enter_group(entrance)
-    return _find_command(control, order, account, users, progress, places)
+        enter_cgroup(entrance)
+    return _find_command(control, spec, account, users, progress, cgroups)
 
 
 def _leave_to_runtime(
-    control: socket.socket, order: Order, directory: str, enclosure: Enclosure, network: int
+    control: socket.socket,
+    spec: LaunchSpec,
+    directory: str,
+    template: TemplateNamespaces,
+    network: int,
 ) -> None:
     """Have a copy of us see to it that a runtime makes the container."""
     from agent.containerizer.oci.create import create_container  # few need what it takes
 
     control.send(APART)
-    if fork_plainly(CLONE_PARENT):
+    if fork_raw(CLONE_PARENT):
         return
     try:
-        create_container(control, order, directory, enclosure, network)
+        create_container(control, spec, directory, template, network)
     except BaseException as error:
-        tell_failure(control, "runtime", error)
+        exit_with_failure(control, "runtime", error)
 
 
 def _record_start(birth: Birth, directory: str, progress: Progress) -> None:
     """Write who we are for others than our supervisor, who has to live until then."""
     progress.step = "record"
     pid = int(os.readlink("/proc/self"))  # as the machine sees it
-    record = describe_pid(birth.record._replace(pid=pid, start_ticks=read_start_ticks(pid)))
+    record = encode_pid(birth.record._replace(pid=pid, start_ticks=read_start_ticks(pid)))
     birth.control.send(describe_start(directory, record))
     write_pid(directory, record)
-    set_end_with_parent(is_bound=False)
-    if await_events({birth.control.fileno(): 0}, 0):  # it had just ended: others may have looked
+    set_die_with_parent(is_bound=False)
+    if poll_events({birth.control.fileno(): 0}, 0):  # it had just ended: others may have looked
         raise AbandonedError
     if birth.lifeline >= 0:
         os.write(birth.lifeline, GO)
@@ -184,73 +197,73 @@ def describe_start(directory: str, record: bytes) -> bytes:
 
 
 def _gather(
-    order: Order, enclosure: Enclosure, progress: Progress, *, has_top: bool
-) -> tuple[Account | None, Parts | None]:
+    spec: LaunchSpec, template: TemplateNamespaces, progress: Progress, *, has_top: bool
+) -> tuple[Account | None, RootMounts | None]:
     """Return who the order's user is on the machine, and what of it the container shall see.
 
     None: root, or a user of its image; nothing, for it sees all.
     """
     progress.step = "user"
-    account = None if order.layers else find_account(order.user)
+    account = None if spec.layers else find_account(spec.user)
     progress.step = "volumes"
-    if order.has_namespaces:
-        make_places(order.sandbox, order.binds, account)
+    if spec.has_namespaces:
+        make_mount_points(spec.sandbox, spec.binds, account)
         # Root has users of its own around it; others are nobody special outside either.
-        users = enclosure.users if account is None and not needs_root(order) else -1
+        users = template.users if account is None and not needs_root(spec) else -1
         progress.step = "root"
-        return account, open_parts(order, users, has_top=has_top)
-    if order.layers:
+        return account, open_root_mounts(spec, users, has_top=has_top)
+    if spec.layers:
         raise StepError("root", "a root file system of its own needs namespaces")
-    link_binds(order.sandbox, order.binds, account)
+    link_binds(spec.sandbox, spec.binds, account)
     return account, None
 
 
 def _settle(
-    order: Order, account: Account | None, users: int, progress: Progress
+    spec: LaunchSpec, account: Account | None, users: int, progress: Progress
 ) -> Account | None:
     """Have the sandbox belong to who the command runs as; return who that is, as for `confine`."""
-    if order.layers:
+    if spec.layers:
         progress.step = "user"
-        account = find_inside(order.user)
+        account = find_image_account(spec.user)
     progress.step = "sandbox"
     if account is not None:
         uid, gid = find_owner(account, find_first_id(users))
-        os.chown(order.sandbox, uid, gid, follow_symlinks=False)
+        os.chown(spec.sandbox, uid, gid, follow_symlinks=False)
     if users < 0:
-        open_output(order.sandbox, account)
+        open_output(spec.sandbox, account)
     return account
 
 
 def _find_command(
     control: socket.socket,
-    order: Order,
+    spec: LaunchSpec,
     account: Account | None,
     users: int,
     progress: Progress,
-    places: Places,
+    cgroups: CgroupPaths,
 ) -> Program:
     """Give up all that is ours, and return the command; `account` and `users` as for `confine`."""
-    if order.has_namespaces:
-        leave_namespaces(CLONE_NEWCGROUP)  # whose top is where we are now
+    if spec.has_namespaces:
+        unshare_namespaces(CLONE_NEWCGROUP)  # whose top is where we are now
     os.setsid()  # not before: the kernel may share out its time by sessions, too
     progress.step = "privileges"
-    confine(order, account, users)
+    confine(spec, account, users)
     progress.step = "sandbox"
     if users >= 0:  # for whom we were before, the disk has no owner
-        open_output(order.sandbox, None)
-    if order.console:
+        open_output(spec.sandbox, None)
+    if spec.console:
         progress.step = "console"
-        if order.console != OUTPUT:
-            order.environment.setdefault("TERM", "xterm")
-        open_console(order.console, control, describe_places(places))
+        if spec.console != OUTPUT:
+            spec.environment.setdefault("TERM", "xterm")
+        open_console(spec.console, control, encode_cgroup_paths(cgroups))
     progress.step = EXEC
-    paths = find_paths(order.argv, order.environment)
+    paths = find_paths(spec.argv, spec.environment)
 
     def tell(fault: OSError) -> None:
-        _tell_failure(control, EXEC, explain_exec(order.argv[0], fault))
+        _tell_failure(control, EXEC, explain_exec(spec.argv[0], fault))
 
     close_on_exec_from(3)
-    return Program(paths, order.argv, order.environment, tell)
+    return Program(paths, spec.argv, spec.environment, tell)
 
 
 def _hear(control: socket.socket) -> bytes:
@@ -272,38 +285,38 @@ def _hear_with_handle(control: socket.socket) -> tuple[str, int]:
     return message.decode(), int.from_bytes(ancillary[0][2], sys.byteorder) if ancillary else -1
 
 
-def _rehearse(enclosure: Enclosure) -> None:
+def _rehearse(template: TemplateNamespaces) -> None:
     """Do with an order that asks for nothing what each one takes.
 
     Memory that Python writes to is copied then, and not when somebody waits for a command.
     """
-    order = parse_order(REHEARSED)
+    spec = decode_spec(REHEARSED)
     with contextlib.suppress(OSError, StepError):
-        parts = _gather(order, enclosure, Progress(), has_top=False)[1]
-        for tree in (parts.sandbox, *(each for each, _ in parts.files)) if parts else ():
+        mounts = _gather(spec, template, Progress(), has_top=False)[1]
+        for tree in (mounts.sandbox, *(each for each, _ in mounts.files)) if mounts else ():
             os.close(tree)
-    places = find_places(order)
-    for look in (open_groups, show_groups):
+    cgroups = find_cgroup_paths(spec)
+    for look in (open_cgroups, open_cgroup_mounts):
         with contextlib.suppress(OSError):  # there are none, and not everybody may look
-            look(places)
-    enter_group(os.open("/dev/null", os.O_WRONLY | os.O_CLOEXEC))
-    describe_start("none", describe_pid(PidRecord(1, read_start_ticks(1), 0, 0, 0, 0, "")))
+            look(cgroups)
+    enter_cgroup(os.open("/dev/null", os.O_WRONLY | os.O_CLOEXEC))
+    describe_start("none", encode_pid(PidRecord(1, read_start_ticks(1), 0, 0, 0, 0, "")))
     with contextlib.suppress(OSError):
         make_directories("/", 0)  # is there
-        put_up(-1, "/")  # is no tree
-    paths = find_paths(["none"], order.environment)
-    Program(paths, ["none"], order.environment, lambda _: None).choose(0)
+        move_mount(-1, "/")  # is no tree
+    paths = find_paths(["none"], spec.environment)
+    Program(paths, ["none"], spec.environment, lambda _: None).take_if_suitable(0)
 
 
-def _be_told_apart(order: Order) -> None:
+def _be_told_apart(spec: LaunchSpec) -> None:
     """Have the name that the order gives the machine, and a place among those that may be ended."""
-    if order.has_namespaces and order.hostname:
-        set_hostname(order.hostname)
-    if order.is_revocable:
+    if spec.has_namespaces and spec.hostname:
+        set_hostname(spec.hostname)
+    if spec.is_revocable:
         write_oom_score(OOM_FIRST)
 
 
-def tell_failure(control: socket.socket, step: str, error: BaseException) -> NoReturn:
+def exit_with_failure(control: socket.socket, step: str, error: BaseException) -> NoReturn:
     """Tell somebody why there will be no command, and end."""
     try:
         _tell_failure(control, step, error)
@@ -322,7 +335,7 @@ def _tell_failure(control: socket.socket, step: str, error: BaseException) -> No
         control.send(json.dumps([step, text[:TEXT_CHARS_MAX]]).encode())
 
 
-def shed_launcher(oom: str) -> None:
+def reset_process_state(oom: str) -> None:
     """Undo what the launcher is and the command must not be."""
     reset_signals()
     write_oom_score(oom)
@@ -331,19 +344,19 @@ def shed_launcher(oom: str) -> None:
 
 def reset_signals() -> None:
     """Treat them as a command expects it."""
-    for number in OURS:
+    for number in HANDLED_SIGNALS:
         signal.signal(number, signal.SIG_DFL)
 
 
-def open_groups(places: Places) -> list[int]:
-    """Return what `enter_group` takes; the last one bounds processor time, where any does.
+def open_cgroups(cgroups: CgroupPaths) -> list[int]:
+    """Return what `enter_cgroup` takes; the last one bounds processor time, where any does.
 
     A task enters that late: with little of it, on a busy machine, the rest would take long.
     """
-    return [os.open(path, os.O_WRONLY | os.O_CLOEXEC) for path in places.entrances]
+    return [os.open(path, os.O_WRONLY | os.O_CLOEXEC) for path in cgroups.entrances]
 
 
-def enter_group(entrance: int) -> None:
+def enter_cgroup(entrance: int) -> None:
     os.write(entrance, b"0")
     os.close(entrance)
 

@@ -17,7 +17,7 @@ from collections.abc import Sequence
 
 from agent.containerizer.supervisor import log_forwarder
 
-TERMINAL, INPUT = "terminal", "input"  # of `Order.console`
+TERMINAL, INPUT = "terminal", "input"  # of `LaunchSpec.console`
 OUTPUT = "output"  # there is none; what the task writes comes through pipes nevertheless
 SOCKET = "console"
 INPUT_ENDED = b"input ended"  # said by who is attached, and then to all
@@ -65,7 +65,7 @@ def send_console(kind: str, control: socket.socket, given: Sequence[int], groups
     control.sendmsg([f"{kind}\n{groups}".encode()], [rights])
 
 
-class Attached:
+class ConsoleClient:
     """Somebody who looks on: a connection, and a socket for each output."""
 
     def __init__(self, control: socket.socket, outputs: dict[int, socket.socket]) -> None:
@@ -111,11 +111,11 @@ class Console:
         self._kind = kind
         self._input = given[0]
         self._files = dict(zip(given[1 : count + 1], given[count + 1 :], strict=True))
-        self._attached: list[Attached] = []
+        self._attached: list[ConsoleClient] = []
         self._listener = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
-        place = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
-        self._listener.bind(f"/proc/self/fd/{place}/{SOCKET}")  # for paths of any length
-        os.close(place)
+        directory_fd = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+        self._listener.bind(f"/proc/self/fd/{directory_fd}/{SOCKET}")  # for paths of any length
+        os.close(directory_fd)
         self._listener.listen(ATTACHED_MAX)
         self._over = _thread.allocate_lock()
         self._over.acquire()
@@ -138,15 +138,15 @@ class Console:
                     poll.register(descriptor, select.POLLIN)
                 for descriptor, _ in poll.poll():
                     if descriptor in self._files:
-                        self._pass_on(descriptor)
+                        self._forward(descriptor)
                     elif descriptor in controls:
-                        self._hear(controls[descriptor])
+                        self._receive(controls[descriptor])
                     else:
                         self._attach()
         finally:
             self._over.release()
 
-    def _pass_on(self, source: int) -> None:
+    def _forward(self, source: int) -> None:
         try:
             content = os.read(source, CHUNK_BYTES)
         except BlockingIOError:  # for all have the same terminal, and agents do not wait
@@ -173,7 +173,7 @@ class Console:
         given = [self._input, *(each.fileno() for each in theirs)]
         rights = (socket.SOL_SOCKET, socket.SCM_RIGHTS, struct.pack(f"{len(given)}i", *given))
         words = json.dumps({"attached": self._kind}).encode()
-        attached = Attached(control, ours)
+        attached = ConsoleClient(control, ours)
         try:
             control.sendmsg([words], [rights])
         except OSError:
@@ -183,7 +183,7 @@ class Console:
         for other in theirs:
             other.close()
 
-    def _hear(self, attached: Attached) -> None:
+    def _receive(self, attached: ConsoleClient) -> None:
         """Forget who has gone; end the task's input for who says so."""
         try:
             content = attached.control.recv(64)

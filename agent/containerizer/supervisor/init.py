@@ -14,7 +14,7 @@ from agent.containerizer.linux.namespaces import (
     CLONE_NEWPID,
     CLONE_NEWUTS,
     join_namespaces,
-    leave_namespaces,
+    unshare_namespaces,
 )
 from agent.containerizer.programs import describe_program
 
@@ -52,7 +52,7 @@ def start_init(mounts: int) -> tuple[int, int]:
     The task sees it, so it begins in the enclosure's `mounts` and leads to nothing of the machine.
     Raises: OSError.
     """
-    leave_namespaces(CLONE_NEWPID | CLONE_NEWUTS | CLONE_NEWIPC)
+    unshare_namespaces(CLONE_NEWPID | CLONE_NEWUTS | CLONE_NEWIPC)
     held, lifeline = os.pipe2(os.O_CLOEXEC)
     home = os.open("/proc/self/ns/mnt", os.O_RDONLY | os.O_CLOEXEC)
     top = os.open("/", os.O_PATH | os.O_CLOEXEC)  # another one where we were started in a chroot

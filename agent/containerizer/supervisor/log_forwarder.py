@@ -13,7 +13,7 @@ import signal
 import struct
 import sys
 
-from agent.containerizer.cgroup_setup import Places
+from agent.containerizer.cgroup_setup import CgroupPaths
 from agent.containerizer.programs import describe_program, open_program
 
 HANDLES = struct.Struct("4i")  # ends of the pipes that are read, files
@@ -95,7 +95,7 @@ class Carrier:
     `pid`: 0 while there is none.
     """
 
-    def __init__(self, program: int, handles: bytes, places: Places) -> None:
+    def __init__(self, program: int, handles: bytes, places: CgroupPaths) -> None:
         """Take what the task has sent: pipes and files, and its control groups."""
         self.pid = 0
         self.handles = handles

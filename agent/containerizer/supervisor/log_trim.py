@@ -12,7 +12,7 @@ import stat
 import time
 
 from agent.containerizer.linux.namespaces import check, libc
-from agent.containerizer.runtime_dir import is_supervised, read_order
+from agent.containerizer.runtime_dir import is_supervised, read_spec
 
 OUTPUTS = ("stdout", "stderr")
 PUNCH_HOLE_KEEP_SIZE = 2 | 1  # of fallocate
@@ -35,11 +35,11 @@ def trim_outputs(sandbox: str, bytes_max: int) -> tuple[int, int]:
     return sum(sizes), long - max(taken)
 
 
-def trim_last(directory: str) -> None:
+def trim_after_exit(directory: str) -> None:
     """Do that for a container that has ended."""
     with contextlib.suppress(OSError, ValueError):  # it is cleared away, or was never whole
-        order = read_order(directory)
-        trim_outputs(order.sandbox, order.output_bytes_max)
+        spec = read_spec(directory)
+        trim_outputs(spec.sandbox, spec.output_bytes_max)
 
 
 def _trim(path: str, kept: int, long: int) -> tuple[int, int]:
@@ -59,7 +59,7 @@ def _trim(path: str, kept: int, long: int) -> tuple[int, int]:
         if found.st_size > SIZE_MAX:
             os.ftruncate(file, 0)
             return 0, 0
-        _give_back(file, end)
+        _punch_hole(file, end)
     except OSError:  # told by whoever watches the disk
         return found.st_size, 0
     finally:
@@ -67,7 +67,7 @@ def _trim(path: str, kept: int, long: int) -> tuple[int, int]:
     return found.st_size, found.st_size - end
 
 
-def _give_back(file: int, end: int) -> None:
+def _punch_hole(file: int, end: int) -> None:
     """Free the beginning of a file; all of it where the file system knows no holes."""
     ends = (ctypes.c_long(0), ctypes.c_long(end))
     try:
@@ -78,7 +78,7 @@ def _give_back(file: int, end: int) -> None:
         os.ftruncate(file, 0)
 
 
-class Trimmer:
+class LogTrimmer:
     """Trims the outputs of all containers of a work directory."""
 
     def __init__(self, containers: str) -> None:
@@ -110,8 +110,8 @@ class Trimmer:
             directory = f"{self._containers}/{name}"
             if name not in self._known:
                 with contextlib.suppress(OSError, ValueError):  # not whole yet, or not any more
-                    order = read_order(directory)
-                    self._known[name] = (order.sandbox, order.output_bytes_max)
+                    spec = read_spec(directory)
+                    self._known[name] = (spec.sandbox, spec.output_bytes_max)
             if name not in self._known:
                 continue
             sandbox, bytes_max = self._known[name]

@@ -6,11 +6,11 @@ import struct
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from agent.containerizer.cgroup_setup import describe_places, limit_groups, make_groups
-from agent.containerizer.runtime_dir import Order
+from agent.containerizer.cgroup_setup import apply_limits, create_cgroups, encode_cgroup_paths
+from agent.containerizer.runtime_dir import LaunchSpec
 from agent.containerizer.supervisor.child_setup import BEGIN, GO
-from agent.containerizer.supervisor.supervisor import Known
-from agent.containerizer.supervisor.zygote import Nursery
+from agent.containerizer.supervisor.supervisor import LauncherState
+from agent.containerizer.supervisor.zygote import Zygote
 
 IDLE_MAX = 3  # each is two processes that share some 2 MB of their own
 
@@ -31,11 +31,11 @@ class Idle(NamedTuple):
         self.orders.close()
 
 
-class Wanted(NamedTuple):
+class LaunchRequest(NamedTuple):
     """What a supervisor is told: the order's directory, and descriptors."""
 
     directory: str
-    order: Order
+    spec: LaunchSpec
     claim: int
     agent: int  # the connection to it
     network: Sequence[int]  # a namespace for it, or nothing
@@ -44,13 +44,13 @@ class Wanted(NamedTuple):
 class Pool:
     """Idle supervisors, all with namespaces or all without."""
 
-    def __init__(self, is_namespaced: bool, known: Known) -> None:
+    def __init__(self, is_namespaced: bool, known: LauncherState) -> None:
         """Make an empty pool; nothing is forked before `refill`."""
         self._is_namespaced = is_namespaced
         self._known = known
         self._idle: list[Idle] = []
-        self._nursery: Nursery | None = None
-        self._next: Nursery | None = None  # who trains to take its place
+        self._nursery: Zygote | None = None
+        self._next: Zygote | None = None  # who trains to take its place
         self._is_trained = False
 
     @property
@@ -60,18 +60,18 @@ class Pool:
     def refill(self) -> None:
         """Fork one more. Raises OSError."""
         if self._is_namespaced and not self._is_trained and self._next is None:
-            self._next = Nursery(self._known, trains=True)
+            self._next = Zygote(self._known, trains=True)
         self._idle.append(self._fork())
 
-    def assign(self, wanted: Wanted) -> int:
+    def assign(self, wanted: LaunchRequest) -> int:
         """Give a container to a supervisor; returns its pid.
 
         While its groups are made its task reads the order, and opens what that asks for; while
         their limits are written it enters them. Raises: OSError, StepError.
         """
-        order = wanted.order
-        if order.has_namespaces != self._is_namespaced:
-            self._is_namespaced = order.has_namespaces
+        spec = wanted.spec
+        if spec.has_namespaces != self._is_namespaced:
+            self._is_namespaced = spec.has_namespaces
             self.clear()
         begin, is_limited = b"", False
         while True:
@@ -80,11 +80,11 @@ class Pool:
             try:
                 directory = wanted.directory.encode()
                 _tell(chosen.orders, directory, wanted.network)
-                begin = begin or BEGIN + describe_places(make_groups(order)).encode()
+                begin = begin or BEGIN + encode_cgroup_paths(create_cgroups(spec)).encode()
                 with contextlib.suppress(ConnectionError):  # it failed, and told its supervisor
                     _tell(chosen.orders, begin, ())
                 if not is_limited:
-                    limit_groups(order)
+                    apply_limits(spec)
                     is_limited = True
                 _tell(chosen.link, directory, (wanted.claim, wanted.agent))  # before it is recorded
                 with contextlib.suppress(ConnectionError):
@@ -102,8 +102,8 @@ class Pool:
         for idle in self._idle:
             idle.close()
         self._idle.clear()
-        for nursery in filter(None, (self._nursery, self._next)):
-            nursery.close()
+        for zygote in filter(None, (self._nursery, self._next)):
+            zygote.close()
         self._nursery = self._next = None
         self._is_trained = False
 
@@ -130,21 +130,21 @@ class Pool:
     def _fork(self) -> Idle:
         self._graduate()
         try:
-            return self._fork_from(self._nursery or Nursery(self._known))
+            return self._fork_from(self._nursery or Zygote(self._known))
         except ConnectionError:  # somebody killed it; perhaps it had forked one that we do not know
             if self._nursery is not None:
                 self._nursery.close()
             self._is_trained = False
-            return self._fork_from(Nursery(self._known))
+            return self._fork_from(Zygote(self._known))
 
-    def _fork_from(self, nursery: Nursery) -> Idle:
+    def _fork_from(self, zygote: Zygote) -> Idle:
         """Fork one with links of its own: who has others sees that nobody wants it, and ends."""
-        self._nursery = nursery
+        self._nursery = zygote
         ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         orders, heard = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         with theirs, heard:
             try:
-                pid = nursery.fork(theirs, heard, is_namespaced=self._is_namespaced)
+                pid = zygote.fork(theirs, heard, is_namespaced=self._is_namespaced)
             except OSError:
                 ours.close()
                 orders.close()

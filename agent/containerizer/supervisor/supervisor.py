@@ -20,7 +20,7 @@ from typing import NamedTuple, NoReturn
 from agent.cgroups.hierarchy import Counters, Hierarchy
 from agent.cgroups.mounts import restore_hierarchy
 from agent.containerizer import runtime_dir
-from agent.containerizer.cgroup_setup import parse_places
+from agent.containerizer.cgroup_setup import decode_cgroup_paths
 from agent.containerizer.handover import lend, shares_memory
 from agent.containerizer.linux.namespaces import (
     CLONE_NEWPID,
@@ -34,7 +34,7 @@ from agent.containerizer.linux.processes import (
     kill_descendants,
     read_start_ticks,
 )
-from agent.containerizer.linux.template_namespaces import Enclosure
+from agent.containerizer.linux.template_namespaces import TemplateNamespaces
 from agent.containerizer.monitor import become_monitor
 from agent.containerizer.runtime_dir import ExitRecord, PidRecord, StepError
 from agent.containerizer.supervisor.child_setup import (
@@ -90,7 +90,7 @@ RECORD_TRIES_MAX = 60  # at 1 s: a full disk may be emptied by then
 Answer = Callable[[bytes], None]
 
 
-class Known(NamedTuple):
+class LauncherState(NamedTuple):
     """What the launcher found out for all.
 
     `oom`: the score that tasks go back to; `spared`: that of those who look after them.
@@ -98,14 +98,14 @@ class Known(NamedTuple):
 
     boot_id: str
     oom: str
-    enclosure: Enclosure
+    template: TemplateNamespaces
     spared: str = "0"
 
 
 class Supervisor:
     """Starts one task and sees it end."""
 
-    def __init__(self, known: Known) -> None:
+    def __init__(self, known: LauncherState) -> None:
         """Make a supervisor without a container yet."""
         self._known = known
         self._directory = ""
@@ -123,22 +123,22 @@ class Supervisor:
 
         `orders`: where the launcher says what that is. Raises: OSError, StepError.
         """
-        enclosure = self._known.enclosure.separate_users(os.getpid())
+        template = self._known.template.with_new_userns(os.getpid())
         lifeline = -1
         if is_namespaced:  # while SIGCHLD is ignored: then the kernel reaps what pid 1 inherits
-            self._init, lifeline = start_init(enclosure.mounts)
+            self._init, lifeline = start_init(template.mounts)
         signal.signal(signal.SIGCHLD, signal.SIG_DFL)
         set_subreaper()
         control, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         control.setsockopt(socket.SOL_SOCKET, SO_PASSCRED, 1)
-        birth = Birth(theirs, orders, lifeline, self._identify(0), enclosure)
+        birth = Birth(theirs, orders, lifeline, self._identify(0), template)
         write_oom_score(self._known.oom)  # now: later the kernel looks for all who have our memory
         block_signals(is_all=True)
         self._task = lend(lambda: begin_task(birth))
         self._control = control
         control.setblocking(not shares_memory())  # it has said all by now
         theirs.close()
-        self._lent = {lifeline, enclosure.users} - {-1, self._known.enclosure.users}
+        self._lent = {lifeline, template.users} - {-1, self._known.template.users}
         self._is_away = is_namespaced
 
     def _come_home(self) -> None:
@@ -195,7 +195,7 @@ class Supervisor:
             self._come_home()
             write_oom_score(self._known.spared)
             runtime_dir.prepare_claim(claim, self._task, self._init)
-            become_monitor(self._known.enclosure.monitor, claim, self._directory, self._carrier)
+            become_monitor(self._known.template.monitor, claim, self._directory, self._carrier)
 
     def _start(self) -> bytes:
         """Hear how the command was begun; return the answer. Raises: StepError, OSError."""
@@ -215,8 +215,8 @@ class Supervisor:
         if kind in HANDLES:
             handles = next(each for _, what, each in ancillary if what == socket.SCM_RIGHTS)
             if kind == OUTPUT:
-                places = parse_places(groups)
-                self._carrier = Carrier(self._known.enclosure.carrier, handles, places)
+                places = decode_cgroup_paths(groups)
+                self._carrier = Carrier(self._known.template.carrier, handles, places)
             else:
                 self._come_home()
                 self._console = Console(self._directory, kind, handles)
@@ -233,7 +233,7 @@ class Supervisor:
         control.setblocking(True)
         self._has_runtime = True
         self._task, self._init = await_created(control)
-        started = runtime_dir.describe_pid(self._identify(self._task))
+        started = runtime_dir.encode_pid(self._identify(self._task))
         try:
             runtime_dir.write_pid(self._directory, started)
         except OSError as error:
@@ -302,23 +302,23 @@ class Supervisor:
 
     def _conclude(self, status: int, usage: resource.struct_rusage) -> None:
         """End whatever is left, and record the end."""
-        order = runtime_dir.read_order(self._directory)
+        spec = runtime_dir.read_spec(self._directory)
         counters = Counters()
-        if order.hierarchy:
-            hierarchy = restore_hierarchy(order.hierarchy)
-            _empty_groups(hierarchy, order.container)
-            counters = hierarchy.count(order.container)
-        if order.runtime:
+        if spec.hierarchy:
+            hierarchy = restore_hierarchy(spec.hierarchy)
+            _empty_groups(hierarchy, spec.container)
+            counters = hierarchy.count(spec.container)
+        if spec.runtime:
             from agent.containerizer.oci.runtime import delete_container  # few need what it takes
 
-            delete_container(order, self._directory)
+            delete_container(spec, self._directory)
         cpu_ns = counters.cpu_ns or int((usage.ru_utime + usage.ru_stime) * 1e9)
         peak_bytes = counters.memory_peak_bytes or usage.ru_maxrss * 1024
         if self._console:
             self._console.finish(status)
         if self._carrier:
             self._carrier.finish()
-        trim_outputs(order.sandbox, order.output_bytes_max)
+        trim_outputs(spec.sandbox, spec.output_bytes_max)
         counters = counters._replace(cpu_ns=cpu_ns, memory_peak_bytes=peak_bytes)
         self._record(_describe_end(status, counters))
 
@@ -329,11 +329,11 @@ class Supervisor:
             os.waitpid(self._task, 0)
         self._end_rest()
         with contextlib.suppress(FileNotFoundError):
-            order = runtime_dir.read_order(self._directory)
-            if order.hierarchy:
-                hierarchy = restore_hierarchy(order.hierarchy)
-                _empty_groups(hierarchy, order.container)
-                hierarchy.remove(order.container)
+            spec = runtime_dir.read_spec(self._directory)
+            if spec.hierarchy:
+                hierarchy = restore_hierarchy(spec.hierarchy)
+                _empty_groups(hierarchy, spec.container)
+                hierarchy.remove(spec.container)
         self._record(ExitRecord(text=error.text, failed_step=error.step))
 
     def _record(self, record: ExitRecord) -> None:
@@ -373,7 +373,7 @@ def _describe_end(status: int, counters: Counters) -> ExitRecord:
     )
 
 
-def run_supervisor(link: int, orders: int, is_namespaced: bool, known: Known) -> NoReturn:
+def run_supervisor(link: int, orders: int, is_namespaced: bool, known: LauncherState) -> NoReturn:
     """Wait on `link` for a container, and supervise it; the process ends with it in any case."""
     try:
         launcher, heard = (

@@ -12,10 +12,10 @@ import socket
 import struct
 from typing import NoReturn
 
-from agent.containerizer.linux.namespaces import CLONE_PARENT, close_all_but, fork_plainly
-from agent.containerizer.linux.prebuilt_rootfs import await_events
+from agent.containerizer.linux.namespaces import CLONE_PARENT, close_all_but, fork_raw
+from agent.containerizer.linux.prebuilt_rootfs import poll_events
 from agent.containerizer.rehearsal import ROUNDS, rehearse
-from agent.containerizer.supervisor.supervisor import Known, run_supervisor
+from agent.containerizer.supervisor.supervisor import LauncherState, run_supervisor
 
 HANDLES = struct.Struct("2i")
 NAMESPACED, PLAIN = b"namespaced", b"plain"
@@ -24,10 +24,10 @@ TRAINED = b"trained"
 LEISURE_MS = 500  # before it trains, for some launchers have only one container
 
 
-class Nursery:
+class Zygote:
     """The launcher's end of it; supervisors are the launcher's children nevertheless."""
 
-    def __init__(self, known: Known, *, trains: bool = False) -> None:
+    def __init__(self, known: LauncherState, *, trains: bool = False) -> None:
         """Start the process; one that trains is of use when it `is_trained`. Raises: OSError."""
         self._link, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         self.pid = os.fork()
@@ -35,7 +35,7 @@ class Nursery:
             signal.set_wakeup_fd(-1)
             signal.signal(signal.SIGTERM, signal.SIG_DFL)
             signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # as pid 1 of each container needs it
-            close_all_but(sorted({0, 1, 2, theirs.fileno(), *known.enclosure.descriptors()}))
+            close_all_but(sorted({0, 1, 2, theirs.fileno(), *known.template.descriptors()}))
             try:
                 if trains:
                     _train(theirs, known)
@@ -65,7 +65,7 @@ class Nursery:
 
     def is_trained(self) -> bool:
         """Whether one that trains has done so since it was asked last. Raises: ConnectionError."""
-        if not await_events({self._link.fileno(): select.POLLIN}, 0):
+        if not poll_events({self._link.fileno(): select.POLLIN}, 0):
             return False
         if self._link.recv(MESSAGE_BYTES_MAX) != TRAINED:
             raise ConnectionResetError("the nursery ended")
@@ -76,9 +76,9 @@ class Nursery:
         self._link.close()
 
 
-def _train(requests: socket.socket, known: Known) -> None:
+def _train(requests: socket.socket, known: LauncherState) -> None:
     """Start containers of which nobody hears; another nursery serves meanwhile."""
-    if await_events({requests.fileno(): select.POLLIN}, LEISURE_MS):  # the launcher ended
+    if poll_events({requests.fileno(): select.POLLIN}, LEISURE_MS):  # the launcher ended
         os._exit(0)
     for _ in range(ROUNDS):
         rehearse(known)
@@ -86,7 +86,7 @@ def _train(requests: socket.socket, known: Known) -> None:
     requests.send(TRAINED)
 
 
-def _serve(requests: socket.socket, known: Known) -> NoReturn:
+def _serve(requests: socket.socket, known: LauncherState) -> NoReturn:
     """Fork whenever asked, and touch as little memory as that takes."""
     answers, space = requests.fileno(), socket.CMSG_SPACE(HANDLES.size)
     while True:
@@ -95,7 +95,7 @@ def _serve(requests: socket.socket, known: Known) -> NoReturn:
             os._exit(0)
         link, orders = HANDLES.unpack(ancillary[0][2])
         try:
-            pid = fork_plainly(CLONE_PARENT)
+            pid = fork_raw(CLONE_PARENT)
         except OSError:
             pid = -1
         if pid == 0:

@@ -112,7 +112,7 @@ class Victim:
         """Return the runtime directory of its container."""
         directories = map(str, Path(self._cluster.directory, "a1/containers").iterdir())
         mark = f"/{self.name}."
-        return next(each for each in directories if mark in runtime_dir.read_order(each).sandbox)
+        return next(each for each in directories if mark in runtime_dir.read_spec(each).sandbox)
 
     def _arm(self) -> None:
         self._agent = self._find_agent()

@@ -20,7 +20,7 @@ from pathlib import Path
 
 import pytest
 
-from agent.containerizer.linux.namespaces import CLONE_NEWNET, CLONE_NEWPID, leave_namespaces
+from agent.containerizer.linux.namespaces import CLONE_NEWNET, CLONE_NEWPID, unshare_namespaces
 from tests.faults.harness.disks import is_in_use
 from tests.support.netns import with_own_mounts
 
@@ -116,7 +116,7 @@ def _mounted(disk: Path) -> Iterator[Path]:
 
 def _start(text: str) -> subprocess.Popen[str]:
     """Start a shell as the first process of its own, with whose end all others end."""
-    leave_namespaces(CLONE_NEWNET | CLONE_NEWPID)
+    unshare_namespaces(CLONE_NEWNET | CLONE_NEWPID)
     return subprocess.Popen(
         ["sh", "-c", text],
         cwd=ROOT,

@@ -10,7 +10,7 @@ import sys
 from dataclasses import replace
 from pathlib import Path
 
-from agent.containerizer.exec_helper import Entry
+from agent.containerizer.exec_helper import ExecRequest
 from agent.containerizer.interface import Amounts, Exited, LaunchFailed, Started
 from protocol.messages.values import ContainerUsage, Isolation
 from tests.support.containers import (
@@ -125,7 +125,7 @@ async def restart_agent(containers: Containers, writer: Started) -> None:
 
 
 async def visit(containers: Containers) -> None:
-    entry = Entry(["cat", "/proc/self/cgroup"], {})
+    entry = ExecRequest(["cat", "/proc/self/cgroup"], {})
     entered = await containers.containerizer.enter("writer", entry)
     assert not isinstance(entered, LaunchFailed), entered
     say("visit", await entered.ended, os.read(entered.outputs[1], 99).decode().strip())

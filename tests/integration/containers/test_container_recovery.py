@@ -193,7 +193,7 @@ def test_container_of_an_earlier_boot_is_not_running(tmp_path: Path, backend: st
         os.unlink(f"{directory}/{runtime_dir.PID}")
         live = record._replace(pid=os.getpid(), start_ticks=read_start_ticks(os.getpid()))
         record = live._replace(boot_id="another")
-        runtime_dir.write_pid(directory, runtime_dir.describe_pid(record))
+        runtime_dir.write_pid(directory, runtime_dir.encode_pid(record))
         adopted = await containers.containerizer.adopt("c")
         assert isinstance(adopted, Exited)
         assert adopted.was_lost
@@ -378,9 +378,9 @@ def test_last_launcher_leaves_no_group(tmp_path: Path) -> None:
 def test_supervisor_ends_pid_1_whoever_else_it_has_in_there(tmp_path: Path) -> None:
     code = """
 import signal, socket, sys
-from agent.containerizer.linux.template_namespaces import make_enclosure
-from agent.containerizer.supervisor.supervisor import Known, Supervisor
-supervisor = Supervisor(Known("", "0", make_enclosure(sys.argv[1])[0]))
+from agent.containerizer.linux.template_namespaces import create_template
+from agent.containerizer.supervisor.supervisor import LauncherState, Supervisor
+supervisor = Supervisor(LauncherState("", "0", create_template(sys.argv[1])[0]))
 signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # as in the nursery
 orders, heard = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
 orders.close()  # nobody wants it

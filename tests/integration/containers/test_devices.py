@@ -8,7 +8,7 @@ import pytest
 
 from agent.cgroups.bpf_devices import CHARACTER, allow_devices
 from agent.cgroups.mounts import parse_mounts
-from agent.containerizer.linux.namespaces import fork_into_group
+from agent.containerizer.linux.namespaces import fork_into_cgroup
 from tests.support.containers import needs_root
 
 pytestmark = needs_root
@@ -31,7 +31,7 @@ def group() -> Iterator[str]:
 def openable(group: str) -> list[str]:
     """Return which devices a process of the group can open."""
     reading, writing = os.pipe()
-    pid = fork_into_group(group)
+    pid = fork_into_cgroup(group)
     if pid == 0:
         for path in PATHS:
             try:

@@ -5,8 +5,8 @@ import os
 import signal
 from pathlib import Path
 
-from agent.containerizer.exec_helper import Entry
-from agent.containerizer.interface import LaunchFailed, Visit
+from agent.containerizer.exec_helper import ExecRequest
+from agent.containerizer.interface import ExecHandle, LaunchFailed
 from tests.support.containers import (
     Containers,
     each_backend,
@@ -29,14 +29,14 @@ print(open("/proc/self/cgroup").read(), open("/proc/self/oom_score_adj").read())
 """
 
 
-async def enter(containers: Containers, *argv: str, has_terminal: bool = False) -> Visit:
-    entry = Entry(list(argv), {"TERM": "dumb"}, has_terminal, 40, 100)
+async def enter(containers: Containers, *argv: str, has_terminal: bool = False) -> ExecHandle:
+    entry = ExecRequest(list(argv), {"TERM": "dumb"}, has_terminal, 40, 100)
     visit = await containers.containerizer.enter("c", entry)
     assert not isinstance(visit, LaunchFailed), visit
     return visit
 
 
-async def read_until(visit: Visit, text: str) -> str:
+async def read_until(visit: ExecHandle, text: str) -> str:
     """Return what a command has written once `text` is in it."""
     found = ""
     while text not in found:
@@ -47,7 +47,7 @@ async def read_until(visit: Visit, text: str) -> str:
     return found
 
 
-async def read(visit: Visit, number: int = 1) -> str:
+async def read(visit: ExecHandle, number: int = 1) -> str:
     """Return all that a command writes from now on."""
     found = b""
     while True:
@@ -105,7 +105,7 @@ def test_visitor_is_given_input_and_gives_its_exit(tmp_path: Path, backend: str)
         assert await read(visit, 2) == "bad\n"
         assert os.waitstatus_to_exitcode(await visit.ended) == 7
         visit.close()
-        failed = await containers.containerizer.enter("c", Entry(["nowhere"], {}))
+        failed = await containers.containerizer.enter("c", ExecRequest(["nowhere"], {}))
         assert failed == LaunchFailed("lookup", "nowhere: not found in PATH")
 
     run_containers(tmp_path, backend, body)
@@ -177,7 +177,7 @@ def test_visitor_ends_with_its_task_and_with_its_onlooker(tmp_path: Path, backen
         assert await visits[1].ended
         visits[1].close()
         assert isinstance(
-            await containers.containerizer.enter("c", Entry(["id"], {})), LaunchFailed
+            await containers.containerizer.enter("c", ExecRequest(["id"], {})), LaunchFailed
         )
 
     run_containers(tmp_path, backend, body)

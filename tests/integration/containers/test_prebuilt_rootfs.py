@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from agent.containerizer.linux.mounts import mount, unmount
-from agent.containerizer.linux.prebuilt_rootfs import MOMENT_MS
+from agent.containerizer.linux.prebuilt_rootfs import SETTLE_MS
 from agent.containerizer.linux.processes import find_descendants, kill_all
 from agent.containerizer.runtime_dir import is_claimed
 from agent.containerizer.supervisor.pool import IDLE_MAX
@@ -77,7 +77,7 @@ def test_root_stays_ready_when_something_was_mounted_for_a_moment(tmp_path: Path
         mount("tmpfs", "/mnt", "tmpfs", 0)
         unmount("/mnt", 0)
         kill_all([*ready], signal.SIGCONT)
-        await asyncio.sleep(4 * MOMENT_MS / 1000)
+        await asyncio.sleep(4 * SETTLE_MS / 1000)
         assert find_ready(containers) == ready
 
     with_own_mounts(lambda: run_containers(tmp_path, "native", body))

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from agent.containerizer.exec_helper import Entry
+from agent.containerizer.exec_helper import ExecRequest
 from agent.containerizer.interface import LaunchFailed
 from protocol.messages.values import HostPath, Isolation
 from tests.support.containers import Containers, needs_root, run_containers
@@ -183,7 +183,7 @@ def test_command_begins_also_where_its_user_may_not_enter(tmp_path: Path) -> Non
         await containers.launch_spec(replace(spec, **fields))  # type: ignore[arg-type]
         await containers.wait_for_output("c", "no")
         assert containers.output("c") == "/private\nno\n"
-        visit = await containers.containerizer.enter("c", Entry(["/bin/sh", "-c", "pwd"], {}))
+        visit = await containers.containerizer.enter("c", ExecRequest(["/bin/sh", "-c", "pwd"], {}))
         assert not isinstance(visit, LaunchFailed), visit
         assert await visit.ended == 0
         assert os.read(visit.outputs[1], 99) == b"/private\n"

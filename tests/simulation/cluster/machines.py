@@ -10,14 +10,14 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from unittest import mock
 
-from agent.containerizer.exec_helper import Entry
+from agent.containerizer.exec_helper import ExecRequest
 from agent.containerizer.interface import (
     Amounts,
     ContainerSpec,
+    ExecHandle,
     Exited,
     LaunchFailed,
     Started,
-    Visit,
 )
 from agent.disk.unlinked import UnlinkedFiles
 from agent.usage.pressure import Memory
@@ -164,13 +164,13 @@ class SimulatedContainerizer:
     def allow_ports(self, container: str, ports: tuple[tuple[int, int], ...]) -> None:
         return
 
-    async def enter(self, container: str, entry: Entry) -> Visit | LaunchFailed:
+    async def enter(self, container: str, entry: ExecRequest) -> ExecHandle | LaunchFailed:
         return LaunchFailed("enter", "simulated containers run no commands beside their own")
 
     def memory(self) -> Memory:
         return Memory()
 
-    async def attach(self, container: str) -> Visit | LaunchFailed:
+    async def attach(self, container: str) -> ExecHandle | LaunchFailed:
         return LaunchFailed("attach", "simulated containers have no console")
 
     def usage(self, container: str) -> ContainerUsage | None:

@@ -2,7 +2,7 @@
 
 import socket
 
-from agent.containerizer.supervisor.console import Attached
+from agent.containerizer.supervisor.console import ConsoleClient
 
 CHUNK_BYTES = 10_007  # hardly one ends with a line
 READ_BYTES = 150_001
@@ -11,7 +11,7 @@ READ_BYTES = 150_001
 def test_slow_onlooker_misses_some_but_no_line_is_joined_with_another() -> None:
     written = b"".join(b"%07d and so on\n" % number for number in range(100_000))
     ours, theirs = socket.socketpair()
-    attached = Attached(ours, {1: ours})
+    attached = ConsoleClient(ours, {1: ours})
     shown = b""
     for begin in range(0, len(written), CHUNK_BYTES):
         attached.write(1, written[begin : begin + CHUNK_BYTES])

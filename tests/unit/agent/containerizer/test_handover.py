@@ -66,11 +66,11 @@ def test_lender_ends_when_its_memory_is_left_in_disorder() -> None:
 
 def test_child_ends_with_its_lender() -> None:
     code = """
-from agent.containerizer.linux.namespaces import set_end_with_parent
+from agent.containerizer.linux.namespaces import set_die_with_parent
 import time
 
 def begin():
-    set_end_with_parent(is_bound=True)
+    set_die_with_parent(is_bound=True)
     print("waits", flush=True)
     time.sleep(3600)
 

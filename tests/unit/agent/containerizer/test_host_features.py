@@ -5,7 +5,7 @@ import os
 
 import pytest
 
-from agent.containerizer.host_features import explain_no_groups
+from agent.containerizer.host_features import explain_cgroup_error
 from agent.containerizer.linux.seccomp import SYS_ADMIN, make_filter
 
 ROOT = "/sys/fs/cgroup"
@@ -30,12 +30,12 @@ ROOT = "/sys/fs/cgroup"
     ],
 )
 def test_groups_that_cannot_be_made_are_explained(number: int, path: str, text: str) -> None:
-    assert explain_no_groups(OSError(number, os.strerror(number), path)) == text
+    assert explain_cgroup_error(OSError(number, os.strerror(number), path)) == text
 
 
 def test_trouble_without_a_place_is_told_as_it_is() -> None:
     error = OSError(errno.EBUSY, "Device or resource busy")
-    assert explain_no_groups(error) == "Device or resource busy"
+    assert explain_cgroup_error(error) == "Device or resource busy"
 
 
 def test_capabilities_bring_their_system_calls_back() -> None:

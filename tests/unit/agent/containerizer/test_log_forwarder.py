@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from agent.containerizer.cgroup_setup import Places
+from agent.containerizer.cgroup_setup import CgroupPaths
 from agent.containerizer.supervisor.log_forwarder import (
     HANDLES,
     INSTRUCTIONS,
@@ -40,7 +40,7 @@ class Streams:
         self._program, fault = make_program()
         assert not fault
         self._kept = [self._program, *(reading for reading, _ in ends), *files]
-        self.carrier = Carrier(self._program, HANDLES.pack(*self._kept[1:]), Places([], ""))
+        self.carrier = Carrier(self._program, HANDLES.pack(*self._kept[1:]), CgroupPaths([], ""))
 
     def close_writing(self) -> None:
         while self.writing:

@@ -5,8 +5,13 @@ from pathlib import Path
 
 import pytest
 
-from agent.containerizer.runtime_dir import Order, take_claim, write_order
-from agent.containerizer.supervisor.log_trim import BLOCK_BYTES, HOLE_BYTES, Trimmer, trim_outputs
+from agent.containerizer.runtime_dir import LaunchSpec, take_claim, write_spec
+from agent.containerizer.supervisor.log_trim import (
+    BLOCK_BYTES,
+    HOLE_BYTES,
+    LogTrimmer,
+    trim_outputs,
+)
 from agent.paths import Paths
 from agent.rpc.sandbox_files import read_chunk
 from protocol.messages.operator import ReadFile
@@ -101,9 +106,11 @@ def test_what_a_task_puts_in_the_place_of_its_output_is_not_cut(
 def test_container_runs_as_long_as_somebody_supervises_it(tmp_path: Path, sandbox: Path) -> None:
     directory = tmp_path / "containers" / "1"
     directory.mkdir(parents=True)
-    write_order(str(directory), Order("1", ["true"], {}, str(sandbox), 0, 0, 0, "", "", False, {}))
+    write_spec(
+        str(directory), LaunchSpec("1", ["true"], {}, str(sandbox), 0, 0, 0, "", "", False, {})
+    )
     supervisor = take_claim(str(directory))
-    trimmer = Trimmer(str(directory.parent))
+    trimmer = LogTrimmer(str(directory.parent))
     trimmer.sweep()
     assert trimmer.has_running
     os.close(supervisor)  # as when somebody killed it: nobody will say how the container ends

@@ -23,7 +23,7 @@ import os, sys
 from subprocess import Popen
 from agent.containerizer import records
 from agent.containerizer.supervisor.log_forwarder import HANDLES, Carrier, open_pipe
-from agent.containerizer.cgroup_setup import Places
+from agent.containerizer.cgroup_setup import CgroupPaths
 from agent.containerizer.monitor import become_monitor, make_monitor
 from agent.containerizer.linux.namespaces import block_signals
 
@@ -38,7 +38,7 @@ for each in (*writing, held, lifeline):
     os.close(each)
 claim = records.take_claim(directory)
 records.prepare_claim(claim, task.pid, init.pid)
-places = Places([], "", "", tuple(f"{directory}/{name}" for name in ("times", "peak", "kills")))
+places = CgroupPaths([], "", "", tuple(f"{directory}/{name}" for name in ("times", "peak", "kills")))
 carrier = Carrier(-1, HANDLES.pack(*reading, *files), places)
 become_monitor(make_monitor(), claim, directory, carrier)
 """

@@ -7,8 +7,8 @@ import pytest
 
 from agent.containerizer.oci import runtime
 from agent.containerizer.oci.containerizer import RuntimeUnusable, find_runtime
-from agent.containerizer.oci.spec import amend
-from agent.containerizer.runtime_dir import Order, StepError
+from agent.containerizer.oci.spec import merge_patch
+from agent.containerizer.runtime_dir import LaunchSpec, StepError
 
 
 @pytest.mark.parametrize(
@@ -21,7 +21,7 @@ from agent.containerizer.runtime_dir import Order, StepError
     ],
 )
 def test_configuration_is_amended_as_rfc_7396_has_it(changes: object, amended: object) -> None:
-    assert amend({"a": {"b": 1, "c": [1, 2]}}, changes) == amended
+    assert merge_patch({"a": {"b": 1, "c": [1, 2]}}, changes) == amended
 
 
 @pytest.mark.parametrize(
@@ -43,7 +43,9 @@ def test_runtime_that_hangs_is_ended(tmp_path: Path, monkeypatch: pytest.MonkeyP
     program.write_text("#!/bin/sh\nexec sleep 3600\n")
     program.chmod(0o755)
     monkeypatch.setattr(runtime, "RUNTIME_S_MAX", 0.01)
-    plain = Order("c", [], {}, str(tmp_path), 0, 0, 0, "", "", has_namespaces=False, hierarchy={})
+    plain = LaunchSpec(
+        "c", [], {}, str(tmp_path), 0, 0, 0, "", "", has_namespaces=False, hierarchy={}
+    )
     order = plain._replace(runtime=str(program))
     with pytest.raises(StepError, match="slow create did not end within"):
         runtime.ask_runtime(order, str(tmp_path), "create", "c")

@@ -9,11 +9,11 @@ from tests.support.containers import needs_root
 REHEARSE = """
 import os, signal, sys
 from pathlib import Path
-from agent.containerizer.linux.template_namespaces import make_enclosure
+from agent.containerizer.linux.template_namespaces import create_template
 from agent.containerizer.rehearsal import STAGE, rehearse
-from agent.containerizer.supervisor.supervisor import Known, Supervisor
+from agent.containerizer.supervisor.supervisor import LauncherState, Supervisor
 
-known = Known("", "0", make_enclosure(sys.argv[1])[0])
+known = LauncherState("", "0", create_template(sys.argv[1])[0])
 signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # as in the nursery
 ends = []  # in memory that the supervisor borrows
 Supervisor._record = lambda supervisor, record: ends.append(record)

@@ -6,15 +6,15 @@ from pathlib import Path
 import pytest
 
 from agent.containerizer import runtime_dir
-from agent.containerizer.runtime_dir import ExitRecord, Order, PidRecord
+from agent.containerizer.runtime_dir import ExitRecord, LaunchSpec, PidRecord
 
 PID = PidRecord(7, 8, 5, 6, 3, 4, "boot")
 
 
 def test_order_survives_writing(tmp_path: Path) -> None:
-    order = Order("c", ["a b", "é"], {"K": "v"}, "/s", 1, 2, 3, "", "h", True, {"version": 1})
-    runtime_dir.write_order(str(tmp_path), order)
-    assert runtime_dir.read_order(str(tmp_path)) == order
+    order = LaunchSpec("c", ["a b", "é"], {"K": "v"}, "/s", 1, 2, 3, "", "h", True, {"version": 1})
+    runtime_dir.write_spec(str(tmp_path), order)
+    assert runtime_dir.read_spec(str(tmp_path)) == order
     assert (tmp_path / "spec.json").stat().st_mode & 0o77 == 0  # environments hold secrets
 
 
@@ -39,13 +39,13 @@ def test_claim_tells_whether_its_holder_lives(tmp_path: Path) -> None:
 
 def test_pid_record_survives_writing(tmp_path: Path) -> None:
     assert runtime_dir.read_pid(str(tmp_path)) is None
-    runtime_dir.write_pid(str(tmp_path), runtime_dir.describe_pid(PID))
+    runtime_dir.write_pid(str(tmp_path), runtime_dir.encode_pid(PID))
     assert runtime_dir.read_pid(str(tmp_path)) == PID
 
 
 @pytest.mark.parametrize("kept", [0, 1, 20])
 def test_pid_record_torn_by_a_power_cut_is_absent(tmp_path: Path, kept: int) -> None:
-    runtime_dir.write_pid(str(tmp_path), runtime_dir.describe_pid(PID))
+    runtime_dir.write_pid(str(tmp_path), runtime_dir.encode_pid(PID))
     path = tmp_path / "pid.json"
     path.write_bytes(path.read_bytes()[:kept])
     assert runtime_dir.read_pid(str(tmp_path)) is None

@@ -10,13 +10,13 @@ from pathlib import Path
 # A launcher that is killed while its nursery forks for it; what goes on behind it is a second one.
 LAUNCHER = """
 import os, signal, socket, struct, sys
-from agent.containerizer.linux.template_namespaces import Enclosure
-from agent.containerizer.supervisor.zygote import PLAIN, Nursery
-from agent.containerizer.supervisor.supervisor import Known
+from agent.containerizer.linux.template_namespaces import TemplateNamespaces
+from agent.containerizer.supervisor.zygote import PLAIN, Zygote
+from agent.containerizer.supervisor.supervisor import LauncherState
 
 signal.signal(signal.SIGPIPE, signal.SIG_IGN)
 try:
-    nursery = Nursery(Known("", "0", Enclosure()))
+    nursery = Zygote(LauncherState("", "0", TemplateNamespaces()))
 finally:
     open(sys.argv[1], "a").write("I am the launcher\\n")
 os.kill(nursery.pid, signal.SIGSTOP)
@@ -48,12 +48,12 @@ def test_nursery_ends_with_the_launcher_that_it_forks_for(tmp_path: Path) -> Non
 # A nursery that is killed between a fork and the word of it.
 KILLED = """
 import os, signal
-from agent.containerizer.linux.template_namespaces import Enclosure
-from agent.containerizer.supervisor.zygote import Nursery
+from agent.containerizer.linux.template_namespaces import TemplateNamespaces
+from agent.containerizer.supervisor.zygote import Zygote
 from agent.containerizer.supervisor.pool import Pool
-from agent.containerizer.supervisor.supervisor import Known
+from agent.containerizer.supervisor.supervisor import LauncherState
 
-forked, fork = [], Nursery.fork
+forked, fork = [], Zygote.fork
 
 def fork_and_die(nursery, link, orders, *, is_namespaced):
     forked.append(fork(nursery, link, orders, is_namespaced=is_namespaced))
@@ -61,8 +61,8 @@ def fork_and_die(nursery, link, orders, *, is_namespaced):
         raise ConnectionResetError
     return forked[-1]
 
-Nursery.fork = fork_and_die
-pool = Pool(False, Known("", "0", Enclosure()))
+Zygote.fork = fork_and_die
+pool = Pool(False, LauncherState("", "0", TemplateNamespaces()))
 pool.refill()
 print(os.waitpid(forked[0], 0)[1], len(forked), flush=True)
 pool.clear()

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 from backports import zstd
 
-from agent.containerizer.linux.passwd import Account, find_inside
+from agent.containerizer.linux.passwd import Account, find_image_account
 from agent.containerizer.runtime_dir import StepError
 from agent.disk.headroom import explain_lack
 from agent.fetcher.extract.tar import BadArchive
@@ -161,7 +161,7 @@ def test_users_are_those_of_the_image(tmp_path: Path) -> None:
     unpack(high, {"etc/group": b"web:x:44:\nlog:x:55:web,x\nother:x:66:\n"})
 
     def find(user: str) -> Account:
-        return find_inside(user, lambda path: read_in((str(high), str(low)), path))
+        return find_image_account(user, lambda path: read_in((str(high), str(low)), path))
 
     assert find("") == Account(0, 0, (), "/root")
     assert find("web") == find("33") == Account(33, 44, (55,), "/srv")

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from agent.containerizer.runtime_dir import Order, write_order
+from agent.containerizer.runtime_dir import LaunchSpec, write_spec
 from agent.disk.enforcer import DiskKeeper
 from agent.paths import Paths, Sandbox
 from agent.tasks.sandbox import (
@@ -49,8 +49,8 @@ def test_way_to_sandboxes_is_open_only_for_tasks_that_have_no_other(tmp_path: Pa
 
     for launch, has_namespaces, runtime in ((1, True, ""), (2, False, ""), (4, False, "runc")):
         paths.container(launch).mkdir(parents=True)
-        order = Order("", [], {}, "", 0, 0, 0, "", "", has_namespaces, {}, runtime=runtime)
-        write_order(str(paths.container(launch)), order)
+        order = LaunchSpec("", [], {}, "", 0, 0, 0, "", "", has_namespaces, {}, runtime=runtime)
+        write_spec(str(paths.container(launch)), order)
     assert guard(1, 3, 4) == ["0o700"] * 2
     assert guard(1, 2) == guard(has_mounts=False) == ["0o711"] * 2
 
