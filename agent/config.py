@@ -1,4 +1,4 @@
-"""What an operator may set of an agent: one TOML file, flags, and `--set key=value`."""
+"""Agent settings, read from a TOML file, flags and `--set key=value`, and their validation."""
 
 import ipaddress
 import os
@@ -8,14 +8,15 @@ from typing import Annotated, Literal
 import msgspec
 
 from protocol.messages.values import Attribute, StaticReservation
-from protocol.model.task_permissions import fault_of_permission
+from protocol.model.task_permissions import validate_permission
 from protocol.resources import check_name, parse_resources
 from protocol.support.settings import ConfigError, load_settings
 
 GIB = 1 << 30
 ATTRIBUTES_MAX = 64
-MACHINE = "machine"  # stands for the addresses that it has, whenever something is fetched
-# What only this machine is to reach: itself, its neighbours on the wire, what clouds tell of it.
+MACHINE = "machine"  # In `fetch_blocked`: all addresses that the host has at fetch time.
+# Networks that tasks must not reach through the fetcher: the host itself, link-local neighbours and
+# cloud metadata services.
 HOST_NETWORKS = (
     MACHINE,
     "0.0.0.0/8",
@@ -26,86 +27,150 @@ HOST_NETWORKS = (
     "fe80::/10",
     "fd00:ec2::254/128",
 )
-ALLOWED_MAX = 48  # masters take 64 words about an agent's isolation
-PREFIX_MAX = 30  # of a subnet: the machine, and one container
+ALLOWED_MAX = 48  # The master accepts at most 64 isolation entries per agent, including these.
+PREFIX_MAX = 30  # The smallest subnet with addresses for the host and one container.
 
 Seconds = Annotated[float, msgspec.Meta(gt=0, le=86_400)]
 Fraction = Annotated[float, msgspec.Meta(ge=0, le=1)]
 
 
 class AgentConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
-    """One agent's settings. Addresses are `host:port`; what main detects is filled in here too."""
+    """The settings of one agent. `agent.main.detect` fills in those that default to detection."""
 
-    config: str = ""  # the file that these settings are from, as its flag says
+    config: str = ""  # Path of the TOML file that the settings were read from. `--config` sets it.
+    # Addresses (host:port) of all masters.
     masters: tuple[str, ...] = ("127.0.0.1:7000",)
+    # Directory for the agent's checkpoint, sandboxes, images and volumes.
     work_dir: str = "/var/lib/quorate/agent"
-    listen: str = "0.0.0.0:0"  # port 0: a free one
-    advertise: str = ""  # host under which others reach this agent; empty: detected
-    hostname: str = ""  # empty: detected
-    boot_id: str = ""  # of the machine's current boot; empty: detected
-    resources: str = ""  # such as "cpus:4;mem:8GiB;ports:[31000-32000]"; empty: detected
-    drain: bool = False  # end tasks that do not fit into less resources than before
-    reserved: dict[str, str] = {}  # parts of them by role, such as "eng/search" = "cpus:2;mem:4GiB"
-    disks: dict[str, str] = {}  # directories for volumes: a = "/data/1" is lent as disk.a
-    mounts: dict[str, str] = {}  # file systems of their own, lent only whole: as mount.a
-    attributes: str = ""  # such as "rack:r1;zone:a"
-    cluster: str = ""  # empty: whichever the masters belong to
-    principal: str = ""  # whose secret it shows the masters; empty: the first that may be an agent
-    credentials: str = ""  # file of `principal secret [role,…]` lines
-    insecure: bool = False  # believe every master and every operator
-    user: str = ""  # of tasks that name none; empty: the agent's own
+    # Address (host:port) of the agent's own server, which serves sandbox files, exec sessions and
+    # usage. Port 0 reuses the previous port if it is free, and otherwise picks a free one.
+    listen: str = "0.0.0.0:0"
+    # Host name or IP address that clients use to reach this agent. If empty, the agent uses the
+    # host of `listen` or, for a wildcard, the local address on the route to the first master.
+    advertise: str = ""
+    # Host name that the agent registers with. If empty, the system's host name is used.
+    hostname: str = ""
+    # Identifier of the current boot, used to detect reboots. If empty, it is read from the kernel.
+    boot_id: str = ""
+    # Resources to offer, such as "cpus:4;mem:8GiB;ports:[31000-32000]". If empty, the agent detects
+    # the host's CPUs, memory and disk and offers ports 31000-32000.
+    resources: str = ""
+    # If the running tasks exceed `resources` at startup, kill those that do not fit instead of
+    # refusing to start.
+    drain: bool = False
+    # Static reservations: parts of `resources` for a role and its sub-roles, such as "eng/search" =
+    # "cpus:2;mem:4GiB".
+    reserved: dict[str, str] = {}
+    # Additional disks for persistent volumes. The entry a = "/data/1" is offered as `disk.a`.
+    disks: dict[str, str] = {}
+    # Mounted file systems that each hold one persistent volume and are offered only as a whole. The
+    # entry a = "/mnt/1" is offered as `mount.a`.
+    mounts: dict[str, str] = {}
+    # Attributes for placement constraints, such as "rack:r1;zone:a". At most 64 are allowed.
+    attributes: str = ""
+    # Name of the cluster that the masters must belong to. If empty, any name is accepted.
+    cluster: str = ""
+    # Principal that the agent authenticates as. If empty, it is the first principal in the
+    # credentials file that may act as an agent.
+    principal: str = ""
+    # Path of the credentials file, which has one `principal secret [role,…]` entry per line.
+    credentials: str = ""
+    # Disable authentication of masters and operators. For local testing only.
+    insecure: bool = False
+    # Unix user for tasks that do not specify one. If empty, tasks run as the agent's user.
+    user: str = ""
+    # Container backend: "native" (cgroups and namespaces), "process" (no isolation), "oci" (an
+    # external runtime) or "auto" (native, as far as the host supports it).
     backend: Literal["auto", "native", "process", "oci"] = "auto"
-    oci_runtime: str = "runc"  # of the oci backend: its name or path
-    oci_changes: str = ""  # file with a JSON merge patch of each config.json that the runtime gets
-    allow: tuple[
-        str, ...
-    ] = ()  # what tasks may ask of their isolation (protocol/model/task_permissions.py)
-    kill_grace_s: Seconds = 5.0  # from the polite to the forced end, where nobody chose another
-    metrics: str = ""  # address of the Prometheus page; empty: none
+    oci_runtime: str = "runc"  # Name or path of the runtime that the `oci` backend uses.
+    # Path of a JSON merge patch that the `oci` backend applies to each container's config.json.
+    oci_changes: str = ""
+    # Permissions that tasks may request to relax their isolation.
+    allow: tuple[str, ...] = ()
+    # Seconds between the kill signal and SIGKILL, unless the task or the kill request sets its own
+    # grace period.
+    kill_grace_s: Seconds = 5.0
+    # Address (host:port) of the Prometheus metrics endpoint. If empty, the endpoint is disabled.
+    metrics: str = ""
+    # Format of log lines: "console" for people or "json" for log collectors.
     log_format: Literal["console", "json"] = "console"
+    # Lowest severity that is logged: "debug", "info", "warning" or "error".
     log_level: Literal["debug", "info", "warning", "error"] = "info"
+    # Seconds between heartbeats on connections to the agent's own server.
     heartbeat_s: Seconds = 2.0
-    silence_s: Seconds = 8.0  # a link without any frame for so long is dropped
+    # Seconds without any received frame after which a connection is closed. It must be at least
+    # twice `heartbeat_s`.
+    silence_s: Seconds = 8.0
+    # Seconds between samples of the containers' resource usage.
     usage_interval_s: Seconds = 5.0
-    slack: Literal["none", "fixed", "usage"] = "none"  # lent of what tasks hold and do not use
-    slack_fixed: str = ""  # so much, such as "cpus:2;mem:4GiB"
-    slack_margin: Fraction = 0.2  # of what a task holds, kept for it above its usual peak
-    fetch_bytes_max: Annotated[int, msgspec.Meta(gt=0, le=1 << 50)] = 16 * GIB  # of one URI
+    # Estimator for oversubscription, which offers allocated but unused resources as revocable:
+    # "none" disables it, "fixed" offers `slack_fixed`, and "usage" estimates from measured usage.
+    slack: Literal["none", "fixed", "usage"] = "none"
+    # Revocable resources to offer when `slack` is "fixed", such as "cpus:2;mem:4GiB".
+    slack_fixed: str = ""
+    # Fraction of a task's allocation that the "usage" estimator holds back above its usual peak.
+    slack_margin: Fraction = 0.2
+    # Maximum size in bytes of one fetched file or image layer, before and after extraction.
+    fetch_bytes_max: Annotated[int, msgspec.Meta(gt=0, le=1 << 50)] = 16 * GIB
+    # Seconds allowed for fetching all URIs of one task, and separately for pulling its image.
     fetch_timeout_s: Seconds = 3600.0
-    fetch_free_bytes_min: Annotated[int, msgspec.Meta(ge=0, le=1 << 50)] = GIB  # left on the disk
-    fetch_cache_bytes: Annotated[int, msgspec.Meta(ge=0, le=1 << 50)] = 4 * GIB  # 0: no cache
-    fetch_blocked: tuple[str, ...] = HOST_NETWORKS  # where nothing is fetched from; empty: anywhere
+    # Free disk space in bytes that fetching must leave on the work directory's file system.
+    fetch_free_bytes_min: Annotated[int, msgspec.Meta(ge=0, le=1 << 50)] = GIB
+    # Capacity in bytes of the fetcher cache. 0 disables the cache.
+    fetch_cache_bytes: Annotated[int, msgspec.Meta(ge=0, le=1 << 50)] = 4 * GIB
+    # Networks (CIDR) that the fetcher refuses to connect to. "machine" stands for all addresses of
+    # this host. An empty list allows every address.
+    fetch_blocked: tuple[str, ...] = HOST_NETWORKS
+    # Maximum number of HTTP redirects that the fetcher follows for one URI.
     fetch_redirects_max: Annotated[int, msgspec.Meta(ge=0, le=50)] = 10
-    fetch_schemes: tuple[str, ...] = ()  # such as s3, by what is installed for fsspec
-    fetch_proxy: str = ""  # http://host:port through which everything of the web is fetched
-    output_bytes_max: Annotated[int, msgspec.Meta(ge=1 << 20, le=1 << 40)] = GIB // 4  # of each
-    image_registry: str = "docker.io"  # of names without a host; also a place as oci:/srv/images
-    image_logins: str = ""  # file with secrets for registries, as `docker login` writes it
-    image_plain_registries: tuple[str, ...] = ()  # host:port of those that speak http
-    secrets_dir: str = ""  # files for tasks: of a role in <role>/<name>, of all in <name>
-    disk_interval_s: Seconds = 15.0  # between two looks at what tasks have on disk
-    image_age_s: Annotated[float, msgspec.Meta(gt=0, le=1e9)] = 7 * 86_400.0  # unused; files, too
-    disk_headroom: Annotated[float, msgspec.Meta(ge=0, lt=1)] = 0.1  # free part of the disk
+    # Additional URI schemes to fetch through fsspec, such as "s3". The fsspec package for each
+    # scheme must be installed.
+    fetch_schemes: tuple[str, ...] = ()
+    # Proxy (http://host:port) for all HTTP and HTTPS fetches. If empty, no proxy is used.
+    fetch_proxy: str = ""
+    # Maximum bytes kept of each task's stdout and of its stderr. The oldest output is discarded.
+    output_bytes_max: Annotated[int, msgspec.Meta(ge=1 << 20, le=1 << 40)] = GIB // 4
+    # Registry for image names without a host. It may be a local directory, as in oci:/srv/images.
+    image_registry: str = "docker.io"
+    # Path of a file with registry credentials, in the format that `docker login` writes.
+    image_logins: str = ""
+    # Registries (host:port) that are accessed over plain HTTP instead of HTTPS.
+    image_plain_registries: tuple[str, ...] = ()
+    # Directory of secret files for tasks: <role>/<name> is for one role, and <name> is for all.
+    secrets_dir: str = ""
+    disk_interval_s: Seconds = 15.0  # Seconds between scans of the tasks' disk usage.
+    # Seconds after which an unused image or fetcher cache entry is deleted.
+    image_age_s: Annotated[float, msgspec.Meta(gt=0, le=1e9)] = 7 * 86_400.0
+    # Fraction of the work directory's file system that garbage collection tries to keep free.
+    disk_headroom: Annotated[float, msgspec.Meta(ge=0, lt=1)] = 0.1
+    # Seconds for which the sandbox of an ended task is kept. The newest 200 are kept longer, at
+    # most 5,000 are kept, and low disk space removes them earlier.
     sandbox_age_s: Annotated[float, msgspec.Meta(gt=0, le=1e9)] = 86_400.0
-    host_ports: Literal["given", "any"] = "given"  # on which tasks in its network may listen
-    network_subnet: str = ""  # for containers with networks of their own; empty: a free one
-    network_nameservers: tuple[str, ...] = ()  # that they ask; empty: those of the machine
-    pids_max: Annotated[int, msgspec.Meta(ge=0, le=1 << 22)] = 4096  # of one container; 0: no limit
+    # Ports that a task in the host network may listen on: "given" allows only its allocated ports,
+    # and "any" allows all.
+    host_ports: Literal["given", "any"] = "given"
+    # IPv4 subnet (CIDR) for containers with bridge networking. If empty, the agent chooses a
+    # free /22 in 10.213.0.0/16.
+    network_subnet: str = ""
+    # DNS servers for containers with bridge networking. If empty, the host's servers are used.
+    network_nameservers: tuple[str, ...] = ()
+    # Maximum number of processes and threads in one container. 0 means no limit.
+    pids_max: Annotated[int, msgspec.Meta(ge=0, le=1 << 22)] = 4096
 
     @property
     def places(self) -> dict[str, str]:
-        """The directories of disks beside the first, by what they are lent as."""
+        """The directories of the additional disks, keyed by resource name."""
         disks = {f"disk.{name}": path for name, path in self.disks.items()}
         return disks | {f"mount.{name}": path for name, path in self.mounts.items()}
 
     @property
     def secrets(self) -> tuple[str, ...]:
-        """What no task may see, also one that is root on the machine: it could be an operator."""
+        """Paths to hide from every task, even a root task, because they grant operator access."""
         paths = (self.config, self.credentials, self.secrets_dir, self.image_logins)
         return tuple(os.path.realpath(path) for path in paths if path)
 
     def checked(self) -> "AgentConfig":
-        """Return this configuration when its settings fit together.
+        """Validate the settings and return them.
 
         Raises: ConfigError.
         """
@@ -117,15 +182,15 @@ class AgentConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_on
 def load_config(
     path: str = "", flags: Mapping[str, object] | None = None, settings: Sequence[str] = ()
 ) -> AgentConfig:
-    """Return the settings of a file, changed by flags, changed by `key=value` settings.
+    """Load the settings. Flags override the file, and `key=value` settings override flags.
 
-    Raises: ConfigError, naming the file, the key and what would be right.
+    Raises: ConfigError, which names the file, the key and the expected value.
     """
     return load_settings(AgentConfig, path, flags or {}, settings).checked()
 
 
 def split_address(address: str, port_min: int = 1) -> tuple[str, int]:
-    """Return host and port of `host:port`.
+    """Split `host:port` into the host and the port.
 
     Raises: ConfigError.
     """
@@ -141,7 +206,7 @@ def join_address(host: str, port: int) -> str:
 
 
 def parse_attributes(text: str) -> tuple[Attribute, ...]:
-    """Return the attributes of "rack:r1;zone:a", sorted by name.
+    """Parse attributes such as "rack:r1;zone:a" and sort them by name.
 
     Raises: ConfigError.
     """
@@ -154,12 +219,12 @@ def parse_attributes(text: str) -> tuple[Attribute, ...]:
             raise ConfigError(f"attributes: {name} is given twice")
         found[name] = value
     if len(found) > ATTRIBUTES_MAX:
-        raise ConfigError(f"attributes: {len(found)} are more than {ATTRIBUTES_MAX}")
+        raise ConfigError(f"attributes: {len(found)} given, but the limit is {ATTRIBUTES_MAX}")
     return tuple(Attribute(name, found[name]) for name in sorted(found))
 
 
 def parse_reserved(texts: Mapping[str, str]) -> tuple[StaticReservation, ...]:
-    """Return what is reserved for each role, sorted by it.
+    """Parse the static reservations and sort them by role.
 
     Raises: ConfigError.
     """
@@ -170,13 +235,13 @@ def parse_reserved(texts: Mapping[str, str]) -> tuple[StaticReservation, ...]:
         except ValueError as error:
             raise ConfigError(f"reserved: {role}: {error}") from None
         if not role or not resources:
-            raise ConfigError(f"reserved: {role or text!r}: name a role and resources for it")
+            raise ConfigError(f"reserved: {role or text!r}: specify both a role and resources")
         found.append(StaticReservation(role, resources))
     return tuple(found)
 
 
 def split_flags(flag: str, form: str, texts: Sequence[str]) -> dict[str, str]:
-    """Return flags such as eng/search=cpus:2;mem:4GiB by what is before the sign.
+    """Parse the values of a repeated NAME=VALUE flag, such as eng/search=cpus:2, into a dict.
 
     Raises: ConfigError.
     """
@@ -193,7 +258,7 @@ def split_flags(flag: str, form: str, texts: Sequence[str]) -> dict[str, str]:
 def _problems(config: AgentConfig) -> list[str]:
     found = []
     if not config.masters:
-        found.append("masters: name at least one, as host:port")
+        found.append("masters: specify at least one address as host:port")
     if not config.work_dir:
         found.append("work_dir: must name a directory")
     for key, addresses, port_min in (
@@ -208,7 +273,7 @@ def _problems(config: AgentConfig) -> list[str]:
                 found.append(f"{key}: {error}")
     try:
         if config.resources and not parse_resources(config.resources):
-            found.append("resources: nothing is left to lend")
+            found.append("resources: at least one resource must be greater than zero")
         parse_attributes(config.attributes)
         parse_reserved(config.reserved)
     except ConfigError as error:
@@ -228,7 +293,7 @@ def _problems(config: AgentConfig) -> list[str]:
     found += _slack_problems(config)
     found += _permission_problems(config)
     if bool(config.credentials) == config.insecure:
-        found.append("credentials: give either --credentials FILE, or --insecure for a trial")
+        found.append("credentials: give either --credentials FILE, or --insecure for local testing")
     if config.silence_s < 2 * config.heartbeat_s:
         found.append(f"silence_s: must be at least twice heartbeat_s ({config.heartbeat_s:g})")
     return found
@@ -238,9 +303,9 @@ def _disk_problems(config: AgentConfig) -> list[str]:
     found = []
     for name, path in config.places.items():
         if fault := check_name(name):
-            found.append(f"disks: {name!r} cannot be lent: {fault}")
+            found.append(f"disks: invalid name {name!r}: {fault}")
         if not path.startswith("/"):
-            found.append(f"disks: {name}: {path!r} is no absolute path")
+            found.append(f"disks: {name}: {path!r} is not an absolute path")
     if len(set(config.places.values())) < len(config.places):
         found.append("disks: a directory is given twice")
     return found
@@ -252,7 +317,7 @@ def _slack_problems(config: AgentConfig) -> list[str]:
     except ValueError as error:
         return [f"slack_fixed: {error}"]
     if bool(fixed) != (config.slack == "fixed"):
-        return ["slack_fixed: says how much with slack = fixed, and is for nothing else"]
+        return ["slack_fixed: is required with slack = fixed and not allowed otherwise"]
     return []
 
 
@@ -260,20 +325,22 @@ def _network_problems(config: AgentConfig) -> list[str]:
     found, subnet = [], config.network_subnet
     try:
         if subnet and ipaddress.IPv4Network(subnet).prefixlen > PREFIX_MAX:
-            found.append(f"network_subnet: {subnet} has no room for a container")
+            found.append(f"network_subnet: {subnet} is too small; use /{PREFIX_MAX} or larger")
     except ValueError as error:
         found.append(f"network_subnet: {error}; give one such as 10.213.0.0/22")
     for server in config.network_nameservers:
         try:
             ipaddress.ip_address(server)
         except ValueError:
-            found.append(f"network_nameservers: {server!r} is no address")
+            found.append(f"network_nameservers: {server!r} is not an IP address")
     return found
 
 
 def _permission_problems(config: AgentConfig) -> list[str]:
-    faults = {permission: fault_of_permission(permission) for permission in config.allow}
+    faults = {permission: validate_permission(permission) for permission in config.allow}
     found = [f"allow: {permission!r}: {fault}" for permission, fault in faults.items() if fault]
     if len(config.allow) > ALLOWED_MAX:
-        found.append(f"allow: {len(config.allow)} permissions are more than {ALLOWED_MAX}")
+        found.append(
+            f"allow: {len(config.allow)} permissions given, but the limit is {ALLOWED_MAX}"
+        )
     return found

@@ -1,4 +1,4 @@
-"""Discovery: what the machine has, for an agent whose resources nobody wrote down."""
+"""Detects the host's resources, address and identity for settings that were left empty."""
 
 import os
 import re
@@ -10,12 +10,12 @@ from pathlib import Path
 import psutil
 
 from agent.paths import Paths
-from protocol.model.ranges import Ranges, meet_ranges, merge_ranges, remove_ranges
-from protocol.resources import DISKS, Resources, is_whole, parse_resources
+from protocol.model.ranges import Ranges, intersect_ranges, merge_ranges, remove_ranges
+from protocol.resources import DISKS, Resources, is_indivisible, parse_resources
 from protocol.support.settings import ConfigError
 
 MIB = 1 << 20
-MEMORY_KEPT_MIN = 512 * MIB  # for the kernel and the daemons beside us
+MEMORY_KEPT_MIN = 512 * MIB  # Left for the kernel and system daemons.
 PORT_MAX = 65_535
 PORTS = ((31000, 32000),)
 CGROUPS = Path("/sys/fs/cgroup")
@@ -25,7 +25,7 @@ SPARED_PORTS = Path("/proc/sys/net/ipv4/ip_local_reserved_ports")
 
 
 def detect_resources(disk_bytes: int) -> Resources:
-    """What this machine can lend: its processors, memory, the given disk, and ports."""
+    """Return the host's usable CPUs and memory, the given disk size and the default ports."""
     membership = _read(Path("/proc/self/cgroup"))
     cpus = [len(os.sched_getaffinity(0)) * 1000, *cpu_limits_milli(CGROUPS, membership)]
     memory = [psutil.virtual_memory().total, *memory_limits_bytes(CGROUPS, membership)]
@@ -42,16 +42,16 @@ def detect_resources(disk_bytes: int) -> Resources:
 
 
 def lend_memory(total_bytes: int) -> int:
-    """The part of a machine's memory that tasks may have, in whole MiB: at least half."""
+    """Return the part of the host's memory to offer, in whole MiB. It is at least half."""
     kept = min(max(total_bytes // 10, MEMORY_KEPT_MIN), total_bytes // 2)
     return (total_bytes - kept) // MIB * MIB
 
 
 def settle_disk(path: Path, work_dir: Path) -> int:
-    """Bytes of disk to lend: nine tenths of what was free at the agent's first start.
+    """Return the disk size to offer: 90% of the space that was free at the agent's first start.
 
-    The number is kept in `path`: an agent that offered less after each restart, because its own
-    tasks write, would take back what the masters have given away.
+    The size is stored in `path`. Otherwise the tasks' own files would shrink it at every restart,
+    and the agent would withdraw resources that are already allocated.
     """
     text = _read(path).strip()
     if text.isdecimal():
@@ -62,31 +62,35 @@ def settle_disk(path: Path, work_dir: Path) -> int:
 
 
 def add_disks(resources: str, paths: Paths) -> str:
-    """Return the resources with the disks beside the first, as large as they were at first.
+    """Add the additional disks to `resources`, each with the size recorded at its first use.
 
-    Raises: ConfigError for a directory that is not there, or not a file system's own.
+    Raises: ConfigError if a directory is missing, or if a mount disk is not a mount point.
     """
     known, found = parse_resources(resources).scalars, [resources]
     for name, place in paths.disks.items():
         path = place.parent
-        if not path.is_dir() or (is_whole(name) and not path.is_mount()):
-            what = "the root of a mounted file system" if is_whole(name) else "a directory"
-            raise ConfigError(f"disks: {name}: {path} is not {what}")
+        if not path.is_dir() or (is_indivisible(name) and not path.is_mount()):
+            expected = (
+                "the root of a mounted file system" if is_indivisible(name) else "a directory"
+            )
+            raise ConfigError(f"disks: {name}: {path} is not {expected}")
         place.mkdir(0o700, exist_ok=True)
         size_bytes = settle_disk(place / "size", path) // MIB * MIB
         if name not in known:
             found.append(f"{name}:{size_bytes}B")
-        elif is_whole(name):
-            raise ConfigError(f"resources: {name} is lent as a whole; leave it out")
+        elif is_indivisible(name):
+            raise ConfigError(f"resources: {name} is always offered as a whole; remove it")
     if lacking := [each for each in known if each.startswith(DISKS) and each not in paths.disks]:
-        raise ConfigError(f"resources: {lacking[0]} is none of the disks; say where it is")
+        raise ConfigError(
+            f"resources: {lacking[0]} has no directory; set it with --disk or --mount"
+        )
     return ";".join(found)
 
 
 def find_port(path: Path, host: str) -> int:
-    """The port that `keep_port` kept when it is still free at this host, else 0.
+    """Return the port stored by `save_port` if it is still free on `host`, and otherwise 0.
 
-    Who follows a task's output while the agent restarts knows no other address.
+    A client that follows a task's output across an agent restart knows only the old address.
     """
     text = _read(path).strip()
     if not text.isdecimal() or int(text) > PORT_MAX:
@@ -102,29 +106,29 @@ def find_port(path: Path, host: str) -> int:
 
 
 def keep_port(path: Path, port: int) -> None:
-    """Remember where the agent listens; on a full disk the next start takes another port."""
+    """Store the listening port. If the disk is full, the next start picks another port."""
     with suppress(OSError):
         path.write_text(f"{port}\n")
 
 
 def find_contested_ports(ports: Ranges) -> Ranges:
-    """Return which of these ports the kernel may give to whoever asks for none by number."""
+    """Return those of `ports` that the kernel may assign as ephemeral ports."""
     return contest_ports(ports, _read(CHOSEN_PORTS), _read(SPARED_PORTS))
 
 
 def contest_ports(ports: Ranges, chosen: str, spared: str) -> Ranges:
-    """Return those that are in `chosen`, such as "32768 60999", but not in `spared`, "80,90-99"."""
+    """Return the ports that are in `ephemeral` ("32768 60999") but not in `reserved` ("80,90-99")."""
     bounds = tuple(map(int, chosen.split()))
     if len(bounds) != 2:
         return ()
-    contested = meet_ranges(ports, ((bounds[0], bounds[1]),))
+    contested = intersect_ranges(ports, ((bounds[0], bounds[1]),))
     pairs = (part.partition("-") for part in spared.strip().split(",") if part)
     kept = merge_ranges((int(first), int(last or first)) for first, _, last in pairs)
-    return remove_ranges(contested, meet_ranges(contested, kept))
+    return remove_ranges(contested, intersect_ranges(contested, kept))
 
 
 def cpu_limits_milli(root: Path, membership: str) -> list[int]:
-    """The cpu quotas that bind this process, of its cgroup and of those above it."""
+    """Return the CPU quotas of this process's cgroup and its ancestors."""
     limits = []
     for directory in _cgroups_above(root, membership, "cpu"):
         quota, _, period = _read(directory / "cpu.max").strip().partition(" ")
@@ -137,7 +141,7 @@ def cpu_limits_milli(root: Path, membership: str) -> list[int]:
 
 
 def memory_limits_bytes(root: Path, membership: str) -> list[int]:
-    """The memory limits that bind this process, of its cgroup and of those above it."""
+    """Return the memory limits of this process's cgroup and its ancestors."""
     limits = []
     for directory in _cgroups_above(root, membership, "memory"):
         for name in ("memory.max", "memory.limit_in_bytes"):
@@ -148,19 +152,19 @@ def memory_limits_bytes(root: Path, membership: str) -> list[int]:
 
 
 def read_boot_id() -> str:
-    """The identity of the machine's current boot."""
+    """Return the kernel's identifier of the current boot."""
     return BOOT_ID.read_text().strip()
 
 
 def detect_hostname() -> str:
-    """The name of this machine."""
+    """Return the system's host name."""
     return socket.gethostname() or "localhost"
 
 
 def detect_address(towards: str) -> str:
-    """The address of this machine on the way to `towards` (host:port); nothing is sent.
+    """Return the local address on the route to `towards` (host:port). No packet is sent.
 
-    Raises: OSError when there is no way.
+    Raises: OSError if there is no route.
     """
     host, _, port = towards.rpartition(":")
     family, kind, number, _, address = socket.getaddrinfo(
@@ -172,13 +176,13 @@ def detect_address(towards: str) -> str:
 
 
 def new_agent_id(hostname: str, suffix: int) -> str:
-    """The identity of an agent: where it was born and a number, fit to be a directory's name."""
+    """Build an agent id from the host name and a number. The id is a valid directory name."""
     host = re.sub(r"[^A-Za-z0-9.-]", "-", hostname)[:24].strip(".-") or "agent"
     return f"{host}-{suffix & 0xFFFFFF:06x}"
 
 
 def _cgroups_above(root: Path, membership: str, controller: str) -> list[Path]:
-    """Directories of one controller, from this process's own cgroup up to the root's."""
+    """Return one controller's directories, from this process's cgroup up to the root."""
     found = []
     for line in membership.splitlines():
         number, _, rest = line.partition(":")

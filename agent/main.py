@@ -49,7 +49,7 @@ from protocol.support import flags
 from protocol.support.fd_limit import raise_descriptor_limit
 from protocol.support.settings import ConfigError
 from rlog.local_log import LocalLog, LocalLogConfig
-from rlog.storage.writer import BRIEF_S, Pen
+from rlog.storage.writer import INLINE_WRITE_S_MAX, LogWriter
 
 log = structlog.get_logger()
 # An empty flag leaves the setting to the config file, so the help shows the defaults from here.
@@ -318,7 +318,7 @@ def assemble(config: AgentConfig, probe: AgentMetrics) -> Agent:
     else:
         backend = "process" if config.backend == "process" else "native"
         containerizer = NativeContainerizer(str(paths.work_dir), time.time_ns, backend)
-    checkpoint = LocalLog(LocalLogConfig(str(paths.log)), probe, Pen(BRIEF_S))
+    checkpoint = LocalLog(LocalLogConfig(str(paths.log)), probe, LogWriter(INLINE_WRITE_S_MAX))
     rng = random.Random()
     return Agent(config, containerizer, checkpoint, time.time_ns, rng, probe=probe)
 

@@ -1,54 +1,54 @@
-"""What an agent reports of itself; observability listens, silence is the default."""
+"""Metrics hooks that the agent calls. `observability` implements them; the default is a no-op."""
 
 from collections.abc import Sequence
 from typing import Protocol
 
 from protocol.messages.agent import FrameworkUsage
-from rlog.metrics_hooks import LoopProbe, SilentLoopProbe
+from rlog.metrics_hooks import LoopHooks, NullLoopHooks
 
 
-class AgentProbe(LoopProbe, Protocol):
-    """Hears what an agent and the loop over its checkpoint do."""
+class AgentProbe(LoopHooks, Protocol):
+    """Receives measurements from the agent and its checkpoint loop."""
 
     def container_started(self, elapsed_s: float) -> None:
-        """A container runs, so long after its launch was accepted; fetching included."""
+        """Record the time from accepting a launch to its container's start, including fetching."""
 
     def launch_failed(self, step: str) -> None:
-        """No container, for `fetch`, `user`, `sandbox`, `refused`, `launcher` or the `agent`."""
+        """Count a failure at `fetch`, `user`, `sandbox`, `refused`, `launcher` or `agent`."""
 
     def fetched(self, uris: int, elapsed_s: float) -> None:
-        """The URIs of one task were brought in."""
+        """Record that the URIs of one task were fetched."""
 
     def task_ended(self, state: str, reason: str) -> None:
-        """A task has its last status, such as `FAILED` and `MEMORY_LIMIT`."""
+        """Count a terminal status, such as `FAILED` with reason `MEMORY_LIMIT`."""
 
     def check_lost(self) -> None:
-        """A task could not be asked by a check, for want of something that is not the task's."""
+        """Count a check that could not run for a reason outside the task."""
 
     def tasks(self, live: int, unacknowledged: int) -> None:
-        """So many tasks have not ended; so many have statuses that no master has acknowledged."""
+        """Report the numbers of live tasks and of tasks with unacknowledged status updates."""
 
     def statuses_sent(self, count: int) -> None:
-        """So many statuses went to the master, repetitions included."""
+        """Count status updates sent to the master, including retries."""
 
     def registered(self, epoch: int) -> None:
-        """A master of this epoch knows the agent; 0: the leading master is lost."""
+        """Report the epoch of the master that registered the agent, or 0 after a disconnect."""
 
     def usage(self, frameworks: Sequence[FrameworkUsage]) -> None:
-        """What the running containers of each framework use now."""
+        """Report the current usage of each framework's running containers."""
 
     def sandboxes_removed(self, count: int) -> None:
-        """So many sandboxes of ended tasks were removed."""
+        """Count garbage-collected sandboxes."""
 
     def borrowers_held(self, share_milli: int) -> None:
-        """Revocable tasks may use so many thousandths of their cpus."""
+        """Report the share of their CPUs, in thousandths, that revocable tasks may use."""
 
     def borrower_ended(self) -> None:
-        """A revocable task was ended because others suffered."""
+        """Count a revocable task that was evicted because it interfered with other tasks."""
 
 
-class SilentProbe(SilentLoopProbe):
-    """Hears nothing."""
+class SilentProbe(NullLoopHooks):
+    """Hooks that discard all measurements."""
 
     def container_started(self, elapsed_s: float) -> None:
         return

@@ -1,18 +1,18 @@
-"""Paths: the agent's tree on disk, and how to open what tasks own without leaving it.
+"""The layout of the agent's work directory, and symlink-safe access to files that tasks own.
 
 <work_dir>/
-  lock                              held while an agent runs; its pid
+  lock                              locked while an agent runs; contains its pid
   log/                              the checkpoint
-  disk                              bytes lent when none were configured
-  port                              where the agent listened, to listen there again
-  cache/                            what was fetched for tasks, for the next one
-  images/                           root file systems that tasks brought along, in layers
-  roots/<launch>/                   what a container in an image writes outside its sandbox
-  executors.key                     of which the tokens of executors are made
-  volumes/<volume>.<number>/        what outlives tasks; on other disks in quorate/ there
-  groups/<launch>/                  what the tasks of a group share while one of them lives
-  containers/<launch>/              what the containerizer keeps of a container
-  network/<launch>/                 what a container has of the network, if one of its own
+  disk                              detected disk size in bytes, if none was configured
+  port                              the last listening port, reused after a restart
+  cache/                            the fetcher cache
+  images/                           the image store
+  roots/<launch>/                   writable layer of a container that uses an image
+  executors.key                     key from which executor tokens are derived
+  volumes/<volume>.<number>/        persistent volumes; other disks have them in quorate/
+  groups/<launch>/                  directory shared by a task group until its last task ends
+  containers/<launch>/              the containerizer's runtime directory
+  network/<launch>/                 network state of a container with its own network
   sandboxes/<framework>/<task>.<launch>/   working directory of a task, with stdout and stderr
 """
 
@@ -25,12 +25,12 @@ from pathlib import Path
 from protocol.model.ids import check_id
 
 NO_DISKS: Mapping[str, str] = {}
-DEPTH_MAX = 64  # components of a path inside a sandbox
+DEPTH_MAX = 64  # Maximum number of components in a path inside a sandbox.
 
 
 @dataclass(frozen=True, slots=True)
 class Sandbox:
-    """A sandbox that exists, of a launch that may have ended long ago."""
+    """A sandbox on disk. Its launch may have ended long ago."""
 
     framework_id: str
     task_id: str
@@ -39,10 +39,10 @@ class Sandbox:
 
 
 class Paths:
-    """Where everything of one agent is."""
+    """The paths in one agent's work directory."""
 
     def __init__(self, work_dir: str, disks: Mapping[str, str] = NO_DISKS) -> None:
-        """`disks`: directories of other disks for volumes, by the names of the resources."""
+        """`disks` maps resource names to the directories of the additional disks."""
         self.disks = {name: Path(path, "quorate") for name, path in disks.items()}
         self.work_dir = Path(work_dir).absolute()
         self.lock = self.work_dir / "lock"
@@ -60,24 +60,24 @@ class Paths:
         self.groups = self.work_dir / "groups"
 
     def container(self, launch: int) -> Path:
-        """The containerizer's directory of a launch."""
+        """Return the containerizer's runtime directory for a launch."""
         assert launch > 0
         return self.containers / str(launch)
 
     def group(self, first: int) -> Path:
-        """The directory of a group, named after its first launch."""
+        """Return the shared directory of a task group, which is named after its first launch."""
         assert first > 0
         return self.groups / str(first)
 
     def root(self, launch: int) -> Path:
-        """What a container in an image writes outside its sandbox."""
+        """Return the directory for the writable layer of a container that uses an image."""
         assert launch > 0
         return self.roots / str(launch)
 
     def volume(self, name: str, number: int, disk: str = "") -> Path:
-        """The directory of a volume on a disk.
+        """Return the directory of a persistent volume.
 
-        Raises: FileNotFoundError when the agent has no such disk any more, or it is not mounted.
+        Raises: FileNotFoundError if the disk is no longer configured or is not mounted.
         """
         assert check_id(name) is None
         assert number > 0
@@ -85,18 +85,18 @@ class Paths:
             return self.volumes / f"{name}.{number}"
         place = self.disks.get(disk)
         if place is None or not place.is_dir():
-            raise FileNotFoundError(errno.ENOENT, "the disk is not there", disk)
+            raise FileNotFoundError(errno.ENOENT, "the disk is not available", disk)
         return place / f"{name}.{number}"
 
     def sandbox(self, framework_id: str, task_id: str, launch: int) -> Path:
-        """The working directory of a launch."""
+        """Return the sandbox directory of a launch."""
         assert check_id(framework_id) is None
         assert check_id(task_id) is None
         assert launch > 0
         return self.sandboxes / framework_id / f"{task_id}.{launch}"
 
     def newest_sandbox(self, framework_id: str, task_id: str) -> Sandbox | None:
-        """The sandbox of a task's newest launch, None when there is none (any more)."""
+        """Return the sandbox of a task's latest launch, or None if no sandbox exists."""
         if check_id(framework_id) is not None or check_id(task_id) is not None:
             return None
         found = [
@@ -105,7 +105,7 @@ class Paths:
         return max(found, key=lambda sandbox: sandbox.launch, default=None)
 
     def all_sandboxes(self) -> list[Sandbox]:
-        """Every sandbox that exists."""
+        """Return all sandboxes on disk."""
         try:
             frameworks = sorted(os.listdir(self.sandboxes))
         except FileNotFoundError:
@@ -127,9 +127,9 @@ class Paths:
 
 
 def split_inside(name: str) -> tuple[str, ...]:
-    """The components of a path that stays inside the directory it starts from.
+    """Split a relative path into components, and check that it stays inside its base directory.
 
-    Raises: ValueError with the reason when it would not.
+    Raises: ValueError if the path is invalid, is absolute or contains "..".
     """
     if not name or "\0" in name:
         raise ValueError(f"{name!r} is not a file name")
@@ -144,10 +144,11 @@ def split_inside(name: str) -> tuple[str, ...]:
 
 
 def open_parent(root: int, parts: tuple[str, ...], *, is_making: bool = False) -> int:
-    """A descriptor of the directory that holds the last component; no link is followed.
+    """Open the parent directory of the last component without following symlinks.
 
-    With `is_making` missing directories are made. The caller closes it.
-    Raises: OSError, also when a component is a symbolic link.
+    `is_making` creates missing directories. The caller closes the returned file descriptor.
+
+    Raises: OSError, including when a component is a symlink.
     """
     directory = os.dup(root)
     try:
@@ -164,7 +165,7 @@ def open_parent(root: int, parts: tuple[str, ...], *, is_making: bool = False) -
 
 
 def open_inside(root: int, parts: tuple[str, ...], flags: int, mode: int = 0o600) -> int:
-    """A descriptor of a file below `root`; no component may be a link, a pipe never blocks.
+    """Open a file below `root` without following symlinks or blocking on a FIFO.
 
     Raises: OSError.
     """

@@ -1,1 +1,1 @@
-"""Control groups: one subtree of ours per mounted hierarchy."""
+"""Cgroup v1 and v2 support. Each agent manages its own subtree in every mounted hierarchy."""

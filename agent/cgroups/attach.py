@@ -1,4 +1,4 @@
-"""Entering a group of version 2, and leaving it so that nothing remains of it."""
+"""Moves the calling process into a cgroup v2 directory, and out of it again with cleanup."""
 
 import errno
 import os
@@ -9,20 +9,21 @@ LEAVE_TRIES_MAX, LEAVE_PAUSE_S = 20, 0.05
 
 
 def join_group(directory: str) -> str:
-    """Enter a group, as all that is forked from now on does; return why that cannot be.
+    """Move this process, and so its future children, into a cgroup. Return an error or "".
 
-    An empty name is no group, and no trouble either.
+    An empty `directory` does nothing.
     """
     fault = ""
     for _ in range(JOIN_TRIES_MAX if directory else 0):
-        mask = os.umask(0o022)  # whoever has no rights here may still look
+        mask = os.umask(0o022)  # Unprivileged users may read the cgroup.
         try:
             os.makedirs(directory, 0o755, exist_ok=True)
             _write_own_pid(directory)
         except OSError as error:
             fault = error.strerror or str(error)
             if error.errno not in (errno.ENOENT, errno.ENODEV):
-                return fault  # else another agent has just taken it for a leftover
+                # ENOENT and ENODEV are retried: another agent removed the cgroup as an orphan.
+                return fault
         else:
             return ""
         finally:
@@ -31,11 +32,11 @@ def join_group(directory: str) -> str:
 
 
 def leave_group(directory: str) -> None:
-    """Remove a group in which we are the last, and the one above if nobody needs that."""
+    """Leave a cgroup as its last member, and remove it and its parent if that is empty."""
     if not directory:
         return
     ours = os.path.dirname(directory)
-    for _ in range(LEAVE_TRIES_MAX):  # who was with us may still be on the way out
+    for _ in range(LEAVE_TRIES_MAX):  # Other members may still be exiting.
         try:
             _write_own_pid(os.path.dirname(ours))
             os.rmdir(directory)

@@ -1,7 +1,7 @@
-"""BPF programs of control groups: the kernel asks them what the processes of a group may do.
+"""Loads BPF programs and attaches them to cgroups with bpf(2).
 
-A program belongs to its group and goes with it. Only groups of version 2 have programs; what is
-said of a group holds for those below it that have none of their own.
+A program is freed with its cgroup. Only cgroup v2 supports programs. A program also applies to
+descendant cgroups that have none of their own.
 """
 
 import ctypes
@@ -14,13 +14,13 @@ PROG_LOAD, PROG_ATTACH = 5, 8
 ALLOW_OVERRIDE = 1
 LICENSE = b"Apache-2.0"
 ATTRIBUTES_BYTES = 128
-INSTRUCTION = struct.Struct("=BBhi")  # code, registers, offset of a jump, value
+INSTRUCTION = struct.Struct("=BBhi")  # struct bpf_insn: opcode, registers, jump offset, immediate
 
 _libc = ctypes.CDLL(None, use_errno=True)
 
 
 def attach_program(directory: str, code: bytes, kind: int, hooks: Sequence[int]) -> None:
-    """Have the kernel ask a program at each hook; it takes the place of the one before.
+    """Attach a program to each of the cgroup's `hooks`, replacing the previous program.
 
     Raises: OSError.
     """
@@ -57,7 +57,7 @@ def _load(code: bytes, kind: int, hook: int) -> int:
 def _call(command: int, attributes: bytes) -> int:
     number = SYS_BPF.get(os.uname().machine)
     if number is None:
-        raise OSError(f"the number of bpf(2) is not known for {os.uname().machine}")
+        raise OSError(f"the bpf(2) system call number is unknown for {os.uname().machine}")
     buffer = ctypes.create_string_buffer(attributes, ATTRIBUTES_BYTES)
     result = int(_libc.syscall(number, command, buffer, ATTRIBUTES_BYTES))
     if result < 0:

@@ -1,8 +1,8 @@
-"""Ports of the machine that processes of a group may listen on: a few BPF instructions per group.
+"""Restricts the host ports that a cgroup's processes may bind, with a small BPF program.
 
-The kernel asks them at each bind(2), so nobody is a moment too late. Who binds no port, or port 0,
-gets one from the kernel, out of those that nobody is promised (net.ipv4.ip_local_port_range).
-Who is in another network than the machine's may bind any there.
+The kernel runs the program on every bind(2), so enforcement has no delay. A socket that is unbound
+or binds port 0 gets an ephemeral port (net.ipv4.ip_local_port_range), which is not allocated to any
+task. Processes in another network namespace may bind any port there.
 """
 
 import os
@@ -14,7 +14,7 @@ from agent.cgroups.bpf import INSTRUCTION, attach_program
 
 SOCKET_ADDRESS = 18  # BPF_PROG_TYPE_CGROUP_SOCK_ADDR
 BIND_IPV4, BIND_IPV6 = 8, 9
-# Instructions: code, registers, offset of a jump, value.
+# BPF opcodes.
 LOAD_WORD, LOAD_VALUE, TO_BIG_ENDIAN, SET, COPY = 0x61, 0x18, 0xDC, 0xB7, 0xBF
 CALL, EXIT = 0x85, 0x95
 JUMP_IF_NOT, JUMP_IF_LESS, JUMP_IF_GREATER, JUMP_IF_OTHER = 0x55, 0xA5, 0x25, 0x5D
@@ -23,11 +23,11 @@ PORT_OFFSET = 24  # in struct bpf_sock_addr
 GET_NETWORK = 122  # bpf_get_netns_cookie
 SO_NETNS_COOKIE = 71
 
-Ranges = Sequence[Sequence[int]]  # pairs, both ends belong to them
+Ranges = Sequence[Sequence[int]]  # Inclusive (first, last) pairs.
 
 
 def allow_ports(directory: str, ports: Ranges) -> None:
-    """Let the processes of a group, made if it is missing, bind these ports alone.
+    """Allow a cgroup to bind only `ports`. The cgroup is created if it is missing.
 
     Raises: OSError.
     """
@@ -36,9 +36,9 @@ def allow_ports(directory: str, ports: Ranges) -> None:
 
 
 def assemble(ports: Ranges, home: int) -> bytes:
-    """Return a program that returns 1 for port 0 and these, 0 for others: then bind fails.
+    """Return a program that returns 1 (allow) for port 0 and `ports`, and 0 (deny) otherwise.
 
-    `home`: the cookie of the machine's network; in others it returns 1 always.
+    `home` is the cookie of the host's network namespace. Other namespaces are not restricted.
     """
     allowed = [(SET, RESULT, 0, 1), (EXIT, 0, 0, 0)]
     code = [
@@ -63,7 +63,10 @@ def _signed(value: int) -> int:
 
 
 def _find_home() -> int:
-    """Return the cookie of the network that we are in. Raises OSError before Linux 5.14."""
+    """Return the cookie of this process's network namespace.
+
+    Raises: OSError before Linux 5.14.
+    """
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
         cookie = probe.getsockopt(socket.SOL_SOCKET, SO_NETNS_COOKIE, 8)
     return int.from_bytes(cookie, sys.byteorder)

@@ -1,11 +1,11 @@
-"""The controllers of version 1: what each writes for a container, and reads."""
+"""The cgroup v1 controllers: the limits that each one writes and the counters that it reads."""
 
 import errno
 
 from agent.cgroups.files import Files, parse_keyed, parse_number
 from agent.cgroups.hierarchy import Controller, Limits, describe_excess, find_weights
 
-USUAL_DEVICES = (  # null, zero, full, random, urandom, tty, ptmx, and terminals of its own
+USUAL_DEVICES = (  # null, zero, full, random, urandom, tty, ptmx and pseudo-terminals
     *("c 1:3", "c 1:5", "c 1:7", "c 1:8", "c 1:9", "c 5:0", "c 5:2", "c 136:*"),
 )
 SHARES_MIN, SHARES_MAX = 2, 262_144
@@ -13,7 +13,7 @@ SHARES_PER_CPU = 1024
 
 
 class Cpu:
-    """A lower bound by shares and an upper bound by quota."""
+    """Guarantees CPU time through shares and caps it through the CFS quota."""
 
     name = "cpu"
 
@@ -25,7 +25,7 @@ class Cpu:
         except OSError as error:
             if (
                 error.errno != errno.EINVAL
-            ):  # EINVAL: the group above has a smaller quota, which binds
+            ):  # EINVAL means that the parent cgroup has a smaller quota, which then applies.
                 raise
 
     def count(self, files: Files, directory: str) -> dict[str, int]:
@@ -38,32 +38,33 @@ class Cpu:
 
 
 class CpuAccount:
-    """CPU time used."""
+    """Accounts for CPU time."""
 
     name = "cpuacct"
 
     def limit(self, files: Files, directory: str, limits: Limits) -> None:
-        """Accounting limits nothing."""
+        """Do nothing. This controller has no limits."""
 
     def count(self, files: Files, directory: str) -> dict[str, int]:
         return {"cpu_ns": parse_number(files.read(f"{directory}/cpuacct.usage"))}
 
 
 class Memory:
-    """A hard limit, with swap held to the same where the kernel accounts it."""
+    """A hard memory limit. It includes swap if the kernel accounts for swap."""
 
     name = "memory"
 
     def limit(self, files: Files, directory: str, limits: Limits) -> None:
         value = str(limits.enforced_memory_bytes)
         files.write(f"{directory}/memory.limit_in_bytes", value)
-        swap = f"{directory}/memory.memsw.limit_in_bytes"  # after the memory: never below it
+        # Written second, because it must not be below the memory limit.
+        swap = f"{directory}/memory.memsw.limit_in_bytes"
         if files.exists(swap):
             files.write(swap, value)
         self._keep(files, directory, limits)
 
     def _keep(self, files: Files, directory: str, limits: Limits) -> None:
-        """Have what exceeds the soft limit reclaimed first when the machine is short."""
+        """Set the soft limit. Under memory pressure, usage above it is reclaimed first."""
         kept = limits.kept_memory_bytes
         if kept or limits.is_revocable:
             files.write(f"{directory}/memory.soft_limit_in_bytes", str(kept))
@@ -78,9 +79,11 @@ class Memory:
         }
 
     def resize(self, files: Files, directory: str, limits: Limits) -> str:
-        """Change the limit of a group in use; the kernel refuses what it cannot reclaim.
+        """Change the limit of a populated cgroup. The kernel refuses if it cannot reclaim enough.
 
-        Returns why it cannot be; empty when it is done. Raises OSError for anything else.
+        Return the reason for a refusal, or "" on success.
+
+        Raises: OSError for any other failure.
         """
         value = limits.enforced_memory_bytes
         memory = f"{directory}/memory.limit_in_bytes"
@@ -88,7 +91,7 @@ class Memory:
         before = parse_number(files.read(memory))
         paths = [memory, swap] if files.exists(swap) else [memory]
         if value > before:
-            paths.reverse()  # swap is never below the memory
+            paths.reverse()  # The memsw limit must never be below the memory limit.
         for number, path in enumerate(paths):
             try:
                 files.write(path, str(value))
@@ -104,7 +107,7 @@ class Memory:
 
 
 class Pids:
-    """How many processes and threads there may be."""
+    """Limits the number of processes and threads."""
 
     name = "pids"
 
@@ -116,12 +119,12 @@ class Pids:
 
 
 class Freezer:
-    """Stops a container as a whole, so that nobody forks while it is killed."""
+    """Freezes a container so that its processes cannot fork while they are killed."""
 
     name = "freezer"
 
     def limit(self, files: Files, directory: str, limits: Limits) -> None:
-        """Freezing limits nothing."""
+        """Do nothing. This controller has no limits."""
 
     def count(self, files: Files, directory: str) -> dict[str, int]:
         return {}
@@ -130,30 +133,32 @@ class Freezer:
     def write_state(files: Files, directory: str, state: str) -> None:
         try:
             files.write(f"{directory}/freezer.state", state)
-        except OSError:  # killing works without, only less surely at once
+        except OSError:  # Killing works without freezing, but may take more rounds.
             return
 
 
 class Devices:
-    """Devices that may be opened, whoever made a node of them.
+    """Restricts the devices that can be opened, regardless of which device nodes exist.
 
-    What the group above denies its members cannot be given: who has others is in no group here.
+    A cgroup cannot allow a device that its parent denies, so a container with additional devices
+    gets no cgroup in this hierarchy.
     """
 
     name = "devices"
 
     def limit(self, files: Files, directory: str, limits: Limits) -> None:
-        """Each group has what the one above has, see `restrict`."""
+        """Do nothing. Each cgroup inherits the allowlist that `restrict` set on its parent."""
 
     @staticmethod
     def restrict(files: Files, directory: str) -> None:
-        """Deny a group, and those made in it, all but the usual devices, if none is in it yet."""
-        if not files.read(f"{directory}/devices.list").startswith("a"):  # it is done
+        """Limit a cgroup and its future children to the default devices, unless it has children."""
+        if not files.read(f"{directory}/devices.list").startswith("a"):  # Already restricted.
             return
         try:
             files.write(f"{directory}/devices.deny", "a")
         except OSError as error:
-            if error.errno == errno.EINVAL:  # a second wall: other nodes are out of reach anyway
+            # This is only defense in depth: containers cannot reach other device nodes.
+            if error.errno == errno.EINVAL:
                 return
             raise
         for device in USUAL_DEVICES:
@@ -161,7 +166,10 @@ class Devices:
 
     @staticmethod
     def release(files: Files, directory: str) -> None:
-        """Allow all devices again, where others say which its members have. Raises: OSError."""
+        """Allow all devices again, for a backend that sets its own allowlists.
+
+        Raises: OSError.
+        """
         if files.read(f"{directory}/devices.list").startswith("a"):
             return
         try:
@@ -169,9 +177,7 @@ class Devices:
         except OSError as error:
             if error.errno != errno.EINVAL:
                 raise
-            text = (
-                "tasks of another backend run on, held to the usual devices; drain the agent first"
-            )
+            text = "another backend's tasks still use the device allowlist; drain the agent first"
             raise OSError(errno.EBUSY, text) from None
 
     def count(self, files: Files, directory: str) -> dict[str, int]:
@@ -179,7 +185,7 @@ class Devices:
 
 
 class Disk:
-    """Its part of a disk that others use too, and the most that it reads and writes there."""
+    """Sets a container's I/O weight and its read and write bandwidth limits."""
 
     name = "blkio"
 
@@ -198,7 +204,7 @@ class Disk:
 
 
 class Cpuset:
-    """The cpus that it runs on. Only who is pinned has a group here."""
+    """Pins a container to CPUs. Only pinned containers have a cgroup in this hierarchy."""
 
     name = "cpuset"
 
@@ -212,7 +218,7 @@ class Cpuset:
 
     @staticmethod
     def inherit(files: Files, directory: str) -> None:
-        """Take over what the group above has: a new one has nothing, and nobody can enter it."""
+        """Copy the parent's CPUs and memory nodes. A new cpuset is empty and cannot be joined."""
         for name in ("cpuset.cpus", "cpuset.mems"):
             if not files.read(f"{directory}/{name}").strip():
                 above = files.read(f"{directory.rpartition('/')[0]}/{name}").strip()
@@ -220,7 +226,7 @@ class Cpuset:
 
 
 class HugePages:
-    """Memory in huge pages, which only those get who have it set aside."""
+    """Limits huge page memory to the container's allocation, which is 0 by default."""
 
     name = "hugetlb"
 

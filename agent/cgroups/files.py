@@ -1,4 +1,4 @@
-"""The control files of a cgroup tree: reading, writing, making, removing."""
+"""File system operations on cgroup directories and their control files."""
 
 import os
 
@@ -6,13 +6,13 @@ READ_BYTES = 65_536
 
 
 class Kept:
-    """A control file that stays open, to be read again and again."""
+    """A control file that is kept open for repeated reads."""
 
     def __init__(self, handle: int) -> None:
         self._handle = handle
 
     def read(self) -> bytes:
-        """Return what it says now, nothing when its group is gone."""
+        """Return the current content, or b"" if the cgroup was removed."""
         try:
             return os.pread(self._handle, READ_BYTES, 0)
         except OSError:
@@ -23,17 +23,17 @@ class Kept:
 
 
 class Files:
-    """Access to a mounted cgroup tree; the seam where tests put a tree of their own."""
+    """Access to a mounted cgroup file system. Tests replace it with a fake."""
 
     def make(self, directory: str) -> None:
-        """Make a group; one that is there already stays."""
+        """Create a cgroup unless it exists."""
         try:
             os.mkdir(directory, 0o755)
         except FileExistsError:
             return
 
     def remove(self, directory: str) -> bool:
-        """Remove an empty group; False while somebody is still in it."""
+        """Remove a cgroup. Return False if it is still populated."""
         try:
             os.rmdir(directory)
         except FileNotFoundError:
@@ -43,7 +43,7 @@ class Files:
         return True
 
     def write(self, path: str, value: str) -> None:
-        """Write one whole value at once: the kernel judges each write(2) for itself."""
+        """Write a value with a single write(2), because the kernel parses each write separately."""
         handle = os.open(path, os.O_WRONLY | os.O_CLOEXEC)
         try:
             os.write(handle, value.encode())
@@ -51,20 +51,20 @@ class Files:
             os.close(handle)
 
     def read(self, path: str) -> str:
-        """Return the content, empty when there is no such file."""
+        """Return the content of a file, or "" if it does not exist."""
         try:
             handle = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
         except FileNotFoundError:
             return ""
         try:
             return self._read_all(handle)
-        except OSError:  # ENODEV: the group went away while we read it
+        except OSError:  # ENODEV: the cgroup was removed during the read.
             return ""
         finally:
             os.close(handle)
 
     def keep(self, path: str) -> Kept | None:
-        """Open a file for good; None when there is none."""
+        """Open a file for repeated reads. Return None if it does not exist."""
         try:
             return Kept(os.open(path, os.O_RDONLY | os.O_CLOEXEC))
         except FileNotFoundError:
@@ -74,20 +74,20 @@ class Files:
         return os.path.exists(path)
 
     def allow_devices(self, directory: str, others: tuple[tuple[int, int, int], ...]) -> None:
-        """Let the processes of a group of version 2 open the usual devices and these."""
-        from agent.cgroups.bpf_devices import allow_devices  # few need what it takes
+        """Allow a v2 cgroup to open only the default devices and `others`."""
+        from agent.cgroups.bpf_devices import allow_devices  # Imported late: rarely needed.
 
         allow_devices(directory, others)
 
     def names(self, directory: str) -> list[str]:
-        """Return the names of the control files of a group."""
+        """Return the names of a cgroup's control files."""
         try:
             return os.listdir(directory)
         except FileNotFoundError:
             return []
 
     def children(self, directory: str) -> list[str]:
-        """Return the names of the groups below, sorted."""
+        """Return the sorted names of the child cgroups."""
         try:
             with os.scandir(directory) as entries:
                 return sorted(entry.name for entry in entries if entry.is_dir())
@@ -103,12 +103,12 @@ class Files:
 
 
 def parse_keyed(text: str) -> dict[str, int]:
-    """Read lines of `name number`, leaving out what is not one."""
+    """Parse lines of the form `name number`, and skip all other lines."""
     pairs = (line.split() for line in text.splitlines())
     return {pair[0]: int(pair[1]) for pair in pairs if len(pair) == 2 and pair[1].isdigit()}
 
 
 def parse_number(text: str) -> int:
-    """Read one number; 0 when there is none, as for `max`."""
+    """Parse a number. Anything else, such as `max`, yields 0."""
     text = text.strip()
     return int(text) if text.isdigit() else 0

@@ -1,4 +1,4 @@
-"""What a tree of control groups does for a container, whatever version the kernel speaks."""
+"""The interface that cgroup v1 and v2 both implement, and its limit and counter types."""
 
 from __future__ import annotations
 
@@ -10,48 +10,50 @@ if TYPE_CHECKING:
     from agent.cgroups.stats import Meter
 
 PERIOD_US = 100_000
-QUOTA_US_MIN = 1_000  # the kernel refuses smaller quotas
-DISK_WEIGHTS = ("io.weight", "io.bfq.weight", "blkio.bfq.weight", "blkio.weight")  # by scheduler
+QUOTA_US_MIN = 1_000  # The kernel rejects smaller quotas.
+# One file for each I/O scheduler.
+DISK_WEIGHTS = ("io.weight", "io.bfq.weight", "blkio.bfq.weight", "blkio.weight")
 MIB = 1 << 20
-MEMORY_BYTES_MIN = 32 * MIB  # below this the loader of a plain program is killed before main
+MEMORY_BYTES_MIN = 32 * MIB  # With less, even a simple program is OOM-killed before main.
 
 
 class Wishes(NamedTuple):
-    """What few containers are limited in, or given; empty or 0: as everybody."""
+    """Optional limits and grants of a container. An empty or zero field means the default."""
 
-    cpus: str = ""  # that it runs on, such as 0,2-3
-    io_weight: int = 0  # 1 to 1000; 100 is usual
-    read_bytes_max: int = 0  # a second, of the disk
+    cpus: str = ""  # CPUs to pin to, such as "0,2-3".
+    io_weight: int = 0  # 1 to 1000. The kernel's default is 100.
+    read_bytes_max: int = 0  # Disk bandwidth in bytes per second.
     write_bytes_max: int = 0
-    disk: str = ""  # as 254:0
-    devices: tuple[tuple[int, int, int], ...] = ()  # beside the usual, as in `cgroups.devices`
-    huge_bytes: int = 0  # of memory in huge pages, which others do not get
+    disk: str = ""  # The disk's major:minor, such as "254:0".
+    devices: tuple[tuple[int, int, int], ...] = ()  # Additional devices: type, major, minor.
+    huge_bytes: int = 0  # Huge page memory.
 
 
 def find_weights(files: Files, directory: str) -> list[str]:
-    """Return the files that say a group's part of its disks, one for each scheduler of disks."""
+    """Return the I/O weight files that exist in a cgroup, one for each I/O scheduler."""
     paths = (f"{directory}/{name}" for name in DISK_WEIGHTS)
     return [path for path in paths if files.exists(path)]
 
 
 def explain_disk(files: Files, directory: str, wishes: Wishes) -> str:
-    """Return why what is wished of the disk cannot be had; empty when it can.
+    """Return the reason why the requested I/O limits are unsupported, or "" if they work.
 
-    `directory`: a group that knows of disks; empty: there is none.
+    `directory` is a cgroup with the I/O controller, or "" if there is none.
     """
     if not (wishes.io_weight or wishes.read_bytes_max or wishes.write_bytes_max):
         return ""
     if not directory:
-        return "tasks have neither weight nor greatest speed on disks: no io cgroup is mounted"
+        return "I/O weights and bandwidth limits are unavailable: no io cgroup is mounted"
     if wishes.io_weight and not find_weights(files, directory):
-        return "tasks have no weight on disks (--io-weight): the kernel has neither BFQ nor io.cost"
+        return "I/O weights (--io-weight) are unavailable: the kernel has neither BFQ nor io.cost"
     return ""
 
 
 class Limits(NamedTuple):
-    """What is set aside for a container, and the most that it may use.
+    """A container's allocation and its limits.
 
-    0 pids: no limit; 0 of another limit: no more than is set aside.
+    A `pids_max` of 0 means no limit. A CPU or memory limit of 0 means that the allocation is the
+    limit.
     """
 
     cpus_milli: int
@@ -59,17 +61,17 @@ class Limits(NamedTuple):
     pids_max: int
     cpus_limit_milli: int = 0
     memory_limit_bytes: int = 0
-    is_revocable: bool = False  # others go first, whatever it asked for
+    is_revocable: bool = False  # Gets the lowest CPU weight and no memory protection.
     wishes: Wishes = Wishes()
 
     @property
     def weight_milli(self) -> int:
-        """Its part of cpu time while there is too little; 0: as little as can be."""
+        """The CPU weight under contention, in millicores. 0 means the minimum weight."""
         return 0 if self.is_revocable else self.cpus_milli
 
     @property
     def quota_us(self) -> int:
-        """CPU time per period of 100 ms."""
+        """The CPU time allowed in each 100 ms period."""
         cpus_milli = max(self.cpus_milli, self.cpus_limit_milli)
         return max(cpus_milli * PERIOD_US // 1000, QUOTA_US_MIN)
 
@@ -79,20 +81,20 @@ class Limits(NamedTuple):
 
     @property
     def kept_memory_bytes(self) -> int:
-        """What the kernel leaves it when the machine is short; 0: nothing in particular."""
+        """The memory that is protected from reclaim under pressure, or 0 for none."""
         if self.is_revocable or not self.memory_limit_bytes:
             return 0
         return max(self.memory_bytes, MEMORY_BYTES_MIN)
 
 
 def describe_excess(used_bytes: int, limit_bytes: int) -> str:
-    """Return why a container cannot have so little memory."""
+    """Return the error message for a memory limit below the current usage."""
     used, limit = (f"{-(-each // MIB)} MiB" for each in (used_bytes, limit_bytes))
-    return f"it uses {used} of memory, more than {limit}"
+    return f"the task uses {used} of memory, more than {limit}"
 
 
 class Counters(NamedTuple):
-    """What a container has used and uses; 0 where the kernel does not say."""
+    """A container's usage counters. A counter that the kernel does not provide is 0."""
 
     cpu_ns: int = 0
     throttled_ns: int = 0
@@ -105,93 +107,103 @@ class Counters(NamedTuple):
 
 
 class Controller(Protocol):
-    """One kind of resource in one group directory."""
+    """One cgroup v1 controller."""
 
     name: str
 
     def limit(self, files: Files, directory: str, limits: Limits) -> None:
-        """Write the limits that are this controller's. Raises OSError where one cannot hold."""
+        """Write this controller's limits.
+
+        Raises: OSError if a limit cannot be set.
+        """
 
     def count(self, files: Files, directory: str) -> dict[str, int]:
-        """Return the fields of Counters that are this controller's."""
+        """Return the fields of `Counters` that this controller provides."""
 
 
 class Hierarchy(Protocol):
-    """The groups of all containers of one agent."""
+    """The cgroups of all containers of one agent."""
 
-    name: str  # such as "cgroups-v1:cpu,memory,pids"
-    home: str  # directory of all groups, or one of them where there are several
-    port_groups: str  # directory of groups that say which ports are bound; empty: any are
+    name: str  # Such as "cgroups-v1:cpu,memory,pids".
+    home: str  # The parent of the containers' cgroups. With v1 it is one of several parents.
+    port_groups: str  # The parent of the cgroups that restrict ports, or "" if unsupported.
 
     def describe(self) -> dict[str, object]:
-        """Return what `restore_hierarchy` makes the same hierarchy of, in another process."""
+        """Return the data from which `restore_hierarchy` rebuilds this in another process."""
 
     def prepare(self, *, holds_devices: bool = True) -> None:
-        """Make the groups above the containers, which have the usual devices, or any.
+        """Create the parent cgroups. `holds_devices` restricts them to the default devices.
 
-        Raises OSError when that is not allowed here.
+        Raises: OSError if the agent lacks permission.
         """
 
     def explain_disk(self, wishes: Wishes) -> str:
-        """Return why what is wished of the disk cannot be had; empty when it can."""
+        """Return the reason why the requested I/O limits are unsupported, or "" if they work."""
 
     def protects_memory(self) -> bool:
         """Return whether the kernel reclaims memory above a task's request before other memory."""
 
     def create(self, container: str, limits: Limits) -> None:
-        """Make the container's groups, with what is to hold before anybody enters.
+        """Create the container's cgroups, with the settings that must precede any process.
 
-        Raises OSError.
+        Raises: OSError.
         """
 
     def limit(self, container: str, limits: Limits) -> None:
-        """Write all other limits, perhaps with a process inside. Raises OSError."""
+        """Write all remaining limits. A process may already be in the cgroup.
+
+        Raises: OSError.
+        """
 
     def resize(self, container: str, limits: Limits) -> str:
-        """Change cpu and memory of a container with processes in it.
+        """Change the CPU and memory limits of a running container.
 
-        Returns why it cannot be, and then has changed nothing; empty when it is done. Raises
-        OSError.
+        Return "" on success. Otherwise return the reason, and leave the limits unchanged.
+
+        Raises: OSError.
         """
 
     def entrances(self, container: str) -> list[str]:
-        """Return the files to which a process writes `0` to enter the container.
+        """Return the files to which a process writes `0` to join the container's cgroups.
 
-        The last is that of the group which bounds processor time, where there is one.
+        The file of the CPU controller, if there is one, comes last.
         """
 
     def counting(self, container: str) -> str:
-        """Return the entrance of the group that limits processes; empty: it limits all, too."""
+        """Return the file for joining the pids cgroup, or "" if it is not a separate cgroup."""
 
     def birthplace(self, container: str) -> str:
-        """Return the group in which the container's first process must be born; empty: in none.
+        """Return the cgroup to use with CLONE_INTO_CGROUP for the first process, or "" if none.
 
-        Entering a group of version 2 later waits for all processors, which takes milliseconds.
+        Moving into a v2 cgroup later waits for an RCU grace period, which takes milliseconds.
         """
 
     def count(self, container: str) -> Counters:
-        """Read what the container uses."""
+        """Read the container's usage counters."""
 
     def accounts(self, container: str) -> tuple[str, str, str]:
-        """Return the files that say what a container has used when it ends.
+        """Return the files with a container's final CPU time, peak memory and OOM kill count.
 
-        Its processor time, the most memory, and how often it was out of memory; empty: none does.
+        A path is "" if its controller is not available.
         """
 
     def meter(self, container: str) -> Meter:
-        """Return what reads its counters often. Raises OSError when too many files are open."""
+        """Open the container's counters for repeated reads.
+
+        Raises: OSError if too many files are open.
+        """
 
     def processes(self, container: str) -> list[int]:
-        """Return the pids inside, as this process sees them."""
+        """Return the container's pids, as seen in this process's pid namespace."""
 
     def kill(self, container: str) -> bool:
-        """Send SIGKILL to every process inside; True when there was none."""
+        """Send SIGKILL to every process in the container. Return True if it was already empty."""
 
     def remove(self, container: str) -> bool:
-        """Remove the container's groups; False while somebody is still inside."""
+        """Remove the container's cgroups. Return False if one is still populated."""
 
     def containers(self) -> list[str]:
-        """Return the names of all containers that have a group."""
+        """Return the names of all containers that have a cgroup."""
 
     def remove_empty(self) -> None:
-        """Remove the groups that `prepare` made, as far as no container is left."""
+        """Remove the parent cgroups that `prepare` created, if they are empty."""

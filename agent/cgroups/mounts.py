@@ -1,4 +1,4 @@
-"""Which cgroup trees this machine has mounted, and our place in them."""
+"""Finds the host's mounted cgroup hierarchies and the agent's subtree in them."""
 
 from typing import NamedTuple
 
@@ -15,14 +15,14 @@ OURS = "quorate"
 
 
 class Mounts(NamedTuple):
-    """Mount points by controller for version 1, and the one of version 2 (empty: none)."""
+    """The v1 mount point of each controller, and the v2 mount point or ""."""
 
     v1: dict[str, str]
     v2: str
 
 
 def parse_mounts(mountinfo: str) -> Mounts:
-    """Read /proc/self/mountinfo."""
+    """Parse the content of /proc/self/mountinfo."""
     v1: dict[str, str] = {}
     v2 = ""
     for line in mountinfo.splitlines():
@@ -30,7 +30,7 @@ def parse_mounts(mountinfo: str) -> Mounts:
         kind, _, options = right.partition(" ")
         if kind not in ("cgroup", "cgroup2"):
             continue
-        point = left.split()[4].encode().decode("unicode_escape")  # mountinfo escapes blanks
+        point = left.split()[4].encode().decode("unicode_escape")  # mountinfo escapes spaces.
         if kind == "cgroup2":
             v2 = v2 or point
             continue
@@ -43,7 +43,7 @@ def parse_mounts(mountinfo: str) -> Mounts:
 def find_hierarchy(
     mounts: Mounts, tree: str, files: Files | None = None
 ) -> tuple[Hierarchy | None, tuple[str, ...]]:
-    """Return the hierarchy for containers of `tree`, and what it cannot limit and why."""
+    """Return the hierarchy for the agent subtree `tree`, and a warning for each missing limit."""
     files = files or Files()
     if any(name in mounts.v1 for name in LIMITING):
         directories = {name: f"{point}/{OURS}/{tree}" for name, point in mounts.v1.items()}
@@ -59,7 +59,7 @@ def find_hierarchy(
 
 
 def restore_hierarchy(description: dict[str, object]) -> Hierarchy:
-    """Make a hierarchy of what `Hierarchy.describe` returned."""
+    """Rebuild a hierarchy from the result of `Hierarchy.describe`."""
     if description["version"] == 1:
         directories = description["directories"]
         assert isinstance(directories, dict)

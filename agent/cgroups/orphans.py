@@ -1,6 +1,6 @@
-"""Leftovers: groups of agents that were killed with their launcher, and never started again.
+"""Removes the cgroups of agents that were killed with their launcher and never restarted.
 
-Nobody else knows of them, and a kernel has room for some ten thousand groups.
+No other process would remove them, and the kernel supports only some tens of thousands of cgroups.
 """
 
 import errno
@@ -15,7 +15,7 @@ TREE_TRIES_MAX = 5
 
 
 def lock_tree(directory: str) -> int:
-    """Make the groups of an agent, which are no leftovers while the returned file is open.
+    """Create an agent's cgroup and lock it against removal while the returned descriptor is open.
 
     Raises: OSError.
     """
@@ -24,7 +24,7 @@ def lock_tree(directory: str) -> int:
             os.makedirs(directory, 0o755, exist_ok=True)
             handle = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         except FileNotFoundError:
-            continue  # it is just being removed
+            continue  # Another agent is removing it.
         fcntl.flock(handle, fcntl.LOCK_SH)
         if os.path.exists(directory):
             return handle
@@ -33,9 +33,9 @@ def lock_tree(directory: str) -> int:
 
 
 def remove_leftovers() -> int:
-    """Remove the groups of each agent that has neither a lock nor a process there.
+    """Remove every agent subtree that has no lock and no process, and return their number.
 
-    Launchers and tasks are in their groups, so what is removed is of nobody. Returns of how many.
+    Launchers and tasks run inside their agent's subtree, so an empty, unlocked subtree is unused.
     """
     with open("/proc/self/mountinfo", encoding="utf-8") as file:
         mounts = parse_mounts(file.read())
@@ -45,7 +45,7 @@ def remove_leftovers() -> int:
 
 
 def _remove(directories: list[str]) -> bool:
-    """Remove what one agent has in each hierarchy, if that is nobody's."""
+    """Remove one agent's subtree from all hierarchies if it is unused. Return whether it was."""
     files = Files()
     with ExitStack() as locks:
         for directory in directories:

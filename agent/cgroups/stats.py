@@ -1,6 +1,6 @@
-"""Meters: what containers use, read through files that stay open, so that many cost little.
+"""Reads container usage from cgroup and /proc files, which stay open to make sampling cheap.
 
-A parser adds fields of `ContainerUsage` by their names.
+Each parser stores values under the names of `ContainerUsage` fields.
 """
 
 import os
@@ -25,17 +25,17 @@ TICK_NS = 1_000_000_000 // os.sysconf("SC_CLK_TCK")
 
 
 class Meter:
-    """The open counters of one container."""
+    """The open counter files of one container."""
 
     def __init__(self, files: Files, paths: Iterable[tuple[str, Parse]]) -> None:
-        """Open those that are there; a machine may lack some."""
+        """Open the files that exist on this host."""
         kept = ((files.keep(path), parse) for path, parse in paths)
         self._gauges: list[tuple[Kept, Parse]] = [(each, parse) for each, parse in kept if each]
 
     def follow(self, files: Files, pid: int) -> None:
-        """Read what groups do not tell of: how long a process waits for cpu, and its network.
+        """Add counters from /proc: the process's run queue wait and its network traffic.
 
-        Of the machine's network nobody knows whose traffic it is.
+        Traffic is counted only for a container with its own network namespace.
         """
         if kept := files.keep(f"/proc/{pid}/schedstat"):
             self._gauges.insert(0, (kept, _waited))
@@ -43,10 +43,10 @@ class Meter:
             self._gauges.append((kept, _network))
 
     def read(self) -> Found:
-        """Return what the container has used, and uses now."""
+        """Return the container's current counters."""
         found: Found = {}
         for gauge, parse in self._gauges:
-            if content := gauge.read():  # nothing: the group is gone
+            if content := gauge.read():  # Empty if the cgroup was removed.
                 parse(content, found)
         return found
 
@@ -59,12 +59,12 @@ class Meter:
 def _has_network(pid: int) -> bool:
     try:
         return os.readlink(f"/proc/{pid}/ns/net") != os.readlink("/proc/self/ns/net")
-    except OSError:  # it has just ended
+    except OSError:  # The process has just exited.
         return False
 
 
 def number_after(content: bytes, key: bytes) -> int:
-    """Return the number behind the first `key`, 0 when there is none."""
+    """Return the number after the first occurrence of `key`, or 0 if there is none."""
     begin = content.find(key) + len(key)
     if begin < len(key):
         return 0
@@ -79,7 +79,7 @@ def _waited(content: bytes, found: Found) -> None:
 
 
 def _network(content: bytes, found: Found) -> None:
-    """Read /proc/net/dev of a container: of each device eight numbers received, then eight sent."""
+    """Parse /proc/net/dev. Each device has eight receive counters, then eight transmit counters."""
     for line in content.splitlines():
         name, _, numbers = line.partition(b":")
         if numbers and name.strip() != b"lo":
@@ -139,7 +139,7 @@ def _cpu_v2(content: bytes, found: Found) -> None:
 
 
 def _memory_split_v2(content: bytes, found: Found) -> None:
-    content = b"\n" + content  # other lines end like these begin
+    content = b"\n" + content  # Match at line starts, because other keys end in "anon" and "file".
     found["memory_rss_bytes"] = number_after(content, b"\nanon ")
     found["memory_cache_bytes"] = number_after(content, b"\nfile ")
 
@@ -173,7 +173,8 @@ GAUGES_V1: Mapping[str, tuple[tuple[str, Parse], ...]] = {
     "pids": (("pids.current", _pids), ("cgroup.procs", _processes)),
     "blkio": (("blkio.throttle.io_service_bytes_recursive", _io_v1),),
 }
-PRESSURE: tuple[tuple[str, Parse], ...] = (  # of version 2, also where that limits nothing
+# PSI files of cgroup v2. They exist even without controllers.
+PRESSURE: tuple[tuple[str, Parse], ...] = (
     ("cpu.pressure", _cpu_pressure),
     ("memory.pressure", _memory_pressure),
 )

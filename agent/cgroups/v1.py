@@ -1,4 +1,4 @@
-"""Control groups of version 1: one tree per controller, our subtree in each."""
+"""The cgroup v1 implementation: one hierarchy per controller, with the agent's subtree in each."""
 
 from __future__ import annotations
 
@@ -19,15 +19,15 @@ TRIAL_SOFT_LIMIT_BYTES = 1 << 50  # a multiple of every page size, and above any
 
 
 class HierarchyV1:
-    """Our subtree in the tree of each controller; co-mounted controllers share a directory."""
+    """The agent's subtree for each controller. Co-mounted controllers share a directory."""
 
     def __init__(
         self, directories: dict[str, str], files: Files | None = None, port_groups: str = ""
     ) -> None:
-        """Take controller name → directory of all our containers.
+        """`directories` maps each controller to the parent of the containers' cgroups.
 
-        `port_groups`: one of version 2 beside them; who needs no group of its own there stays in
-        the one that this process's launcher is in.
+        `port_groups` is an additional v2 directory. A container that needs no cgroup there stays in
+        the launcher's v2 cgroup.
         """
         self.port_groups = port_groups
         assert directories.keys() <= CONTROLLERS.keys()
@@ -84,7 +84,7 @@ class HierarchyV1:
                 CONTROLLERS[name].limit(self._files, f"{directory}/{container}", limits)
 
     def _absent(self, wishes: Wishes) -> list[str]:
-        """Return the trees in which a container with these wishes has no group."""
+        """Return the hierarchies in which a container with these limits has no cgroup."""
         unused = [] if wishes.cpus else ["cpuset"]
         unused += ["devices"] if wishes.devices else []
         return [self._directories[name] for name in unused if name in self._directories]
@@ -99,8 +99,8 @@ class HierarchyV1:
         return ""
 
     def entrances(self, container: str) -> list[str]:
-        # `0` to `tasks` by a single-threaded process itself spares the RCU grace period that a
-        # write to cgroup.procs waits for after some quiet.
+        # A single-threaded process that writes `0` to `tasks` avoids the RCU grace period that a
+        # write to `cgroup.procs` waits for after an idle time.
         last = self._directories.get("cpu")
         optional = {"cpuset": "cpuset.cpus", "devices": "devices.list"}
         files = {self._directories.get(name): file for name, file in optional.items()}
@@ -135,7 +135,7 @@ class HierarchyV1:
         )
 
     def meter(self, container: str) -> Meter:
-        from agent.cgroups.stats import GAUGES_V1, PRESSURE, Meter  # supervisors need none
+        from agent.cgroups.stats import GAUGES_V1, PRESSURE, Meter  # Supervisors do not need it.
 
         paths = [
             (f"{directory}/{container}/{file}", parse)
@@ -185,7 +185,7 @@ class HierarchyV1:
 
 
 def make_tree(files: Files, directory: str) -> None:
-    """Make the group of an agent and the one above, which another agent may just be removing."""
+    """Create an agent's cgroup and its parent. Retry if another agent removes the parent."""
     for _ in range(TREE_TRIES_MAX):
         files.make(os.path.dirname(directory))
         try:

@@ -1,4 +1,4 @@
-"""Control groups of version 2: one tree, our subtree in it."""
+"""The cgroup v2 implementation: the agent's subtree in the unified hierarchy."""
 
 from __future__ import annotations
 
@@ -25,11 +25,11 @@ CONTROLLERS = ("cpu", "memory", "pids", "io", "cpuset", "hugetlb")
 LIMITING = CONTROLLERS[:3]
 WEIGHT_MIN, WEIGHT_MAX = 1, 10_000
 WEIGHT_PER_CPU = 100
-CARRIERS = 1  # processes in the group of a container that are not its own: of its output
+CARRIERS = 1  # Extra pids in a container's cgroup, for its log forwarder.
 
 
 class HierarchyV2:
-    """One directory per container; the groups above it hold no processes."""
+    """One cgroup per container. The parent cgroups contain no processes."""
 
     def __init__(
         self,
@@ -37,7 +37,7 @@ class HierarchyV2:
         controllers: tuple[str, ...] = LIMITING,
         files: Files | None = None,
     ) -> None:
-        """Take the directory of all our containers, two levels below the tree's root."""
+        """`directory` is the parent of the containers' cgroups, two levels below the root."""
         self._directory = self.home = self.port_groups = directory
         self.controllers = controllers
         self._files = files or Files()
@@ -54,7 +54,8 @@ class HierarchyV2:
             self._files.make(directory)
             self._pass_down(directory)
         if holds_devices:
-            with contextlib.suppress(OSError):  # a second wall: other nodes are out of reach anyway
+            # This is only defense in depth: containers cannot reach other device nodes.
+            with contextlib.suppress(OSError):
                 self._files.allow_devices(self._directory, ())
 
     def explain_disk(self, wishes: Wishes) -> str:
@@ -84,7 +85,7 @@ class HierarchyV2:
         self._grant(directory, limits.wishes)
 
     def _grant(self, directory: str, wishes: Wishes) -> None:
-        """Write what few containers wish for, and that others have no huge pages."""
+        """Write the optional limits. The huge page limit is always written, even if it is 0."""
         if wishes.cpus and "cpuset" in self.controllers:
             self._files.write(f"{directory}/cpuset.cpus", wishes.cpus)
         if "io" in self.controllers:
@@ -110,7 +111,7 @@ class HierarchyV2:
         return fault
 
     def _keep(self, directory: str, limits: Limits) -> None:
-        """Protect what is set aside from being reclaimed while others exceed theirs."""
+        """Protect the allocated memory from reclaim with `memory.low`."""
         if kept := limits.kept_memory_bytes:
             self._files.write(f"{directory}/memory.low", str(kept))
 
@@ -122,7 +123,7 @@ class HierarchyV2:
             self._files.write(f"{directory}/cpu.max", f"{limits.quota_us} {PERIOD_US}")
 
     def _resize_memory(self, directory: str, value: int) -> str:
-        """Reclaim down to the limit first: `memory.max` below what is used would kill."""
+        """Reclaim with `memory.high` first, because a `memory.max` below the usage OOM-kills."""
         high = f"{directory}/memory.high"
         self._files.write(high, str(value))
         try:
@@ -135,7 +136,7 @@ class HierarchyV2:
         return ""
 
     def entrances(self, container: str) -> list[str]:
-        return []  # see `birthplace`
+        return []  # Processes are cloned into the cgroup instead.
 
     def counting(self, container: str) -> str:
         return ""
@@ -163,7 +164,7 @@ class HierarchyV2:
         return f"{directory}/cpu.stat", f"{directory}/memory.peak", f"{directory}/memory.events"
 
     def meter(self, container: str) -> Meter:
-        from agent.cgroups.stats import GAUGES_V2, Meter  # supervisors need none
+        from agent.cgroups.stats import GAUGES_V2, Meter  # Supervisors do not need it.
 
         directory = f"{self._directory}/{container}"
         return Meter(self._files, ((f"{directory}/{file}", parse) for file, parse in GAUGES_V2))
@@ -179,7 +180,7 @@ class HierarchyV2:
         kill_file = f"{self._directory}/{container}/cgroup.kill"
         if self._files.exists(kill_file):
             self._files.write(kill_file, "1")
-        else:  # kernels before 5.14
+        else:  # Linux before 5.14 has no cgroup.kill.
             kill_processes(pids)
         return False
 
@@ -194,7 +195,7 @@ class HierarchyV2:
             self._files.remove(os.path.dirname(self._directory))
 
     def _pass_down(self, directory: str) -> None:
-        """Let the groups below use our controllers, asking only for what they lack."""
+        """Enable the missing controllers for the children of a cgroup."""
         path = f"{directory}/cgroup.subtree_control"
         passed = self._files.read(path).split()
         wanted = " ".join(f"+{name}" for name in self.controllers if name not in passed)
@@ -203,7 +204,7 @@ class HierarchyV2:
 
 
 def kill_processes(pids: list[int]) -> None:
-    """Send SIGKILL to each that is still there."""
+    """Send SIGKILL to each process that still exists."""
     for pid in pids:
         try:
             os.kill(pid, signal.SIGKILL)

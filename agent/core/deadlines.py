@@ -1,9 +1,10 @@
-"""Deadlines: tasks that may run for so long and no longer, whether or not a master is there.
+"""Deadlines that the agent enforces without a master, and the core's timer tick.
 
-Fences: tasks that end when their agent has heard no leading master for too long.
+A completion timeout limits the time that a task may run.
 
-Masters that hear nothing of an agent may give it up, and have what ran there replaced, though it
-runs on. Of a task of which there must never be two, the agent ends its copy by itself.
+A disconnect timeout kills a task when the agent has had no leading master for too long. The master
+may mark a disconnected agent unreachable, and frameworks then replace its tasks although they still
+run. This timeout serves tasks that must never run twice.
 """
 
 from collections.abc import Iterator
@@ -17,11 +18,11 @@ from protocol.messages.values import TaskReason
 from protocol.support.decision import Decision
 
 SECOND_NS = 1_000_000_000
-KILLS_MAX = 256  # in one decision; the others are due at once again
+KILLS_MAX = 256  # Per decision. The remaining tasks are due again immediately.
 
 
 def decide_tick(state: State, now_ns: int) -> Outcome:
-    """End what has run for long enough, ask what runs how it is, repeat what has had no answer."""
+    """Kill tasks that passed a deadline, start due checks and retry unacknowledged work."""
     repeated = status_updates.decide_tick(state, now_ns)
     assert isinstance(repeated, Decision)
     over = [launch for launch, deadline_ns in state.timed.items() if deadline_ns <= now_ns]
@@ -41,7 +42,7 @@ def decide_tick(state: State, now_ns: int) -> Outcome:
 
 
 def due(state: State) -> int | None:
-    """When a tick has work: nothing outstanding, timed or checked, nothing due."""
+    """Return the time of the next tick that has work, or None if nothing is scheduled."""
     times = list(state.timed.values())
     times += executors.due(state)
     times += [end_ns for _, end_ns in _ends(state)]
@@ -53,29 +54,29 @@ def due(state: State) -> int | None:
 
 @dataclass(frozen=True, slots=True)
 class NoteMasters:
-    """The agent was taken in by a leading master, or has lost it."""
+    """The agent registered with a leading master, or lost its connection to it."""
 
     is_led: bool
 
 
 @dataclass(frozen=True, slots=True)
 class MastersNoted:
-    """Since when no master leads the agent; 0: one does."""
+    """Soft event: the agent has had no leading master since `since_ns`, or has one if it is 0."""
 
     since_ns: int
 
 
 def decide_note(state: State, command: NoteMasters, now_ns: int) -> Outcome:
-    """Begin to count, go on counting, or stop."""
+    """Start, keep or clear the disconnect timer."""
     return Decision(soft=(MastersNoted(0 if command.is_led else state.leaderless_ns or now_ns),))
 
 
 def find_cut_off(state: State, now_ns: int) -> dict[int, AcceptKill]:
-    """Return the kills of those that may not run on."""
+    """Return kills for the tasks whose disconnect timeout has expired."""
     found = {}
     for launch, end_ns in _ends(state):
         if end_ns <= now_ns:
-            text = "its agent heard no leading master for too long"
+            text = "the agent had no leading master for longer than the disconnect timeout"
             found[launch] = kill_of(state.tasks[launch], TaskReason.CUT_OFF, text)
     return found
 

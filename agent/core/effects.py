@@ -1,4 +1,4 @@
-"""Effects: what the agent's shell is asked to do once the events behind it are durable."""
+"""Effects: the I/O that the agent performs after a decision's events are durable."""
 
 from protocol.messages.agent import Launch, VolumeReport
 from protocol.messages.executor import ExecutorMessage
@@ -9,16 +9,16 @@ from protocol.support.records import record
 
 @record
 class StartContainer:
-    """Fetch what the task needs and start its container, unless one is there."""
+    """Fetch the task's files and start its container, unless the container already exists."""
 
     launch: Launch
 
 
 @record
 class KillContainer:
-    """End a container: politely now, by force after the grace; harmless when it has ended.
+    """Send the kill signal, and SIGKILL after the grace period. An exited container is ignored.
 
-    Of a task in an executor: have the executor end it.
+    For a task that runs in an executor, ask the executor to kill it.
     """
 
     launch: int
@@ -27,7 +27,7 @@ class KillContainer:
 
 @record
 class ResizeContainer:
-    """Give a running container other limits, and report by the number what became of it."""
+    """Change the limits of a running container and report the result under `number`."""
 
     launch: int
     number: int
@@ -36,32 +36,32 @@ class ResizeContainer:
 
 @record
 class AskTask:
-    """Ask a running task what one of its checks asks, and report the answer."""
+    """Run one health or readiness check of a task and report the result."""
 
     launch: int
-    place: int  # of the check in its description
+    place: int  # Index of the check in the task description.
 
 
 @record
 class TellExecutor:
-    """Send a message if the executor is connected; when it subscribes it is told what it lacks."""
+    """Send a message to a connected executor. Other executors catch up when they subscribe."""
 
-    executor: int  # its launch
+    executor: int  # The executor's launch number.
     message: ExecutorMessage
 
 
 @record
 class FitExecutor:
-    """Let an executor's container have what it and its tasks by now were given."""
+    """Set the limits of an executor's container to the sum for the executor and its tasks."""
 
     executor: int
 
 
 @record
 class DestroyContainer:
-    """Remove what is left of a container that has ended; its sandbox stays for a while.
+    """Clean up an exited container. Its sandbox stays until garbage collection.
 
-    What its group shared goes with the last of the group's launches.
+    The shared directory of a task group is removed with the group's last launch.
     """
 
     framework_id: str
@@ -72,21 +72,21 @@ class DestroyContainer:
 
 @record
 class SendStatuses:
-    """Tell the leading master; statuses in a record are repeated until it acknowledges."""
+    """Send status updates to the leader. Checkpointed updates are retried until acknowledged."""
 
     statuses: tuple[TaskStatus, ...]
 
 
 @record
 class MakeVolume:
-    """Make a volume's directory unless it is there; find out whether more is in it than may."""
+    """Create a volume's directory if it is missing, and check that its data fits its size."""
 
     volume: Volume
 
 
 @record
 class WipeVolume:
-    """Delete a volume with all that is in it; harmless when that is done."""
+    """Delete a volume and its data. The effect is idempotent."""
 
     volume: str
     number: int
@@ -95,7 +95,7 @@ class WipeVolume:
 
 @record
 class SendReports:
-    """Tell the leading master about volumes; it asks again when it does not hear."""
+    """Send volume reports to the leader, which repeats its request if a report is lost."""
 
     reports: tuple[VolumeReport, ...]
 

@@ -1,4 +1,4 @@
-"""Executed: which tasks run in an executor, and what binds them to it."""
+"""The relation between custom executors and the tasks that run in them."""
 
 from dataclasses import replace
 
@@ -14,14 +14,14 @@ from protocol.resources import Resources, sum_resources
 
 
 def executor_of(state: State, launch: Launch) -> TaskRecord | None:
-    """Return the executor of a task that has one here."""
+    """Return the live executor of a task, or None if it has none on this agent."""
     name = launch.description.execution.executor
     found = state.live.get(task_key(launch.framework_id, name)) if name else None
     return None if found is None else state.tasks[found]
 
 
 def tasks_of(state: State, executor: TaskRecord) -> list[TaskRecord]:
-    """Return the tasks of an executor that have not ended."""
+    """Return the non-terminal tasks of an executor."""
     if not executor.description.execution.is_executor:
         return []
     name = executor.description.task_id
@@ -35,18 +35,18 @@ def tasks_of(state: State, executor: TaskRecord) -> list[TaskRecord]:
 
 
 def fault_of(state: State, launch: Launch) -> str:
-    """Why a task cannot be given to its executor, or nothing."""
+    """Return the reason why the task cannot be sent to its executor, or "" if it can."""
     name = launch.description.execution.executor
     if not name:
         return ""
     executor = executor_of(state, launch)
     if executor is None or not executor.description.execution.is_executor:
         return f"its executor {name} is not on this agent"
-    return f"its executor {name} is to end" if executor.kill else ""
+    return f"its executor {name} is being killed" if executor.kill else ""
 
 
 def needs_of(state: State, executor: TaskRecord) -> Resources:
-    """Return what an executor's container is to have: for itself and for its tasks."""
+    """Return the total resources of an executor and its tasks."""
     tasks = (executor, *tasks_of(state, executor))
     return sum_resources(each.description.resources for each in tasks)
 
@@ -54,7 +54,7 @@ def needs_of(state: State, executor: TaskRecord) -> Resources:
 def orphan(
     state: State, executor: TaskRecord, ended: TaskStatus, now_ns: int
 ) -> tuple[list[CheckpointEvent], list[Effect]]:
-    """End the tasks of an executor that has ended like this."""
+    """Give a terminal status to each task of an executor that exited with status `ended`."""
     events: list[CheckpointEvent] = []
     effects: list[Effect] = []
     text = f"its executor has ended: {ended.message or ended.state.name.lower()}"

@@ -1,4 +1,4 @@
-"""Executors: what they say of the tasks that run in them, and what they are told."""
+"""Decisions about custom executors: subscription, status updates and timeouts."""
 
 from dataclasses import dataclass, replace
 
@@ -13,15 +13,17 @@ from protocol.messages.executor import ExecutorAcknowledge, ExecutorStatus, Laun
 from protocol.messages.values import TaskReason, TaskState, TaskStatus
 from protocol.support.decision import Decision, Refused
 
-SILENCE_NS_MAX = 60_000_000_000  # an executor that does not subscribe for so long is ended
-OVERDUE_NS = 500_000_000  # beyond the grace; then a task's executor is ended with it, at once
-AT_ONCE_NS = 1  # as a grace: none
-PENDING_MAX = 8  # statuses of one task without acknowledgement; beyond it some are left out
+SILENCE_NS_MAX = 60_000_000_000  # An executor that stays unsubscribed this long is killed.
+# If a killed task outlives its grace period by this much, its executor is killed immediately.
+OVERDUE_NS = 500_000_000
+AT_ONCE_NS = 1  # The shortest grace period. A value of 0 would select the default.
+# With this many unacknowledged updates of a task, further non-terminal updates are dropped.
+PENDING_MAX = 8
 
 
 @dataclass(frozen=True, slots=True)
 class ExecutorLinked:
-    """An executor has subscribed, and has these launches."""
+    """An executor subscribed and listed the launches that it runs."""
 
     executor: int
     launches: tuple[int, ...]
@@ -29,14 +31,14 @@ class ExecutorLinked:
 
 @dataclass(frozen=True, slots=True)
 class ExecutorUnlinked:
-    """An executor's connection is gone; it may come back."""
+    """An executor's connection closed. The executor may reconnect."""
 
     executor: int
 
 
 @dataclass(frozen=True, slots=True)
 class ExecutorTold:
-    """An executor says what became of a task."""
+    """An executor sent a status update for one of its tasks."""
 
     executor: int
     status: ExecutorStatus
@@ -44,7 +46,7 @@ class ExecutorTold:
 
 @dataclass(frozen=True, slots=True)
 class ExecutorAwaited:
-    """Soft: an executor is to subscribe by then; 0: it has."""
+    """Soft event: the executor must subscribe by `until_ns`, or has subscribed if it is 0."""
 
     executor: int
     until_ns: int
@@ -53,21 +55,21 @@ class ExecutorAwaited:
 def decide(
     state: State, command: ExecutorLinked | ExecutorTold | ExecutorUnlinked, now_ns: int
 ) -> Outcome:
-    """Decide on what an executor says, and on its connection."""
+    """Handle an executor's subscription, status update or disconnect."""
     match command:
         case ExecutorLinked():
             return decide_linked(state, command, now_ns)
         case ExecutorTold():
             return decide_told(state, command, now_ns)
-        case ExecutorUnlinked():  # it is waited for a while
+        case ExecutorUnlinked():  # Allow time to reconnect.
             until_ns = now_ns + SILENCE_NS_MAX
             return Decision(soft=(ExecutorAwaited(command.executor, until_ns),))
 
 
 def decide_linked(state: State, command: ExecutorLinked, now_ns: int) -> Outcome:
-    """Give it what it does not have yet, and end what it does not have any more.
+    """Send the executor its undelivered tasks, and end the tasks that it no longer has.
 
-    Refuses: UNKNOWN_LAUNCH when it is not known to run; it tries again.
+    Refuses: UNKNOWN_LAUNCH if the executor is not known to be running. The executor retries.
     """
     executor = state.tasks.get(command.executor)
     if executor is None or executor.is_ended or not executor.is_started:
@@ -80,7 +82,7 @@ def decide_linked(state: State, command: ExecutorLinked, now_ns: int) -> Outcome
         elif not record.is_started and not record.kill:
             effects.append(hand_over(executor, record))
         else:
-            text = "ended before it began" if record.kill else "its executor does not have it"
+            text = "killed before it started" if record.kill else "unknown to its executor"
             status = _last_status(record, executor, TaskState.FAILED, text, now_ns)
             ended = end_task(state, record, status, now_ns)
             events += ended.events
@@ -91,7 +93,7 @@ def decide_linked(state: State, command: ExecutorLinked, now_ns: int) -> Outcome
 
 
 def decide_told(state: State, command: ExecutorTold, now_ns: int) -> Outcome:
-    """Note what is news, and have the executor forget what is noted."""
+    """Checkpoint a new status update from an executor and acknowledge it."""
     told = command.status
     heard = TellExecutor(command.executor, ExecutorAcknowledge(told.launch, told.sequence))
     record = state.tasks.get(told.launch)
@@ -99,7 +101,7 @@ def decide_told(state: State, command: ExecutorTold, now_ns: int) -> Outcome:
         return Decision(effects=(heard,))
     executor = executor_of(state, record.order)
     if executor is None or executor.launch != command.executor:
-        return Refused(Reason.UNKNOWN_LAUNCH, f"launch {told.launch} is not of that executor")
+        return Refused(Reason.UNKNOWN_LAUNCH, f"launch {told.launch} belongs to another executor")
     if told.state not in (TaskState.RUNNING, TaskState.STARTING):
         status = _last_status(record, executor, told.state, told.message, now_ns)
         ended = end_task(state, record, status, now_ns)
@@ -119,7 +121,7 @@ def decide_told(state: State, command: ExecutorTold, now_ns: int) -> Outcome:
 
 
 def decide_share(state: State, now_ns: int) -> Outcome:
-    """End who shares the fate of tasks that ended while no agent was there."""
+    """Propagate the exits that happened while the agent was down to groups and executor tasks."""
     settled = decide_settle(state, now_ns)
     events, effects = list(settled.events), list(settled.effects)
     for record in state.tasks.values():
@@ -131,28 +133,28 @@ def decide_share(state: State, now_ns: int) -> Outcome:
 
 
 def find_failing(state: State, now_ns: int) -> dict[int, AcceptKill]:
-    """Return the executors that must be ended: silent ones, and who keep what was killed."""
+    """Return kills for executors that did not subscribe or did not kill a task in time."""
     found = {}
     for launch, until_ns in state.awaited.items():
         if 0 < until_ns <= now_ns:
-            text = f"it did not subscribe with its agent for {SILENCE_NS_MAX // 10**9} s"
+            text = f"the executor did not subscribe within {SILENCE_NS_MAX // 10**9} s"
             found[launch] = kill_of(state.tasks[launch], TaskReason.EXECUTOR_SILENT, text)
     for record, overdue_ns in _overdue(state):
         executor = executor_of(state, record.order)
         if overdue_ns <= now_ns and executor is not None and not executor.kill:
-            text = f"it did not end task {record.description.task_id} within the grace"
+            text = f"did not kill task {record.description.task_id} within the grace period"
             found[executor.launch] = kill_of(executor, TaskReason.EXECUTOR_SILENT, text, AT_ONCE_NS)
     return found
 
 
 def await_silent(state: State, now_ns: int) -> list[ExecutorAwaited]:
-    """Return until when the executors are waited for that an agent finds at its start."""
+    """Return subscription deadlines for the executors that have none yet, as after a restart."""
     fresh = [launch for launch, until_ns in state.awaited.items() if not until_ns]
     return [ExecutorAwaited(launch, now_ns + SILENCE_NS_MAX) for launch in fresh]
 
 
 def due(state: State) -> list[int]:
-    """Return when executors have to have done something."""
+    """Return the executors' subscription deadlines and task kill deadlines."""
     overdue = [
         overdue_ns
         for record, overdue_ns in _overdue(state)
@@ -162,12 +164,12 @@ def due(state: State) -> list[int]:
 
 
 def hand_over(executor: TaskRecord, record: TaskRecord) -> TellExecutor:
-    """Return the effect that gives a task to its executor."""
+    """Return the effect that sends a task to its executor."""
     return TellExecutor(executor.launch, LaunchInExecutor(record.launch, record.description))
 
 
 def apply_awaited(state: State, event: ExecutorAwaited) -> None:
-    """So long an executor is waited for."""
+    """Set or clear an executor's subscription deadline."""
     record = state.tasks.get(event.executor)
     is_running = (
         record is not None
@@ -189,7 +191,7 @@ def _kills_again(record: TaskRecord, now_ns: int) -> list[Effect]:
 
 
 def _overdue(state: State) -> list[tuple[TaskRecord, int]]:
-    """Return the executed tasks that were killed, and when their executors answer for them."""
+    """Return the executor tasks being killed, each with the time to kill its executor instead."""
     dying = (state.tasks[launch] for launch in state.dying)
     return [
         (record, record.kill.deadline_ns + OVERDUE_NS)
@@ -201,7 +203,7 @@ def _overdue(state: State) -> list[tuple[TaskRecord, int]]:
 def _last_status(
     record: TaskRecord, executor: TaskRecord, told: TaskState, text: str, now_ns: int
 ) -> TaskStatus:
-    """Return the end of a task in the words of its executor, unless we had a part in it."""
+    """Return a task's terminal status from its executor's report and any pending kill."""
     kill = record.kill or executor.kill
     if told is TaskState.FINISHED:
         return next_status(record, told, TaskReason.NONE, text, now_ns)

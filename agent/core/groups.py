@@ -1,6 +1,6 @@
-"""Groups: tasks that begin together and share their fate.
+"""Task groups: tasks that start together and end together.
 
-Launches of a group have numbers that follow each other, so each tells who the others are.
+The launches of a group have consecutive numbers, so each launch identifies the other members.
 """
 
 from agent.core.state import State, TaskRecord
@@ -9,7 +9,7 @@ from protocol.model.task import members_of
 
 
 def siblings_of(state: State, launch: Launch) -> list[TaskRecord]:
-    """Return the other tasks of a launch's group that are here and have not ended."""
+    """Return the other non-terminal members of a launch's group on this agent."""
     if not launch.description.group.size:
         return []
     members = (state.tasks.get(each) for each in _others(launch))
@@ -17,28 +17,28 @@ def siblings_of(state: State, launch: Launch) -> list[TaskRecord]:
 
 
 def is_whole(state: State, launch: Launch) -> bool:
-    """Whether all others of its group have been accepted: none is started before."""
+    """Return whether all other members were accepted. No member starts before that."""
     if not launch.description.group.size:
         return True
     return all(each in state.tasks or each in state.forgotten for each in _others(launch))
 
 
 def fault_of(state: State, launch: Launch) -> str:
-    """Why a launch is too late for its group, or nothing."""
+    """Return an error if another member of the launch's group has already ended, or else ""."""
     if not launch.description.group.size:
         return ""
     for each in _others(launch):
         if each in state.forgotten or (each in state.tasks and state.tasks[each].is_ended):
-            return f"its group {launch.description.group.name} is over on this agent"
+            return f"its group {launch.description.group.name} has already ended on this agent"
     return ""
 
 
 def bereaved_of(
     state: State, record: TaskRecord, *, has_finished: bool = False
 ) -> list[TaskRecord]:
-    """Return who is to end with a task that fails or is killed, or that has finished.
+    """Return the group members to kill when this task fails, is killed or finishes.
 
-    Before all have been accepted the loss of any is that of all: they begin together or not.
+    Until all members are accepted, the end of any member ends the whole group.
     """
     group = record.description.group
     if not group.size:

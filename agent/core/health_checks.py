@@ -1,4 +1,4 @@
-"""Checks: tasks are asked whether they are well and ready; who is not well is ended."""
+"""Schedules health and readiness checks, evaluates their results and kills unhealthy tasks."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
@@ -13,29 +13,30 @@ from protocol.messages.values import Check, TaskReason, Verdict
 from protocol.model.task import describe_check
 from protocol.support.decision import Decision
 
-ASKED_MAX = 64  # in one decision; the others are due at once again
-PENDING_MAX = 8  # statuses of one launch without acknowledgement; beyond it none tells of checks
+ASKED_MAX = 64  # Per decision. The remaining checks are due again immediately.
+# With this many unacknowledged updates of a launch, check results are not reported.
+PENDING_MAX = 8
 
 
 @dataclass(frozen=True, slots=True)
 class CheckAnswered:
-    """A task was asked; `fault` says why it did not pass, nothing that it did."""
+    """A check finished. `error` describes the failure, or is empty if the check passed."""
 
     launch: int
-    place: int  # of the check in the task's description
+    place: int  # Index of the check in the task description.
     fault: str = ""
 
 
 @dataclass(frozen=True, slots=True)
 class TalliesNoted:
-    """Soft: how the checks of a launch stand."""
+    """Soft event: the new state of a launch's checks."""
 
     launch: int
     tallies: tuple[Tally, ...]
 
 
 def ask_due(state: State, now_ns: int) -> Iterator[tuple[AskTask, TalliesNoted]]:
-    """Yield the questions whose time has come."""
+    """Yield an effect and a soft event for each check that is due."""
     due = (
         (launch, place)
         for launch, tallies in state.checked.items()
@@ -51,13 +52,13 @@ def ask_due(state: State, now_ns: int) -> Iterator[tuple[AskTask, TalliesNoted]]
 
 
 def decide_answered(state: State, command: CheckAnswered, now_ns: int) -> Outcome:
-    """Count the answer; tell when it changes what is known of the task, and end one that is ill.
+    """Record a check result, report a change of health or readiness, and kill an unhealthy task.
 
-    What cannot be told now, as too much waits for the master, is told after a later answer.
+    If too many updates are unacknowledged, the change is reported after a later result.
     """
     tallies = state.checked.get(command.launch)
     if tallies is None:
-        return Decision()  # it has ended, or is being ended
+        return Decision()  # The task has ended or is being killed.
     record = state.tasks[command.launch]
     checks = record.description.checks
     check, tally = checks[command.place], tallies[command.place]
@@ -88,7 +89,7 @@ def decide_answered(state: State, command: CheckAnswered, now_ns: int) -> Outcom
 
 
 def apply_noted(state: State, event: TalliesNoted) -> None:
-    """So the checks stand."""
+    """Store the state of a launch's checks."""
     if event.launch in state.checked:
         state.checked[event.launch] = event.tallies
 

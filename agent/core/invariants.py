@@ -1,15 +1,15 @@
-"""Invariants: what holds in every state of an agent; checked by tests and the simulation."""
+"""Invariants of the agent's state, checked by the tests and the simulation."""
 
 from agent.core import resizes
 from agent.core.state import FORGOTTEN_MAX, TASKS_MAX, VOLUMES_MAX, State
 from protocol.messages.values import TaskState, VolumeState
 
-# Running, killing and one end, as a task only moves forward; and what became of resizes.
+# A task only moves forward through RUNNING, KILLING and one terminal state. Resizes add the rest.
 PENDING_MAX = 3 + resizes.PENDING_MAX
 
 
 def check(state: State) -> None:
-    """Assert that records, their indexes and their statuses agree."""
+    """Assert that the task records, their indexes and their status updates are consistent."""
     assert len(state.tasks) <= TASKS_MAX
     assert len(state.forgotten) <= FORGOTTEN_MAX
     assert len(state.volumes) <= VOLUMES_MAX
@@ -34,7 +34,7 @@ def check(state: State) -> None:
             assert pending[-1] == newest
             unacknowledged.add(launch)
         if record.is_ended:
-            assert pending  # forgotten in the batch that acknowledges its end
+            assert pending  # The batch that acknowledges a terminal update also removes the record.
         else:
             assert record.key not in live
             live[record.key] = launch

@@ -1,4 +1,4 @@
-"""Kills: tasks that are to end, with those that share their fate."""
+"""Decisions that kill tasks, including the other members of their task groups."""
 
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
@@ -14,14 +14,14 @@ from protocol.model.ids import task_key
 from protocol.model.task import members_of
 from protocol.support.decision import Decision, Refused
 
-GRACE_NS_MAX = 3600 * 1_000_000_000  # an hour: who needs longer should not call it a kill
-# Ended for these: failed.
+GRACE_NS_MAX = 3600 * 1_000_000_000  # Grace periods are capped at one hour.
+# A task that is killed for one of these reasons ends as FAILED instead of KILLED.
 OWN_FAULTS = (TaskReason.COMPLETION_TIME, TaskReason.UNHEALTHY, TaskReason.DISK_LIMIT)
 
 
 @dataclass(frozen=True, slots=True)
 class AcceptKill:
-    """A task is to end; `text` says why where the kill's reason says too little."""
+    """Kill a task. `text` adds detail to the kill's reason."""
 
     kill: Kill
     text: str = ""
@@ -29,18 +29,18 @@ class AcceptKill:
 
 @dataclass(frozen=True, slots=True)
 class EndAll:
-    """The masters have declared this agent gone: nothing may run here any more."""
+    """Kill all tasks, because the master marked this agent as gone."""
 
 
 @dataclass(frozen=True, slots=True)
 class ShareFates:
-    """Tasks may have ended while no agent was there: end who shares their fate."""
+    """Kill the tasks that depend on tasks that exited while the agent was down."""
 
 
 def decide_kill(state: State, command: AcceptKill, now_ns: int) -> Outcome:
-    """Remember that a task must end, then end it; a shorter grace than before counts at once.
+    """Checkpoint the kill, then signal the task. A shorter grace period replaces an earlier one.
 
-    Refuses: UNKNOWN_LAUNCH; the master learns what is here from the registration.
+    Refuses: UNKNOWN_LAUNCH. The master learns the agent's launches from the registration.
     """
     kill = command.kill
     record = state.tasks.get(kill.launch)
@@ -52,14 +52,14 @@ def decide_kill(state: State, command: AcceptKill, now_ns: int) -> Outcome:
 
 
 def decide_end_all(state: State, now_ns: int) -> Outcome:
-    """Kill every task that is here."""
+    """Kill every live task."""
     live = (state.tasks[launch] for launch in state.live.values())
     kills = (kill_of(record, TaskReason.AGENT_GONE) for record in live)
     return kill_each(state, kills, now_ns)
 
 
 def decide_settle(state: State, now_ns: int) -> Decided:
-    """Do what the ends in the state would have led to, had they been seen one by one."""
+    """Kill the group members of terminal tasks, as if each exit had been seen when it happened."""
     kills: dict[int, AcceptKill] = {}
     for record in state.tasks.values():
         if record.is_ended:
@@ -71,19 +71,21 @@ def decide_settle(state: State, now_ns: int) -> Decided:
 def kill_of(
     record: TaskRecord, reason: TaskReason, text: str = "", grace_ns: int = 0
 ) -> AcceptKill:
-    """Return the command that ends a task of ours."""
+    """Build the command that kills the task of `record`."""
     task_id = record.description.task_id
     return AcceptKill(Kill(record.framework_id, task_id, record.launch, grace_ns, reason), text)
 
 
 def kill_together(state: State, commands: Iterable[AcceptKill], now_ns: int) -> Decided:
-    """End tasks that have not ended, and those that are to end with them, each once."""
+    """Kill live tasks and the group members that end with them. Each task is killed once."""
     kills = {command.kill.launch: command for command in commands}
     for command in tuple(kills.values()):
         kill, record = command.kill, state.tasks[command.kill.launch]
         is_own = kill.reason in OWN_FAULTS
         reason = TaskReason.GROUP_ENDED if is_own else kill.reason
-        text = f"with task {kill.task_id} of its group" + (f": {command.text}" if is_own else "")
+        text = f"killed with task {kill.task_id} of its group" + (
+            f": {command.text}" if is_own else ""
+        )
         chosen_ns = 0 if kill.grace_ns == record.description.kill_grace_ns else kill.grace_ns
         for other in groups.bereaved_of(state, record):
             kills.setdefault(other.launch, kill_of(other, reason, text, chosen_ns))
@@ -91,7 +93,7 @@ def kill_together(state: State, commands: Iterable[AcceptKill], now_ns: int) -> 
 
 
 def kills_after(state: State, record: TaskRecord, status: TaskStatus) -> Iterable[AcceptKill]:
-    """Return who is to end when a task has this last status."""
+    """Return the kills of group members that follow from this terminal status."""
     has_finished = status.state is TaskState.FINISHED
     text = f"task {status.task_id} of its group has {'finished' if has_finished else 'ended'}"
     text += f": {status.message}" if status.message and not has_finished else ""
@@ -103,7 +105,7 @@ def kills_after(state: State, record: TaskRecord, status: TaskStatus) -> Iterabl
 
 
 def kills_of_waiting(state: State, launch: Launch, fault: str) -> Iterable[AcceptKill]:
-    """Return who can never begin as a launch of their group was turned away."""
+    """Return kills for the members that cannot start because this launch was rejected."""
     text = f"task {launch.description.task_id} of its group cannot run: {fault}"
     return [
         kill_of(other, TaskReason.GROUP_ENDED, text)
@@ -113,7 +115,7 @@ def kills_of_waiting(state: State, launch: Launch, fault: str) -> Iterable[Accep
 
 
 def kill_each(state: State, commands: Iterable[AcceptKill], now_ns: int) -> Decided:
-    """End tasks that have not ended, no others; each may be named once."""
+    """Kill exactly the given live tasks. Each task may appear only once."""
     events: list[CheckpointEvent] = []
     effects: list[Effect] = []
     for command in commands:
@@ -134,9 +136,9 @@ def _kill(
     grace_ns = kill.grace_ns or record.description.kill_grace_ns or state.grace_ns
     grace_ns = max(0, min(grace_ns, GRACE_NS_MAX))
     if record.kill and record.kill.deadline_ns <= now_ns + grace_ns:
-        return  # the earlier kill is at least as strict, and the tick repeats it
-    if not groups.is_whole(state, record.order):  # nobody has begun to start it
-        text = command.text or "ended before its container started"
+        return  # The earlier kill has the same or an earlier deadline, and the tick retries it.
+    if not groups.is_whole(state, record.order):  # Its container was never requested.
+        text = command.text or "killed before its container started"
         status = next_status(record, TaskState.KILLED, kill.reason, text, now_ns)
         events.append(StateChanged(status, record.start_ticks))
         effects += (SendStatuses((status,)), destroy(record))
@@ -161,14 +163,14 @@ def _kill(
 
 
 def destroy(record: TaskRecord) -> DestroyContainer:
-    """The effect that clears a launch's container away."""
+    """Return the effect that cleans up a launch's container."""
     description = record.description
     members = members_of(record.launch, description.group) if description.group.size else ()
     return DestroyContainer(record.framework_id, description.task_id, record.launch, tuple(members))
 
 
 def apply_kill(state: State, event: KillAccepted) -> None:
-    """The task must end within the grace."""
+    """Record the kill deadline and cancel the task's other timers."""
     record = state.tasks[event.launch]
     assert not record.is_ended
     record.kill = KillIntent(
@@ -180,12 +182,12 @@ def apply_kill(state: State, event: KillAccepted) -> None:
     state.awaited.pop(event.launch, None)
 
 
-AT_ONCE_NS = 1  # whoever is asked politely goes on writing
+AT_ONCE_NS = 1  # No grace period: a task over its disk limit would keep writing during it.
 
 
 @dataclass(frozen=True, slots=True)
 class LimitExceeded:
-    """A task was found to use more than it may."""
+    """A task exceeded a resource limit."""
 
     launch: int
     reason: TaskReason
@@ -193,7 +195,7 @@ class LimitExceeded:
 
 
 def decide_exceeded(state: State, command: LimitExceeded, now_ns: int) -> Outcome:
-    """End the task at once.
+    """Kill the task immediately.
 
     Refuses: UNKNOWN_LAUNCH, ENDED_LAUNCH.
     """

@@ -1,4 +1,4 @@
-"""Machine: the agent's whole core as two functions, decide and apply."""
+"""Entry points of the agent's state machine: `decide` and `apply` dispatch by type."""
 
 from agent.core import (
     deadlines,
@@ -97,7 +97,7 @@ Command = (
 
 
 def decide(state: State, command: Command, now_ns: int) -> Outcome:
-    """The events and effects a command leads to, or why not; changes nothing."""
+    """Return the events and effects of a command, or a refusal. The state is not modified."""
     match command:
         case KeepVolume() | RemoveVolume() | VolumeMade() | VolumeNotMade() | VolumeDeleted():
             return _decide_volume(state, command)
@@ -167,7 +167,7 @@ def _decide_volume(
 
 
 def apply(state: State, event: CheckpointEvent) -> None:
-    """Make a durable event part of the state."""
+    """Apply a durable event to the state."""
     match event:
         case TaskAccepted():
             tasks.apply_accepted(state, event)
@@ -194,7 +194,7 @@ def apply(state: State, event: CheckpointEvent) -> None:
 
 
 def apply_soft(state: State, event: object) -> None:
-    """Make a soft event part of the head state."""
+    """Apply a soft event, which is not logged, to the head state."""
     match event:
         case RetryPlanned():
             status_updates.apply_retry_planned(state, event)
@@ -209,7 +209,7 @@ def apply_soft(state: State, event: object) -> None:
 
 
 def drop_soft(state: State) -> None:
-    """Forget what is not in the log; checks go on with what it says of their tasks."""
+    """Reset the soft state. Checks resume from each task's last checkpointed status."""
     state.retry_ns = 0
     state.checked, state.awaited = {}, {}
     for launch in state.live.values():

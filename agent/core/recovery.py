@@ -1,4 +1,4 @@
-"""Recovery: who the agent is, and what became of its containers while it was away."""
+"""Startup decisions: the agent's identity, container recovery and reduced resources."""
 
 from dataclasses import dataclass
 
@@ -23,28 +23,28 @@ from protocol.support.decision import Decision, Refused
 
 @dataclass(frozen=True, slots=True)
 class NameAgent:
-    """Give a new agent its identity."""
+    """Assign the id of a new agent."""
 
     agent_id: str
 
 
 @dataclass(frozen=True, slots=True)
 class JoinCluster:
-    """The masters of this cluster have taken the agent in."""
+    """A master of the cluster `origin` accepted the agent's registration."""
 
     origin: str
 
 
 @dataclass(frozen=True, slots=True)
 class Recover:
-    """What the shell found at start; a launch without a finding has no container here."""
+    """The containers found at startup. A launch that is not in `found` has no container."""
 
     boot_id: str
     found: tuple[ContainerStarted | ContainerEnded, ...] = ()
 
 
 def decide_name(state: State, command: NameAgent) -> Outcome:
-    """Name the agent, once for ever.
+    """Assign the agent's permanent id.
 
     Refuses: ALREADY_NAMED.
     """
@@ -54,7 +54,7 @@ def decide_name(state: State, command: NameAgent) -> Outcome:
 
 
 def decide_join(state: State, command: JoinCluster) -> Outcome:
-    """Remember the cluster, once for ever.
+    """Bind the agent permanently to a cluster.
 
     Refuses: OTHER_CLUSTER.
     """
@@ -66,7 +66,7 @@ def decide_join(state: State, command: JoinCluster) -> Outcome:
 
 
 def decide_recover(state: State, command: Recover, now_ns: int) -> Outcome:
-    """Take running containers back, end what has ended, start what was only promised."""
+    """Adopt running containers, record exits, and start launches that were only accepted."""
     is_same_boot = state.boot_id == command.boot_id
     found = {finding.launch: finding for finding in command.found}
     events: list[CheckpointEvent] = [] if is_same_boot else [BootNoted(command.boot_id)]
@@ -77,7 +77,7 @@ def decide_recover(state: State, command: Recover, now_ns: int) -> Outcome:
             continue
         finding = found.get(record.launch)
         if not is_same_boot and not _is_seen_end(finding):
-            finding = None  # whatever ran then does not run now
+            finding = None  # No process survives a reboot.
         changed, wanted = _recover_task(state, record, finding, is_same_boot, now_ns)
         events += changed
         effects += wanted
@@ -86,7 +86,7 @@ def decide_recover(state: State, command: Recover, now_ns: int) -> Outcome:
 
 
 def _is_seen_end(finding: ContainerStarted | ContainerEnded | None) -> bool:
-    """Whether it ended by itself, which stays true when the machine restarts later."""
+    """Return whether an exit status was recorded. It remains valid after a reboot."""
     return isinstance(finding, ContainerEnded) and not finding.is_lost
 
 
@@ -97,7 +97,7 @@ def _recover_task(
     is_same_boot: bool,
     now_ns: int,
 ) -> tuple[list[CheckpointEvent], list[Effect]]:
-    """What becomes of one launch that had not ended; sending is left to the registration."""
+    """Recover one non-terminal launch. The registration reports its status later."""
     kill = record.kill
     if isinstance(finding, ContainerStarted):
         again: list[Effect] = [KillContainer(record.launch, kill.grace_ns)] if kill else []
@@ -107,13 +107,13 @@ def _recover_task(
         status = ended_status(record, finding, now_ns)
     elif not is_same_boot:
         kind, reason = TaskState.FAILED, TaskReason.AGENT_RESTARTED
-        status = next_status(record, kind, reason, "the machine restarted", now_ns)
+        status = next_status(record, kind, reason, "the host rebooted", now_ns)
     elif record.description.execution.executor:
-        return [], []  # its executor tells
+        return [], []  # The executor reports the status when it subscribes.
     elif record.is_started:
         status = ended_status(record, ContainerEnded(record.launch, is_lost=True), now_ns)
     elif kill:
-        message = "ended before its container started"
+        message = "killed before its container started"
         status = next_status(record, TaskState.KILLED, kill.reason, message, now_ns)
     else:
         is_whole = groups.is_whole(state, record.order)
@@ -122,19 +122,19 @@ def _recover_task(
 
 
 def apply_named(state: State, event: AgentNamed) -> None:
-    """The agent has its identity."""
+    """Store the agent's id."""
     assert not state.agent_id
     state.agent_id = event.agent_id
 
 
 def apply_joined(state: State, event: ClusterJoined) -> None:
-    """The agent belongs to a cluster."""
+    """Store the identity of the agent's cluster."""
     assert not state.origin
     state.origin = event.origin
 
 
 def apply_boot(state: State, event: BootNoted) -> None:
-    """Pids and start ticks from now on belong to this boot of the machine."""
+    """Store the boot id that later pids and start times belong to."""
     state.boot_id = event.boot_id
 
 
@@ -143,15 +143,15 @@ TASKS_NAMED_MAX = 10
 
 @dataclass(frozen=True, slots=True)
 class MakeRoom:
-    """End what does not fit into these resources."""
+    """Kill the tasks that do not fit into `resources`."""
 
     resources: Resources
 
 
 def find_misfits(state: State, resources: Resources) -> tuple[TaskRecord, ...]:
-    """The tasks that must end so that the others fit; the oldest stay.
+    """Return the tasks to kill so that the rest fit into `resources`. Older tasks are kept first.
 
-    Revocable ones are in nobody's way: they live on what others leave.
+    Revocable tasks are not counted, because they use resources that other tasks leave idle.
     """
     rest, misfits = resources, []
     for launch in sorted(state.live.values()):
@@ -167,7 +167,7 @@ def find_misfits(state: State, resources: Resources) -> tuple[TaskRecord, ...]:
 
 
 def describe_misfits(state: State, resources: Resources, misfits: tuple[TaskRecord, ...]) -> str:
-    """Say what is in the way, and what to do about it."""
+    """Return an error message that lists the excess tasks and the remedies."""
     live = [state.tasks[launch].description for launch in state.live.values()]
     held = sum_resources(each.resources for each in live if not each.is_revocable)
     names = ", ".join(
@@ -176,15 +176,15 @@ def describe_misfits(state: State, resources: Resources, misfits: tuple[TaskReco
     )
     more = f" and {len(misfits) - TASKS_NAMED_MAX} more" if len(misfits) > TASKS_NAMED_MAX else ""
     return (
-        f"resources: {format_resources(resources)} is less than its tasks hold, "
-        f"{format_resources(held)}; in the way: {names}{more}. "
-        "Give it as much as before, or end them with --drain"
+        f"resources: {format_resources(resources)} is less than the running tasks' total of "
+        f"{format_resources(held)}; these tasks do not fit: {names}{more}. "
+        "Restore the previous resources, or pass --drain to kill these tasks"
     )
 
 
 def decide_make_room(state: State, command: MakeRoom, now_ns: int) -> Outcome:
-    """End the tasks that do not fit, and who shares their fate, with the grace that each wants."""
-    text = "its agent has less resources than before"
+    """Kill the excess tasks and their group members, each with its own grace period."""
+    text = "the agent's resources were reduced"
     misfits = find_misfits(state, command.resources)
     kills = [kill_of(record, TaskReason.AGENT_DRAINING, text) for record in misfits]
     return kill_together(state, kills, now_ns)

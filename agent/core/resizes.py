@@ -1,4 +1,4 @@
-"""Resizes: other limits for tasks that run, each by its number and no more than once settled."""
+"""Resizes of running tasks. Each resize has a number and gets at most one result."""
 
 from dataclasses import dataclass, replace
 
@@ -12,19 +12,19 @@ from protocol.model.ids import task_key
 from protocol.resources import EMPTY, Resources, format_resources
 from protocol.support.decision import Decision, Refused
 
-PENDING_MAX = 8  # statuses of one launch without acknowledgement; beyond it none is resized
+PENDING_MAX = 8  # With this many unacknowledged updates of a launch, resizes are ignored.
 
 
 @dataclass(frozen=True, slots=True)
 class AcceptResize:
-    """The master wants a task to have other resources."""
+    """The master requests different resources for a task."""
 
     resize: Resize
 
 
 @dataclass(frozen=True, slots=True)
 class ContainerResized:
-    """A container has other limits now, or goes on with the old ones because of a fault."""
+    """A container has its new limits or, if `error` is set, still has the old ones."""
 
     launch: int
     number: int
@@ -33,9 +33,9 @@ class ContainerResized:
 
 
 def decide_resize(state: State, command: AcceptResize) -> Outcome:
-    """Try it; one that is settled is told of again, for the master that asks does not know.
+    """Start a resize. For a completed resize, resend the status, which the master has missed.
 
-    Refuses: UNKNOWN_LAUNCH, BAD_RESIZE; the master learns what is here from statuses.
+    Refuses: UNKNOWN_LAUNCH, BAD_RESIZE. The master learns the actual state from status updates.
     """
     resize = command.resize
     record = state.tasks.get(resize.launch)
@@ -48,14 +48,14 @@ def decide_resize(state: State, command: AcceptResize) -> Outcome:
     if resize.number <= record.newest.resize:
         return Decision(effects=(SendStatuses((record.newest,)),))
     if not record.is_started or len(record.pending) >= PENDING_MAX:
-        return Decision()  # the master asks again
+        return Decision()  # The master retries.
     return Decision(effects=(ResizeContainer(resize.launch, resize.number, resize.resources),))
 
 
 def decide_resized(state: State, command: ContainerResized, now_ns: int) -> Outcome:
-    """Say what became of it, in the stream of the launch's statuses.
+    """Report the result of a resize as a status update of the launch.
 
-    Refuses: UNKNOWN_LAUNCH, ENDED_LAUNCH, KNOWN_LAUNCH for one that is settled.
+    Refuses: UNKNOWN_LAUNCH, ENDED_LAUNCH; KNOWN_LAUNCH if the resize already has a result.
     """
     record = state.tasks.get(command.launch)
     if record is None or not (record.is_started or record.is_ended):

@@ -1,4 +1,7 @@
-"""State: everything an agent must not forget when its process dies."""
+"""The agent's state: task records, check states, volumes and refusal reasons.
+
+Field names are stored in snapshots and must not change.
+"""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
@@ -10,15 +13,15 @@ from protocol.model.ids import TaskKey, task_key
 from protocol.model.task import is_ended
 
 SECOND_NS = 1_000_000_000
-INTERVAL_NS = 10 * SECOND_NS  # where a check names none
+INTERVAL_NS = 10 * SECOND_NS  # Default interval of a check.
 TIMEOUT_NS = 10 * SECOND_NS
-FAILURES_MAX = 3  # in a row; a task that is ready no more is told of at once
-ANSWER_NS_MAX = 5 * SECOND_NS  # beyond the timeout: then the question was lost
+FAILURES_MAX = 3  # Default limit of consecutive health check failures. For readiness it is 1.
+ANSWER_NS_MAX = 5 * SECOND_NS  # A check with no result this long after its timeout is run again.
 
 
 @dataclass(frozen=True, slots=True)
 class Tally:
-    """One check of one launch: the failures in a row so far, and what they mean."""
+    """The state of one check of one launch: next run, consecutive failures and verdict."""
 
     due_ns: int
     failures: int = 0
@@ -28,7 +31,7 @@ class Tally:
 def begin_tallies(
     checks: Sequence[Check], started_ns: int, health: Verdict, readiness: Verdict
 ) -> tuple[Tally, ...]:
-    """Return where to go on with a task of which this was said before."""
+    """Return the initial check states, given the task's last reported health and readiness."""
     return tuple(
         Tally(started_ns + check.delay_ns, verdict=readiness if check.is_readiness else health)
         for check in checks
@@ -36,24 +39,24 @@ def begin_tallies(
 
 
 def ask(check: Check, tally: Tally, now_ns: int) -> Tally:
-    """The question is on its way; without an answer it is asked again."""
+    """Mark a check as running. It becomes due again if no result arrives."""
     return replace(tally, due_ns=now_ns + timeout_of(check) + ANSWER_NS_MAX)
 
 
 def judge(check: Check, tally: Tally, *, has_passed: bool, started_ns: int, now_ns: int) -> Tally:
-    """Count one answer."""
+    """Return the check's state after one result."""
     due_ns = now_ns + (check.interval_ns or INTERVAL_NS)
     if has_passed:
         return Tally(due_ns, verdict=Verdict.PASSING)
     is_new = tally.verdict is Verdict.UNKNOWN and now_ns < started_ns + check.grace_ns
-    is_spared = is_new and not check.is_readiness  # one that cannot serve yet is not ready
+    is_spared = is_new and not check.is_readiness  # The grace period does not apply to readiness.
     failures = 0 if is_spared else tally.failures + 1
     is_failing = failures >= failures_max_of(check)
     return Tally(due_ns, failures, Verdict.FAILING if is_failing else tally.verdict)
 
 
 def sum_up(checks: Sequence[Check], tallies: Sequence[Tally], *, is_readiness: bool) -> Verdict:
-    """Return what all checks of one kind say: failing if one does, passing if all do."""
+    """Combine the health or the readiness checks: failing if any fails, passing if all pass."""
     verdicts = [
         tally.verdict
         for check, tally in zip(checks, tallies, strict=True)
@@ -74,17 +77,17 @@ def failures_max_of(check: Check) -> int:
 
 @dataclass(frozen=True, slots=True)
 class KillIntent:
-    """A task was asked to end; from `deadline_ns` on it is ended by force."""
+    """A pending kill. The task gets SIGKILL at `deadline_ns`."""
 
     grace_ns: int
     deadline_ns: int
     reason: TaskReason
-    text: str = ""  # why, where the reason says too little
+    text: str = ""  # Detail in addition to `reason`.
 
 
 @dataclass(slots=True)
 class TaskRecord:
-    """One launch, from its acceptance until the master acknowledged how it ended."""
+    """One launch, from its acceptance until the master acknowledges its terminal status."""
 
     launch: int
     framework_id: str
@@ -95,18 +98,18 @@ class TaskRecord:
     start_ticks: int = 0
     pending: list[TaskStatus] = field(default_factory=list)
     kill: KillIntent | None = None
-    told: int = 0  # newest status by its executor that is noted
-    started_ns: int = 0  # when its container was seen to run
-    principal: str = ""  # of its framework
+    told: int = 0  # Sequence number of the last checkpointed update from its executor.
+    started_ns: int = 0  # Time at which the container was reported running.
+    principal: str = ""  # The framework's principal.
 
     @property
     def key(self) -> TaskKey:
-        """The task this launch belongs to."""
+        """The key of the task that this launch belongs to."""
         return task_key(self.framework_id, self.description.task_id)
 
     @property
     def order(self) -> Launch:
-        """The master's order that it began with."""
+        """The master's `Launch` message, rebuilt from the record."""
         return Launch(
             launch=self.launch,
             framework_id=self.framework_id,
@@ -118,47 +121,49 @@ class TaskRecord:
 
     @property
     def is_ended(self) -> bool:
-        """Whether its container has ended, or never will start."""
+        """Whether the launch has a terminal status."""
         return is_ended(self.newest.state)
 
     @property
     def is_started(self) -> bool:
-        """Whether its container is known to have started."""
+        """Whether the container is known to have started."""
         return self.newest.pid > 0
 
 
-TASKS_MAX = 2048  # live and not yet acknowledged launches; all fit one registration
-VOLUMES_MAX = 1000  # all fit one registration
+TASKS_MAX = 2048  # Live or unacknowledged launches. All must fit into one registration.
+VOLUMES_MAX = 1000  # All volumes must fit into one registration.
 GRACE_NS = 5_000_000_000
-FORGOTTEN_MAX = 4096  # launches whose late repetition must not start them again
+FORGOTTEN_MAX = 4096  # Finished launches remembered so that a late duplicate does not restart.
 
 
 @dataclass(slots=True)
 class State:
-    """The tasks of one agent; what is soft is not in its log."""
+    """The state of one agent. Fields marked "soft" are not in the checkpoint log."""
 
     now_ns: int = 0
     agent_id: str = ""
-    origin: str = ""  # of the masters that took it in first
+    origin: str = ""  # Identity of the cluster that first accepted the agent.
     boot_id: str = ""
-    tasks: dict[int, TaskRecord] = field(default_factory=dict)  # by launch
-    live: dict[TaskKey, int] = field(default_factory=dict)  # launch that has not ended
-    unacknowledged: dict[int, None] = field(default_factory=dict)  # launches with pending statuses
-    dying: dict[int, None] = field(default_factory=dict)  # launches asked to end that have not
-    timed: dict[int, int] = field(default_factory=dict)  # launch that runs → when it must end
-    forgotten: dict[int, None] = field(default_factory=dict)  # oldest first
-    volumes: dict[str, Volume] = field(default_factory=dict)  # kept, or to be made
-    dropped: dict[int, str] = field(default_factory=dict)  # number → volume that is being deleted
-    dropped_on: dict[int, str] = field(default_factory=dict)  # other disks than the first
-    grace_ns: int = GRACE_NS  # by configuration: of kills where nobody chose another
-    retry_ns: int = 0  # soft: when statuses and kills without an answer are repeated
-    leaderless_ns: int = 0  # soft: since when no master leads us; 0: one does
-    awaited: dict[int, int] = field(default_factory=dict)  # soft: executor → when it must be here
-    checked: dict[int, tuple[Tally, ...]] = field(default_factory=dict)  # soft: of tasks that run
+    tasks: dict[int, TaskRecord] = field(default_factory=dict)  # Keyed by launch number.
+    live: dict[TaskKey, int] = field(default_factory=dict)  # Each task's non-terminal launch.
+    unacknowledged: dict[int, None] = field(default_factory=dict)  # Launches with pending updates.
+    dying: dict[int, None] = field(default_factory=dict)  # Live launches that are being killed.
+    timed: dict[int, int] = field(default_factory=dict)  # Launch → completion deadline.
+    forgotten: dict[int, None] = field(default_factory=dict)  # Finished launches, oldest first.
+    volumes: dict[str, Volume] = field(default_factory=dict)  # Ready or being created.
+    dropped: dict[int, str] = field(default_factory=dict)  # Number → id of a volume being deleted.
+    # Number → its disk, if not the default.
+    dropped_on: dict[int, str] = field(default_factory=dict)
+    grace_ns: int = GRACE_NS  # Default kill grace period, from the settings.
+    retry_ns: int = 0  # Soft: time of the next retry of status updates and kills.
+    leaderless_ns: int = 0  # Soft: time at which the master was lost, or 0 while registered.
+    awaited: dict[int, int] = field(default_factory=dict)  # Soft: executor → subscription deadline.
+    # Soft: launch → check states of a running task.
+    checked: dict[int, tuple[Tally, ...]] = field(default_factory=dict)
 
 
 class Reason(IntEnum):
-    """One name for each refusal; the text beside it speaks of the case."""
+    """Reasons for which the core refuses a command. The refusal's text gives the details."""
 
     ALREADY_NAMED = 1
     KNOWN_LAUNCH = 2

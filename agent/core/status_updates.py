@@ -1,4 +1,4 @@
-"""Updates: the statuses of each launch, kept until the master has acknowledged them."""
+"""The status update stream of each launch. Updates are retried until the master acknowledges."""
 
 from dataclasses import dataclass, replace
 
@@ -11,19 +11,19 @@ from protocol.support.decision import Decision, Refused
 from protocol.support.text import escape
 
 RETRY_NS = 5_000_000_000
-MESSAGE_CHARS_MAX = 500  # a registration with every task still fits one frame
+MESSAGE_CHARS_MAX = 500  # Keeps a registration with the maximum number of tasks within one frame.
 
 
 @dataclass(frozen=True, slots=True)
 class AcknowledgeStatus:
-    """The master has committed a launch's statuses up to a sequence number."""
+    """The master committed a launch's status updates up to a sequence number."""
 
     acknowledgement: StatusAcknowledgement
 
 
 @dataclass(frozen=True, slots=True)
 class Told:
-    """All that a master wants to know of an agent that registers."""
+    """The tasks and volumes that the agent reports when it registers."""
 
     tasks: tuple[TaskStatus, ...]
     volumes: tuple[Volume, ...]
@@ -35,32 +35,32 @@ Outcome = Decided | Refused
 
 @dataclass(frozen=True, slots=True)
 class TellTasks:
-    """A master wants to know of every launch and volume here; replied to with `Told`.
+    """Request the `Inventory` for a registration.
 
-    A command and no view, so that it goes after the launches that came before it: what a
-    registration leaves out never starts.
+    This is a command instead of a read so that it is ordered after all earlier launches. A launch
+    that is missing from a registration therefore never starts.
     """
 
 
 @dataclass(frozen=True, slots=True)
 class Tick:
-    """Time has passed."""
+    """A timer fired."""
 
 
 @dataclass(frozen=True, slots=True)
 class TakeOver:
-    """The log is open: the agent lives again."""
+    """The checkpoint log is open and accepts commands."""
 
 
 @dataclass(frozen=True, slots=True)
 class RetryPlanned:
-    """Soft: what has no answer is repeated at `at_ns`."""
+    """Soft event: unacknowledged updates and overdue kills are retried at `at_ns`."""
 
     at_ns: int
 
 
 def find_live(state: State, launch: int) -> TaskRecord | Refused:
-    """Return the record of a launch that has not ended.
+    """Return the record of a non-terminal launch.
 
     Refuses: UNKNOWN_LAUNCH, ENDED_LAUNCH.
     """
@@ -75,9 +75,10 @@ def find_live(state: State, launch: int) -> TaskRecord | Refused:
 def next_status(
     record: TaskRecord, state: TaskState, reason: TaskReason, message: str, now_ns: int
 ) -> TaskStatus:
-    """The status that follows the newest one of a launch, with its pid and without an exit.
+    """Return the next status update of a launch. It keeps the pid and has no exit status.
 
-    Its message may be a stranger's, such as a server's, and is for logs and screens.
+    The message is escaped and truncated, because it may come from an untrusted source such as a
+    remote server and is shown in logs and terminals.
     """
     return replace(
         record.newest,
@@ -90,14 +91,15 @@ def next_status(
 
 
 def plan_retry(state: State, now_ns: int) -> tuple[RetryPlanned, ...]:
-    """The soft event that makes something just sent be repeated, unless a retry is planned."""
+    """Return the soft event that schedules a retry, unless one is already scheduled."""
     return (RetryPlanned(now_ns + RETRY_NS),) if state.retry_ns <= now_ns else ()
 
 
 def decide_acknowledge(state: State, command: AcknowledgeStatus) -> Outcome:
-    """Drop what the master has; forget the launch when it knows how it ended.
+    """Drop acknowledged updates, and forget the launch once its terminal update is acknowledged.
 
-    Refuses: UNKNOWN_LAUNCH for what is forgotten, UNKNOWN_STATUS for what was never sent.
+    Refuses: UNKNOWN_LAUNCH for a forgotten launch; UNKNOWN_STATUS for an update that was never
+    sent.
     """
     ack = command.acknowledgement
     record = state.tasks.get(ack.launch)
@@ -107,7 +109,7 @@ def decide_acknowledge(state: State, command: AcknowledgeStatus) -> Outcome:
     if names != (ack.framework_id, ack.task_id) or ack.sequence > record.newest.sequence:
         return Refused(Reason.UNKNOWN_STATUS, f"launch {ack.launch} sequence {ack.sequence}")
     if not record.pending or ack.sequence < record.pending[0].sequence:
-        return Decision()  # a repetition
+        return Decision()  # Duplicate acknowledgement.
     acknowledged = StatusAcknowledged(*names, ack.launch, ack.sequence)
     if not record.is_ended or ack.sequence < record.newest.sequence:
         return Decision(events=(acknowledged,))
@@ -117,18 +119,18 @@ def decide_acknowledge(state: State, command: AcknowledgeStatus) -> Outcome:
 
 
 def decide_tell(state: State) -> Outcome:
-    """Tell the newest status of every launch that is remembered, and every volume."""
+    """Reply with the latest status of every known launch, and with every volume."""
     tasks = tuple(record.newest for record in state.tasks.values())
     return Decision(reply=Told(tasks, tuple(state.volumes.values())))
 
 
 def decide_take_over(state: State, now_ns: int) -> Outcome:
-    """Repeat nothing before the containers are found again and a master is there."""
+    """Delay the first retry to leave time for recovery and registration."""
     return Decision(soft=(RetryPlanned(now_ns + RETRY_NS),))
 
 
 def decide_tick(state: State, now_ns: int) -> Outcome:
-    """Repeat the statuses and the overdue kills that have had no answer."""
+    """Retry unacknowledged status updates and overdue kills if the retry time has come."""
     if now_ns < state.retry_ns:
         return Decision()
     effects = reconcile(state, now_ns)
@@ -136,7 +138,7 @@ def decide_tick(state: State, now_ns: int) -> Outcome:
 
 
 def reconcile(state: State, now_ns: int) -> tuple[Effect, ...]:
-    """The outstanding effects: every status without acknowledgement, every kill that is overdue."""
+    """Return effects for all unacknowledged status updates and all overdue kills."""
     kills = [
         KillContainer(launch, 0)
         for launch in state.dying
@@ -149,12 +151,12 @@ def reconcile(state: State, now_ns: int) -> tuple[Effect, ...]:
 
 
 def due(state: State) -> int | None:
-    """When a tick has work: nothing outstanding, nothing due."""
+    """Return the time of the next retry, or None if nothing is outstanding."""
     return state.retry_ns if state.unacknowledged or state.dying else None
 
 
 def apply_state_changed(state: State, event: StateChanged) -> None:
-    """The newest status of a launch is this one, and the master does not know it."""
+    """Make the update the launch's latest status and queue it for acknowledgement."""
     status = event.status
     record = state.tasks[status.launch]
     assert not record.is_ended
@@ -183,7 +185,7 @@ def apply_state_changed(state: State, event: StateChanged) -> None:
 
 
 def watch_checks(state: State, record: TaskRecord) -> None:
-    """Have a task asked from now on that has checks, runs, and is not being ended."""
+    """Schedule the checks of a task that is running and is not being killed."""
     checks = record.description.checks
     if checks and record.is_started and not record.is_ended and not record.kill:
         state.checked[record.launch] = begin_tallies(
@@ -192,7 +194,7 @@ def watch_checks(state: State, record: TaskRecord) -> None:
 
 
 def apply_acknowledged(state: State, event: StatusAcknowledged) -> None:
-    """Statuses up to the acknowledged one are not repeated."""
+    """Remove the updates up to the acknowledged sequence number from the retry queue."""
     record = state.tasks[event.launch]
     record.pending = [status for status in record.pending if status.sequence > event.sequence]
     if not record.pending:
@@ -200,7 +202,7 @@ def apply_acknowledged(state: State, event: StatusAcknowledged) -> None:
 
 
 def apply_forgotten(state: State, event: TaskForgotten) -> None:
-    """The launch is gone, or was turned away; only its number stays for a while."""
+    """Remove a finished or rejected launch. Its number is kept to detect duplicates."""
     record = state.tasks.pop(event.launch, None)
     assert record is None or (record.is_ended and not record.pending)
     state.forgotten[event.launch] = None
@@ -209,23 +211,23 @@ def apply_forgotten(state: State, event: TaskForgotten) -> None:
 
 
 def apply_retry_planned(state: State, event: RetryPlanned) -> None:
-    """What has no answer is repeated then."""
+    """Store the time of the next retry."""
     state.retry_ns = event.at_ns
 
 
-PENDING_MAX = 8  # statuses of one launch without acknowledgement; beyond it none tells of this
+PENDING_MAX = 8  # With this many unacknowledged updates of a launch, throttling is not reported.
 
 
 @dataclass(frozen=True, slots=True)
 class TaskSqueezed:
-    """A running task is held back, or is not any more."""
+    """Throttling of a running task started or stopped."""
 
     launch: int
     text: str
 
 
 def decide_squeezed(state: State, command: TaskSqueezed, now_ns: int) -> Outcome:
-    """Say so in the stream of its statuses, unless too much waits for the master there."""
+    """Report throttling in a status update, unless too many updates are unacknowledged."""
     record = state.tasks.get(command.launch)
     if record is None or record.is_ended or not record.is_started:
         return Decision()

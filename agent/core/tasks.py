@@ -1,4 +1,4 @@
-"""Tasks: launches accepted, started, and ended."""
+"""The task lifecycle: accepting a launch, starting its container and recording its exit."""
 
 from dataclasses import dataclass, replace
 
@@ -23,9 +23,9 @@ from agent.core.volumes import fault_of_mounts
 from protocol.messages.agent import Launch
 from protocol.messages.executor import LaunchInExecutor
 from protocol.messages.values import TaskReason, TaskState, TaskStatus
-from protocol.model.container_validation import fault_of_container, fault_of_places
+from protocol.model.container_validation import validate_container, validate_mount_paths
 from protocol.model.ids import check_id, task_key
-from protocol.model.port_mappings import fault_of_network
+from protocol.model.port_mappings import validate_network
 from protocol.support.decision import Decision, Refused
 
 SIGNAL_MAX = 64
@@ -33,14 +33,14 @@ SIGNAL_MAX = 64
 
 @dataclass(frozen=True, slots=True)
 class AcceptLaunch:
-    """The master wants a task to run here."""
+    """The master requests that a task run on this agent."""
 
     launch: Launch
 
 
 @dataclass(frozen=True, slots=True)
 class ContainerStarted:
-    """A container runs; pid and start ticks name its first process on this boot."""
+    """A container started. `pid` and `start_ticks` identify its first process within this boot."""
 
     launch: int
     pid: int
@@ -58,7 +58,7 @@ class LaunchFailed:
 
 @dataclass(frozen=True, slots=True)
 class ContainerEnded:
-    """A container has ended; `is_lost` when nobody saw how."""
+    """A container exited. `is_lost` means that its exit status is unknown."""
 
     launch: int
     exit_code: int = 0
@@ -69,11 +69,11 @@ class ContainerEnded:
 
 
 def decide_launch(state: State, command: AcceptLaunch, now_ns: int) -> Outcome:
-    """Remember the launch, then start its container; a repetition gets its newest status.
+    """Checkpoint a launch and start its container. A duplicate gets the pending status updates.
 
-    One that cannot be is answered with its end and never started later: its repetition may be
-    under way already. The repetition of one that ended here is answered so too, for the master
-    that asks again has either not heard of its end, or does not mind another one.
+    A launch that cannot run gets a terminal status and is never started later, because a duplicate
+    may already be in flight. A duplicate of a finished launch also gets a terminal status: the
+    master either missed the first one or ignores the second.
     """
     launch = command.launch
     known = state.tasks.get(launch.launch)
@@ -82,11 +82,15 @@ def decide_launch(state: State, command: AcceptLaunch, now_ns: int) -> Outcome:
     if fault := _fault_of(launch):
         return _turn_away(state, launch, TaskState.ERROR, fault)
     if launch.launch in state.forgotten:
-        return _turn_away(state, launch, TaskState.DROPPED, "the launch is over on this agent")
+        return _turn_away(
+            state, launch, TaskState.DROPPED, "the launch has already ended on this agent"
+        )
     if launch.launch < 1 or len(state.tasks) >= TASKS_MAX:
         return _turn_away(state, launch, TaskState.DROPPED, f"the agent has {TASKS_MAX} tasks")
     if live := state.live.get(task_key(launch.framework_id, launch.description.task_id)):
-        return _turn_away(state, launch, TaskState.DROPPED, f"the task runs as launch {live}")
+        return _turn_away(
+            state, launch, TaskState.DROPPED, f"the task already runs as launch {live}"
+        )
     if fault := (
         groups.fault_of(state, launch)
         or executor_tasks.fault_of(state, launch)
@@ -111,9 +115,9 @@ def decide_launch(state: State, command: AcceptLaunch, now_ns: int) -> Outcome:
 
 
 def decide_started(state: State, command: ContainerStarted, now_ns: int) -> Outcome:
-    """The task runs, or is being ended when a kill came before its container.
+    """Report the task as RUNNING, or as KILLING if a kill arrived before the container started.
 
-    Refuses: UNKNOWN_LAUNCH, ENDED_LAUNCH, KNOWN_LAUNCH for a repetition.
+    Refuses: UNKNOWN_LAUNCH, ENDED_LAUNCH; KNOWN_LAUNCH for a duplicate.
     """
     record = find_live(state, command.launch)
     if isinstance(record, Refused):
@@ -137,7 +141,7 @@ def decide_started(state: State, command: ContainerStarted, now_ns: int) -> Outc
 
 
 def decide_failed(state: State, command: LaunchFailed, now_ns: int) -> Outcome:
-    """The task has failed before it ran, or was ended in time.
+    """Report a task that never started as FAILED, or as KILLED if a kill was pending.
 
     Refuses: UNKNOWN_LAUNCH, ENDED_LAUNCH.
     """
@@ -145,7 +149,7 @@ def decide_failed(state: State, command: LaunchFailed, now_ns: int) -> Outcome:
     if isinstance(record, Refused):
         return record
     if record.kill:
-        message = "ended before its container started"
+        message = "killed before its container started"
         status = next_status(record, TaskState.KILLED, record.kill.reason, message, now_ns)
     else:
         status = next_status(record, TaskState.FAILED, command.reason, command.message, now_ns)
@@ -153,7 +157,7 @@ def decide_failed(state: State, command: LaunchFailed, now_ns: int) -> Outcome:
 
 
 def decide_ended(state: State, command: ContainerEnded, now_ns: int) -> Outcome:
-    """The task has its last status: killed when that was asked for, else what its exit says.
+    """Report the terminal status, which follows from a pending kill or else from the exit status.
 
     Refuses: UNKNOWN_LAUNCH, ENDED_LAUNCH.
     """
@@ -164,7 +168,7 @@ def decide_ended(state: State, command: ContainerEnded, now_ns: int) -> Outcome:
 
 
 def ended_status(record: TaskRecord, ended: ContainerEnded, now_ns: int) -> TaskStatus:
-    """The last status of a launch whose container ended this way."""
+    """Return the terminal status of a launch whose container exited as `ended` describes."""
     text = ended.message or _exit_text(ended)
     if record.kill:
         reason = record.kill.reason
@@ -183,7 +187,7 @@ def ended_status(record: TaskRecord, ended: ContainerEnded, now_ns: int) -> Task
 
 
 def end_task(state: State, record: TaskRecord, status: TaskStatus, now_ns: int) -> Decided:
-    """Give a launch its last status, clear its container away, and end who shares its fate."""
+    """Record a terminal status, clean up the container and end the dependent tasks."""
     others = kill_each(state, kills_after(state, record, status), now_ns)
     orphans, said = executor_tasks.orphan(state, record, status, now_ns)
     return Decision(
@@ -197,14 +201,14 @@ def _exit_text(ended: ContainerEnded) -> str:
     if ended.is_out_of_memory:
         return "used more memory than its limit"
     if ended.is_lost:
-        return "ended unseen: its supervisor was lost"
+        return "exit status unknown: the supervisor was lost"
     if ended.signal:
         return f"ended by signal {ended.signal}"
     return f"exited with status {ended.exit_code}" if ended.exit_code else ""
 
 
 def _fault_of(launch: Launch) -> str:
-    """Why this launch can never run here, or nothing."""
+    """Return the reason why the launch is invalid, or "" if it is valid."""
     description = launch.description
     for owner, text in (("framework", launch.framework_id), ("task", description.task_id)):
         if fault := check_id(text):
@@ -213,23 +217,23 @@ def _fault_of(launch: Launch) -> str:
     if not any(description.command[:1]) and not has_program:
         return "the task has no command"
     if any("\0" in argument for argument in description.command):
-        return "the command holds a zero byte"
+        return "the command contains a NUL byte"
     if description.kill_signal > SIGNAL_MAX:
-        return f"there is no signal {description.kill_signal}"
-    if fault := fault_of_container(description.container) or fault_of_places(description):
+        return f"invalid kill signal {description.kill_signal}"
+    if fault := validate_container(description.container) or validate_mount_paths(description):
         return fault
-    if fault := fault_of_network(description.container.network, description.resources):
-        return f"its network: {fault}"
+    if fault := validate_network(description.container.network, description.resources):
+        return f"invalid network: {fault}"
     for variable in description.environment:
         if not variable.name or "=" in variable.name or "\0" in variable.name + variable.value:
-            return f"the environment variable {variable.name!r} is not a valid one"
+            return f"the environment variable {variable.name!r} is not valid"
     return ""
 
 
 def _turn_away(state: State, launch: Launch, kind: TaskState, text: str) -> Outcome:
-    """Answer a launch with its end for good; the answer to a repetition is the same.
+    """Reject a launch permanently with a terminal status. A duplicate is rejected as well.
 
-    Who waits for it to begin together with it never will.
+    Group members that are waiting for this launch are killed.
     """
     status = TaskStatus(
         framework_id=launch.framework_id,
@@ -254,7 +258,7 @@ def _turn_away(state: State, launch: Launch, kind: TaskState, text: str) -> Outc
 
 
 def apply_accepted(state: State, event: TaskAccepted) -> None:
-    """The launch is one of ours until its end is acknowledged."""
+    """Add the launch's record, which stays until its terminal status is acknowledged."""
     record = TaskRecord(
         launch=event.launch,
         framework_id=event.framework_id,
@@ -279,16 +283,16 @@ def apply_accepted(state: State, event: TaskAccepted) -> None:
 
 @dataclass(frozen=True, slots=True)
 class Progressed:
-    """Something is on its way for a launch."""
+    """A launch that is fetching files or pulling an image made progress."""
 
     launch: int
     text: str
 
 
 def decide_progressed(state: State, command: Progressed, now_ns: int) -> Outcome:
-    """Tell whoever waits for the task.
+    """Report launch progress as a STARTING status update.
 
-    Refuses: UNKNOWN_LAUNCH, ENDED_LAUNCH, KNOWN_LAUNCH when it runs or is to end: this is old.
+    Refuses: UNKNOWN_LAUNCH, ENDED_LAUNCH; KNOWN_LAUNCH if the task has started or is being killed.
     """
     record = find_live(state, command.launch)
     if isinstance(record, Refused):

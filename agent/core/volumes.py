@@ -1,8 +1,7 @@
-"""Volumes: what the agent keeps for roles beyond the life of tasks.
+"""Decisions about persistent volumes, which belong to a role and outlive tasks.
 
-That one is to be made, or deleted, is in the log before it begins; both are begun again after a
-restart, and neither does harm when it is done twice. The masters repeat what they want until they
-hear that it is so.
+Creation and deletion are checkpointed before they start. Both are idempotent and are resumed after
+a restart. The master repeats its request until the agent reports the desired state.
 """
 
 from collections.abc import Container
@@ -21,28 +20,28 @@ from protocol.support.decision import Decision, Refused
 
 @dataclass(frozen=True, slots=True)
 class KeepVolume:
-    """A master wants a volume to be there, of this size."""
+    """The master requests that a volume exist with the given size."""
 
     volume: Volume
 
 
 @dataclass(frozen=True, slots=True)
 class RemoveVolume:
-    """A master wants nothing to be left of a volume."""
+    """The master requests the deletion of a volume."""
 
     volume: Volume
 
 
 @dataclass(frozen=True, slots=True)
 class VolumeMade:
-    """The volume's directory is there, and holds no more than its size."""
+    """The volume's directory exists, and its data fits its size."""
 
     volume: Volume
 
 
 @dataclass(frozen=True, slots=True)
 class VolumeNotMade:
-    """It cannot be made, or cannot be so small."""
+    """The volume could not be created, or its data exceeds the requested size."""
 
     volume: Volume
     message: str
@@ -50,25 +49,25 @@ class VolumeNotMade:
 
 @dataclass(frozen=True, slots=True)
 class VolumeDeleted:
-    """Nothing of it is left."""
+    """The volume's data was deleted."""
 
     volume: str
     number: int
 
 
 def decide_keep(state: State, command: KeepVolume) -> Outcome:
-    """Make it, or find out whether it can be of that size; answered with a report in any case."""
+    """Create or resize a volume. The master gets a report in every case."""
     volume = command.volume
     known = state.volumes.get(volume.id)
     fault = ""
     if (wrong := check_id(volume.id)) or volume.number < 1 or volume.size_bytes < 1:
-        fault = f"it is none that can be made: {wrong or 'no number, or no size'}"
+        fault = f"invalid volume: {wrong or 'the number or the size is missing'}"
     elif known is not None and known.number != volume.number:
-        fault = f"the agent keeps volume {known.number} under this name"
+        fault = f"the agent already has volume {known.number} with this name"
     elif volume.number in state.dropped:
-        fault = "the agent is deleting it"
+        fault = "the volume is being deleted"
     elif known is None and len(state.volumes) >= VOLUMES_MAX:
-        fault = f"the agent keeps {VOLUMES_MAX} volumes"
+        fault = f"the agent has reached its limit of {VOLUMES_MAX} volumes"
     if fault:
         return Decision(effects=(_report(volume, VolumeState.FAILED, fault),))
     if known is None:
@@ -78,9 +77,9 @@ def decide_keep(state: State, command: KeepVolume) -> Outcome:
 
 
 def decide_remove(state: State, command: RemoveVolume) -> Outcome:
-    """Delete it; what is not here is reported gone.
+    """Delete a volume. An unknown volume is reported as gone.
 
-    Refuses: VOLUME_IN_USE while a task has it mounted: the master will ask again.
+    Refuses: VOLUME_IN_USE while a task mounts it. The master retries.
     """
     volume = command.volume
     if volume.number in state.dropped:
@@ -96,9 +95,9 @@ def decide_remove(state: State, command: RemoveVolume) -> Outcome:
 
 
 def decide_made(state: State, command: VolumeMade) -> Outcome:
-    """Say that it is kept.
+    """Report the volume as ready.
 
-    Refuses: UNKNOWN_VOLUME when it was to be deleted meanwhile.
+    Refuses: UNKNOWN_VOLUME if its deletion was requested in the meantime.
     """
     volume = command.volume
     known = state.volumes.get(volume.id)
@@ -110,10 +109,12 @@ def decide_made(state: State, command: VolumeMade) -> Outcome:
 
 
 def decide_not_made(state: State, command: VolumeNotMade) -> Outcome:
-    """Say so; one that was there before stays as it was, and one that a task was launched on: it
-    may be made yet, and nobody else may have its name before that task has ended.
+    """Report the failure, and forget the volume unless it was ready before or is mounted.
 
-    Refuses: UNKNOWN_VOLUME when it was to be deleted meanwhile.
+    A volume that a launched task mounts may still be created, and its name must not be reused
+    before that task ends.
+
+    Refuses: UNKNOWN_VOLUME if its deletion was requested in the meantime.
     """
     volume = command.volume
     known = state.volumes.get(volume.id)
@@ -128,7 +129,10 @@ def decide_not_made(state: State, command: VolumeNotMade) -> Outcome:
 
 
 def decide_deleted(state: State, command: VolumeDeleted) -> Outcome:
-    """Say that it is gone. Refuses: UNKNOWN_VOLUME for a repetition."""
+    """Report the volume as gone.
+
+    Refuses: UNKNOWN_VOLUME for a duplicate.
+    """
     if command.number not in state.dropped:
         return Refused(Reason.UNKNOWN_VOLUME, f"volume {command.volume}")
     gone = _report(Volume(command.volume, command.number), VolumeState.GONE)
@@ -136,7 +140,7 @@ def decide_deleted(state: State, command: VolumeDeleted) -> Outcome:
 
 
 def unfinished(state: State) -> tuple[MakeVolume | WipeVolume, ...]:
-    """What an agent begins again at its start."""
+    """Return the creations and deletions to resume at startup."""
     makes = (MakeVolume(each) for each in state.volumes.values() if is_unmade(each))
     wipes = (_wipe(state, name, number) for number, name in state.dropped.items())
     return (*makes, *wipes)
@@ -147,7 +151,7 @@ def is_unmade(volume: Volume) -> bool:
 
 
 def is_mounted(state: State, name: str, group: Container[int] = ()) -> bool:
-    """Whether a task outside the group that has not ended has the volume."""
+    """Return whether a live task outside `group` mounts the volume."""
     return any(
         mount.volume == name
         for launch in state.live.values()
@@ -157,26 +161,26 @@ def is_mounted(state: State, name: str, group: Container[int] = ()) -> bool:
 
 
 def fault_of_mounts(state: State, launch: Launch) -> str:
-    """Why a task cannot have the volumes that it names, or nothing; its group has them too."""
+    """Return the reason why the task cannot mount its volumes, or "". Its group may share them."""
     group = members_of(launch.launch, launch.description.group)
     for mount in launch.description.volumes:
         known = state.volumes.get(mount.volume)
         if known is None:
-            return f"the agent does not keep volume {mount.volume!r}"
+            return f"the agent does not have volume {mount.volume!r}"
         if not known.is_shared and is_mounted(state, known.id, group):
-            return f"another task has volume {mount.volume!r}"
+            return f"another task is using volume {mount.volume!r}"
     return ""
 
 
 def apply_kept(state: State, event: VolumeKept) -> None:
-    """The volume is there, or to be made, and of this size."""
+    """Store a volume's state and size."""
     known = state.volumes.get(event.volume.id)
     assert known is None or known.number == event.volume.number
     state.volumes[event.volume.id] = event.volume
 
 
 def apply_dropped(state: State, event: VolumeDropped) -> None:
-    """Nobody may have the volume any more; its content goes."""
+    """Mark the volume as being deleted, so that no task can mount it."""
     volume = state.volumes.pop(event.volume)
     assert volume.number == event.number
     state.dropped[event.number] = event.volume
@@ -185,7 +189,7 @@ def apply_dropped(state: State, event: VolumeDropped) -> None:
 
 
 def apply_wiped(state: State, event: VolumeWiped) -> None:
-    """Nothing is left of it."""
+    """Forget a volume whose deletion has finished."""
     del state.dropped[event.number]
     state.dropped_on.pop(event.number, None)
 

@@ -1,1 +1,1 @@
-"""Disk: how much sandboxes and volumes take, and what holds them to it."""
+"""Disk usage of sandboxes and volumes: measurement, limits and garbage collection."""

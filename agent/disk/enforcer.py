@@ -1,4 +1,4 @@
-"""Keeper: holds sandboxes and volumes to their sizes, by the kernel or by looking and ending."""
+"""Enforces the disk limits of sandboxes and volumes, with kernel quotas or by periodic scans."""
 
 import os
 from collections.abc import Collection, Iterator, Mapping
@@ -17,45 +17,49 @@ from protocol.messages.values import Volume
 
 log = structlog.get_logger()
 
-FULL_BYTES = 256 << 10  # so near to its limit a directory is full: files take whole blocks
+FULL_BYTES = 256 << 10  # A directory this close to its limit counts as full, given block rounding.
 
 
 @dataclass(frozen=True, slots=True)
 class Excess:
-    """A task that has more on disk than it may."""
+    """A task that exceeds its disk limit, and the message for its status."""
 
     launch: int
     text: str
 
 
 class DiskKeeper:
-    """Knows what holds on this disk; its calls belong into threads but for `open`."""
+    """Applies and checks disk limits. Except for `open`, call its methods in a thread."""
 
     def __init__(self, paths: Paths) -> None:
         self._paths = paths
         self._fence: Fence | None = None
-        self._others: dict[Path, Fence | None] = {}  # by the place of volumes on another disk
+        # Volume directory of each additional disk → its quota mechanism.
+        self._others: dict[Path, Fence | None] = {}
 
     @property
     def name(self) -> str:
-        """How disk is limited, in a word for lists."""
+        """The enforcement mechanism, as it appears in the agent's isolation list."""
         return f"disk:{self._fence.name if self._fence else 'measured'}"
 
     @property
     def is_enforced(self) -> bool:
-        """Whether the kernel lets nothing grow beyond its limit."""
+        """Whether kernel quotas enforce the limits on all disks."""
         return self._fence is not None and None not in self._others.values()
 
     def open(self) -> None:
-        """Find out what holds here."""
+        """Detect the quota mechanism of each disk."""
         self._fence, reason = choose_fence(str(self._paths.work_dir))
-        log.info("disk limits chosen", kind=self.name, reason=reason)
+        log.info("disk limit mechanism selected", kind=self.name, reason=reason)
         for name, place in self._paths.disks.items():
             self._others[place], reason = choose_fence(str(place))
-            log.info("disk limits chosen", disk=name, reason=reason)
+            log.info("disk limit mechanism selected", disk=name, reason=reason)
 
     def make_directory(self, path: str) -> None:
-        """Make a directory that can be limited. Raises: OSError."""
+        """Create a directory to which a quota can be applied.
+
+        Raises: OSError.
+        """
         fence = self._others.get(Path(path).parent, self._fence)
         if fence is None:
             os.mkdir(path, 0o755)
@@ -63,12 +67,18 @@ class DiskKeeper:
             fence.make(path)
 
     def limit_sandbox(self, path: str, launch: int, size_bytes: int) -> None:
-        """Hold a sandbox to what its task may have on disk; 0: to nothing. Raises: OSError."""
+        """Limit a sandbox to `size_bytes`. A size of 0 means no limit.
+
+        Raises: OSError.
+        """
         if self._fence is not None and size_bytes:
             self._fence.limit(path, _number_of(launch), size_bytes)
 
     def limit_volume(self, volume: Volume) -> None:
-        """Hold a volume to its size, also another one than before. Raises: OSError."""
+        """Set or change the limit of a volume.
+
+        Raises: OSError.
+        """
         path = self._paths.volume(volume.id, volume.number, volume.disk)
         fence = self._others.get(path.parent, self._fence)
         if fence is not None:
@@ -76,7 +86,7 @@ class DiskKeeper:
             fence.limit(str(path), number, volume.size_bytes)
 
     def explain_end(self, record: TaskRecord) -> str:
-        """Say that a task that failed had no room left; empty when it had, or nobody knows."""
+        """Return a message if a failed task had reached its disk quota, and otherwise ""."""
         limit_bytes = disk_of(record)
         if self._fence is None or not limit_bytes:
             return ""
@@ -87,10 +97,10 @@ class DiskKeeper:
             return ""
         if used_bytes + FULL_BYTES < limit_bytes:
             return ""
-        return f"its disk was full: {format_bytes(used_bytes)} of {format_bytes(limit_bytes)} used"
+        return f"disk quota reached: {format_bytes(used_bytes)} of {format_bytes(limit_bytes)} used"
 
     def find_excess(self, state: State, launches: tuple[int, ...]) -> Iterator[Excess]:
-        """Look how much tasks have on disk; for where the kernel does not limit it."""
+        """Scan the tasks' files and yield the violations. This is for disks without quotas."""
         volumes: dict[str, Taken] = {}
         unlinked = UnlinkedFiles()
         for launch in launches:
@@ -109,10 +119,10 @@ class DiskKeeper:
         least: Taken,
         layers: Mapping[int, Collection[Path]],
     ) -> Excess | None:
-        """Return who has most on disk beyond what was set aside for it, if it has at least this:
-        bytes, or files where only these are short.
+        """Return the task that is furthest over its disk allocation, if by at least `minimum`.
 
-        `layers` are those that are there for nobody else: whoever ends leaves them, too.
+        Tasks are compared by bytes, or by inodes if only inodes are short. `layers` lists the image
+        layers that count toward each task, because ending the task would free them.
         """
         greediest, most = None, least.size_bytes or least.files
         unlinked = UnlinkedFiles()
@@ -132,17 +142,17 @@ class DiskKeeper:
             if beyond >= most:
                 greediest, most = record, beyond
         if greediest is None or (greediest.kill and greediest.kill.grace_ns <= AT_ONCE_NS):
-            return None  # nobody, or it is being ended
+            return None  # No task qualifies, or it is already being killed.
         amount = format_bytes(most) if least.size_bytes else f"{most} files"
         limit_bytes = disk_of(greediest)
         beyond_text = (
             f"beyond its {format_bytes(limit_bytes)}" if limit_bytes else "without a limit"
         )
-        text = f"the agent's disk was full, and it had most there: {amount} {beyond_text}"
+        text = f"the agent's disk was full, and this task used the most: {amount} {beyond_text}"
         return Excess(greediest.launch, text)
 
     def _measure(self, record: TaskRecord, unlinked: UnlinkedFiles) -> Taken:
-        """What a task has in its sandbox and in the files of its image."""
+        """Return the usage of a task's sandbox and writable layer."""
         sandbox, root = self._sandbox_of(record), str(self._paths.root(record.launch))
         pid = record.newest.pid
         volumes = tuple(f"{sandbox}/{mount.path}" for mount in record.description.volumes)
@@ -156,7 +166,7 @@ class DiskKeeper:
         if not limit_bytes:
             return ""
         excess = _compare(self._measure(record, unlinked), limit_bytes)
-        return f"it had {excess}" if excess else ""
+        return f"the task had {excess}" if excess else ""
 
     def _explain_volumes(
         self,
@@ -165,7 +175,7 @@ class DiskKeeper:
         sizes: dict[str, Taken],
         unlinked: UnlinkedFiles,
     ) -> str:
-        """Say which volume that it writes to is too big; `sizes` are those measured before."""
+        """Return a message if a writable volume is over its size. `sizes` caches the scans."""
         for mount in record.description.volumes:
             volume = state.volumes.get(mount.volume)
             if volume is None or mount.is_read_only:
@@ -186,26 +196,26 @@ class DiskKeeper:
 
 
 def disk_of(record: TaskRecord) -> int:
-    """What a task may have on disk beside its volumes; 0: as much as there is."""
+    """Return a task's disk limit, excluding its volumes. 0 means no limit."""
     return record.description.resources.scalars.get("disk", 0)
 
 
 def _names_of(path: str) -> tuple[str, str]:
-    """A path as containers with files of their own know it, and as the others do."""
+    """Return a path as seen with an image root and as seen on the host, with symlinks resolved."""
     return path, os.path.realpath(path)
 
 
 def _compare(taken: Taken, limit_bytes: int) -> str:
-    """Say what is more than there may be; empty when nothing is."""
+    """Return a message if `usage` exceeds the byte or inode limit, and otherwise ""."""
     limit = format_bytes(limit_bytes)
     if taken.size_bytes > limit_bytes:
         return f"{format_bytes(taken.size_bytes)} on disk, more than its {limit}"
     files_max = files_of(limit_bytes)
     if taken.files > files_max:
-        return f"{taken.files} files on disk, more than the {files_max} of its {limit}"
+        return f"{taken.files} files on disk, more than the {files_max} allowed for {limit}"
     return ""
 
 
 def _number_of(number: int, *, is_volume: bool = False) -> int:
-    """Launches and volumes are counted apart, and limited by one number."""
+    """Map launch numbers and volume numbers to one space of quota ids."""
     return 2 * number + is_volume

@@ -1,6 +1,7 @@
-"""Fences: directories that the kernel lets grow to a limit, where the file system can do that.
+"""Directory quotas that the kernel enforces: XFS and ext4 project quotas, and btrfs qgroups.
 
-A fence is chosen by trying: file systems, mount options and kernels promise more than they keep.
+Support is detected by setting a test quota, because the file system type, mount options and kernel
+version do not predict it reliably.
 """
 
 import ctypes
@@ -15,45 +16,54 @@ from typing import Protocol
 from agent.disk.usage import BLOCK_BYTES, files_of, measure
 from agent.disk.walk import remove_tree, walk
 
-SYS_QUOTACTL_FD = 443  # the same on every architecture
-PROJECTS = 2  # the kind of quota
+SYS_QUOTACTL_FD = 443  # The same on every architecture.
+PROJECTS = 2  # PRJQUOTA
 Q_XGETQUOTA, Q_XSETQLIM, Q_XGETQSTATV = 0x5803, 0x5804, 0x5808
-ARE_ENFORCED = 1 << 5  # of the state: limits of projects, not only their accounts
-# struct fs_disk_quota: version, flags, mask, id; limits of blocks and inodes, both used; the rest
+ARE_ENFORCED = 1 << 5  # FS_QUOTA_PDQ_ENFD: project quotas are enforced, not only accounted.
+# struct fs_disk_quota: version, flags, field mask, id, block and inode limits, usage, padding
 QUOTA = struct.Struct("<bbHI6Q56x")
 OF_PROJECT, SETS_LIMITS = 1 << 1, 0b1111
 GET_ATTRIBUTES, SET_ATTRIBUTES = 0x801C581F, 0x401C5820
 ATTRIBUTES = struct.Struct("<5I8x")  # struct fsxattr: flags, extent size, extents, project, cow
 IS_INHERITED = 0x200
-PROJECT_MIN = 1 << 30  # below are those of the machine's owner
+PROJECT_MIN = 1 << 30  # Lower project ids are left to the host's administrator.
 TRIED_BYTES = 1 << 20
 
 BTRFS_MAKE, BTRFS_LIMIT = 0x5000940E, 0x8030942B
 BTRFS_NAME = struct.Struct("<q4088s")
 BTRFS_AMOUNTS = struct.Struct(
     "<6Q"
-)  # group, which limits; referenced, exclusive, and reserved ones
+)  # qgroup id, then struct btrfs_qgroup_limit: flags, referenced, exclusive and two reserved limits
 
 libc = ctypes.CDLL(None, use_errno=True)
 
 
 class Fence(Protocol):
-    """One way to hold directories to a size."""
+    """A kernel mechanism that limits the size of directories."""
 
     name: str
 
     def make(self, path: str) -> None:
-        """Make an empty directory that can be limited. Raises: OSError."""
+        """Create an empty directory to which a quota can be applied.
+
+        Raises: OSError.
+        """
 
     def limit(self, path: str, number: int, size_bytes: int) -> None:
-        """Hold a directory, and all of the same number, to a size; 0: none. Raises: OSError."""
+        """Limit all directories with the quota id `number` together. A size of 0 means no limit.
+
+        Raises: OSError.
+        """
 
     def used(self, path: str, number: int) -> int:
-        """How many bytes are in it. Raises: OSError."""
+        """Return the bytes charged to the directory's quota.
+
+        Raises: OSError.
+        """
 
 
 class ProjectFence:
-    """Project quotas of XFS and ext4: every file in a directory belongs to its project."""
+    """Project quotas of XFS and ext4. Every file inherits the project id of its directory."""
 
     name = "project-quota"
 
@@ -86,20 +96,20 @@ class ProjectFence:
         return int(QUOTA.unpack(quota)[8]) * BLOCK_BYTES
 
     def check(self, path: str) -> None:
-        """Raises: OSError where limits are not enforced."""
+        """Raise OSError unless the file system enforces project quotas."""
         state = bytearray(256)
-        state[0] = 1  # the version of the answer
+        state[0] = 1  # The version of struct fs_quota_statv.
         directory = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         try:
             _control(directory, Q_XGETQSTATV, 0, state)
         finally:
             os.close(directory)
         if not int.from_bytes(state[2:4], "little") & ARE_ENFORCED:
-            raise OSError(errno.ENOTSUP, "it is not mounted with prjquota")
+            raise OSError(errno.ENOTSUP, "the file system is not mounted with prjquota")
 
 
 class BtrfsFence:
-    """Subvolumes of btrfs, each with a quota group of its own."""
+    """Btrfs subvolumes, each with its own qgroup."""
 
     name = "btrfs-quota"
 
@@ -107,7 +117,7 @@ class BtrfsFence:
         above, _, name = path.rpartition("/")
         parent = os.open(above, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         try:
-            # Python takes a buffer of this size only when it could be written to.
+            # `fcntl.ioctl` accepts a buffer of this size only if it is mutable.
             name_bytes = bytearray(BTRFS_NAME.pack(0, os.fsencode(name)))
             fcntl.ioctl(parent, BTRFS_MAKE, name_bytes)
         finally:
@@ -116,7 +126,7 @@ class BtrfsFence:
     def limit(self, path: str, number: int, size_bytes: int) -> None:
         limit_bytes = size_bytes or (1 << 64) - 1
         directory = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
-        try:  # group 0: that of the subvolume
+        try:  # qgroup 0 means the subvolume's own qgroup.
             fcntl.ioctl(directory, BTRFS_LIMIT, BTRFS_AMOUNTS.pack(0, 1, limit_bytes, 0, 0, 0))
         finally:
             os.close(directory)
@@ -125,11 +135,11 @@ class BtrfsFence:
         return measure(path).size_bytes
 
     def check(self, path: str) -> None:
-        """Nothing that a trial would not show."""
+        """Do nothing. Setting the test quota detects btrfs support."""
 
 
 def choose_fence(directory: str) -> tuple[Fence | None, str]:
-    """The fence that holds on this disk, or None and why there is none."""
+    """Return the quota mechanism that works in `directory`, or None and the reasons."""
     reasons = []
     for fence in (ProjectFence(), BtrfsFence()):
         trial = f"{directory}/.fence-{os.getpid()}"
@@ -174,12 +184,12 @@ def _assign(handle: int, project: int) -> None:
 
 
 def _open_all(path: str) -> Iterator[int]:
-    """Descriptors of the directories and files below a directory, each open for a while."""
+    """Yield a descriptor of each directory and regular file in a tree, valid until the next."""
     flags = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC
     for entry in walk(path):
         try:
             handle = os.open(entry.name, flags, dir_fd=entry.directory)
-        except OSError:  # a link, a socket, or gone
+        except OSError:  # A symlink, a socket or a deleted file.
             continue
         try:
             if entry.is_directory or stat.S_ISREG(os.fstat(handle).st_mode):

@@ -1,4 +1,4 @@
-"""Housekeeper: what an agent does from time to time so that its disk lasts."""
+"""Periodic disk maintenance: garbage collection, usage scans and recovery from a full disk."""
 
 import asyncio
 import os
@@ -23,15 +23,15 @@ from protocol.messages.values import TaskReason
 log = structlog.get_logger()
 
 COLLECT_S = 60.0
-RELIEVE_S = 2.0  # between looks whether the disk is full: two system calls
-ENDING_S, ENDING_LOOKS_MAX = 0.1, 100  # between looks whether a task that filled it has ended
-CLOCK_NS = 1_000_000_000  # by which the times of files may be behind
-YOUNG_NS = 300 * 1_000_000_000  # what is so new stays: somebody may just be about to use or read it
-BUSY_FACTOR = 20  # looking at files takes no more than a twentieth of the time
+RELIEVE_S = 2.0  # Interval of the full-disk check, which costs two system calls.
+ENDING_S, ENDING_LOOKS_MAX = 0.1, 100  # Polling for the exit of a killed task.
+CLOCK_NS = 1_000_000_000  # File timestamps may lag the clock by this much.
+YOUNG_NS = 300 * 1_000_000_000  # Newer files are kept, because they may be about to be used.
+BUSY_FACTOR = 20  # Scans take at most about 1/20 of the time.
 
 
 class Removed(NamedTuple):
-    """What one round of collecting has removed."""
+    """The amounts removed by one garbage collection."""
 
     sandboxes: int = 0
     layers: int = 0
@@ -39,7 +39,7 @@ class Removed(NamedTuple):
 
 
 class Housekeeper:
-    """Removes what is old, more of it while the disk is nearly full, and looks at who fills it."""
+    """Removes old files, removes more when space is low, and kills tasks that fill the disk."""
 
     def __init__(
         self,
@@ -56,7 +56,7 @@ class Housekeeper:
         self._clock_ns = clock_ns
 
     async def collect(self, loop: CheckpointLoop, probe: AgentProbe) -> NoReturn:
-        """Remove what nobody needs, for ever."""
+        """Collect garbage periodically."""
         running = asyncio.get_running_loop()
         while True:
             await asyncio.sleep(COLLECT_S)
@@ -64,14 +64,14 @@ class Housekeeper:
             try:
                 removed = await running.run_in_executor(None, self.collect_once, live)
             except Exception:
-                log.exception("removing what is old failed")
+                log.exception("garbage collection failed")
                 continue
             if any(removed):
                 log.info("old files removed", **removed._asdict())
                 probe.sandboxes_removed(removed.sandboxes)
 
     def collect_once(self, live: Collection[int]) -> Removed:
-        """Remove what is too old; then, as long as the disk is short, what was used longest ago."""
+        """Remove expired files. While space is low, also remove the least recently used ones."""
         now_ns = self._clock_ns()
         age_ns = int(self._config.sandbox_age_s * 1e9)
         image_age_ns = int(self._config.image_age_s * 1e9)
@@ -83,16 +83,16 @@ class Housekeeper:
         cached_bytes = cache.shrink(cache.bytes_max, now_ns - image_age_ns)
         if not self._is_short():
             return Removed(sandboxes, layers, cached_bytes)
-        cached_bytes += cache.shrink(0)  # soonest had again, then images
+        cached_bytes += cache.shrink(0)  # Cache entries are the cheapest to restore.
         if self._is_short():
             layers += images.collect(live, young_ns, young_ns)
         sandboxes += len(free_sandboxes(self._paths, live, young_ns, self._is_short))
         if self._is_short():
-            log.warning("the disk is nearly full, and nothing is left to remove", **self._room())
+            log.warning("the disk is nearly full after garbage collection", **self._room())
         return Removed(sandboxes, layers, cached_bytes)
 
     async def watch_disk(self, loop: CheckpointLoop) -> None:
-        """End tasks that have more on disk than they may, for ever, where the kernel does not."""
+        """On disks without kernel quotas, periodically kill tasks that exceed their disk limit."""
         running = asyncio.get_running_loop()
         pause_s = self._config.disk_interval_s
         while not self._disk.is_enforced:
@@ -102,7 +102,7 @@ class Housekeeper:
             try:
                 found = await running.run_in_executor(None, self._look, loop, launches)
             except Exception:
-                log.exception("looking at the disk failed")
+                log.exception("disk usage scan failed")
                 found = ()
             for excess in found:
                 _end(loop, excess)
@@ -110,18 +110,19 @@ class Housekeeper:
             pause_s = max(self._config.disk_interval_s, BUSY_FACTOR * elapsed_s)
 
     async def relieve(self, loop: CheckpointLoop) -> NoReturn:
-        """Keep room for the checkpoint, and make some for all on a disk that is full, for ever."""
+        """Periodically renew the checkpoint's reserve, and free space if the disk is full."""
         running = asyncio.get_running_loop()
         while True:
             started_s = running.time()
-            ended_until_ns = self._clock_ns() - CLOCK_NS  # younger ones may be just beginning
+            # A newer sandbox may belong to a launch that is just starting.
+            ended_until_ns = self._clock_ns() - CLOCK_NS
             launches = tuple(loop.state.live.values())
             try:
                 excess = await running.run_in_executor(
                     None, self.relieve_once, loop.state, launches, ended_until_ns
                 )
             except Exception:
-                log.exception("making room on a full disk failed")
+                log.exception("cannot free space on the full disk")
                 excess = None
             pause_s = choose_pause_s(running.time() - started_s, has_ended=excess is not None)
             if excess is not None:
@@ -132,26 +133,28 @@ class Housekeeper:
     def relieve_once(
         self, state: State, launches: tuple[int, ...], ended_until_ns: int
     ) -> Excess | None:
-        """Take what nobody needs from a full disk, then what ended tasks left; return who must end
-        if that is not enough."""
+        """If the disk is full, delete unused images and cache entries, then ended tasks' files.
+
+        Return the task to kill if that does not free enough space.
+        """
         reserve = Reserve(self._paths)
         reserve.renew()
         if not reserve.is_short():
             return None
         if self._provisioner.free():
-            log.warning("the disk was full, images and files that no task uses were removed")
+            log.warning("disk full; removed unused images and cache entries")
         if not reserve.is_short():
             return None
         emptied = empty_sandboxes(self._paths, launches, ended_until_ns, reserve.is_short)
         if emptied:
-            log.warning("the disk was full, ended tasks keep only outputs", tasks=len(emptied))
+            log.warning("disk full; removed ended tasks' files except output", tasks=len(emptied))
         if not reserve.is_short():
             return None
         layers = self._find_own_layers(state, launches)
         return self._disk.find_greediest(state, launches, reserve.find_short(), layers)
 
     def _find_own_layers(self, state: State, launches: tuple[int, ...]) -> dict[int, list[Path]]:
-        """Return the layers of each task that are there for its framework alone."""
+        """Return, for each task, the image layers that no other framework uses."""
         used = {launch: self._provisioner.images.layers_of(launch) for launch in launches}
         users: dict[Path, set[str]] = {}
         for launch, layers in used.items():
@@ -169,7 +172,7 @@ class Housekeeper:
         room, headroom = self._room(), self._config.disk_headroom
         return (
             room["free_bytes"] < headroom * room["total_bytes"]
-            or room["free_files"] < headroom * room["total_files"]  # some disks count none
+            or room["free_files"] < headroom * room["total_files"]  # Some file systems report 0.
         )
 
     def _room(self) -> dict[str, int]:
@@ -183,13 +186,16 @@ class Housekeeper:
 
 
 def choose_pause_s(elapsed_s: float, *, has_ended: bool) -> float:
-    """Return how long to wait after a look at a full disk, which may take minutes: others need the
-    room that a task leaves which was ended for it, and nobody else is to be ended meanwhile."""
+    """Return the pause after a full-disk check, which may itself take minutes.
+
+    After a kill the pause is short, so that the killed task's files are deleted soon. Other tasks
+    need that space.
+    """
     return RELIEVE_S if has_ended else max(RELIEVE_S, BUSY_FACTOR * elapsed_s)
 
 
 async def _await_end(loop: CheckpointLoop, launch: int) -> None:
-    """Return when a task has ended, or after ten seconds: the next look ends it again."""
+    """Wait up to ten seconds for a task to end. The next check repeats the kill if needed."""
     for _ in range(ENDING_LOOKS_MAX):
         if launch not in loop.state.live.values():
             return
@@ -197,6 +203,6 @@ async def _await_end(loop: CheckpointLoop, launch: int) -> None:
 
 
 def _end(loop: CheckpointLoop, excess: Excess) -> None:
-    log.warning("a task has too much on disk", launch=excess.launch, text=excess.text)
+    log.warning("killing a task for its disk usage", launch=excess.launch, text=excess.text)
     command = LimitExceeded(excess.launch, TaskReason.DISK_LIMIT, excess.text)
-    loop.submit(command, lambda reply: None)  # the next look repeats it
+    loop.submit(command, lambda reply: None)  # The next scan repeats a lost command.

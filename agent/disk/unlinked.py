@@ -1,4 +1,4 @@
-"""Unlinked files: what tasks have on disk without a name, while they have it open or mapped."""
+"""Measures deleted files that still occupy disk space because a task has them open or mapped."""
 
 import os
 import stat
@@ -9,31 +9,31 @@ from typing import NamedTuple
 
 from agent.disk.usage import BLOCK_BYTES, Taken
 
-MARK = " (deleted)"  # behind the path that a file had
+MARK = " (deleted)"  # /proc appends this to the path of a deleted file.
 
 
 class _File(NamedTuple):
-    path: str  # the last one, as it is seen by who has it open
+    path: str  # The last path, in the mount namespace of the process that holds the file.
     device: int
     size_bytes: int
 
 
 class UnlinkedFiles:
-    """Those of the whole machine at one moment, as far as the agent may see them.
+    """A snapshot of all unlinked files on the host that the agent has permission to see.
 
-    That moment is the first question. Ask before you measure what has names: a file that loses its
-    own in between is missed once, and not counted twice.
+    The first query takes the snapshot. Query it before walking a directory, so that a file that is
+    deleted in between is missed once instead of being counted twice.
 
-    Tasks answer for what is open in their own mount namespace: another one could give its files
-    any path.
+    A task is charged only for files held in its own mount namespace, because a process in another
+    namespace could give its files any path.
     """
 
     @cached_property
     def _files(self) -> dict[str, dict[tuple[int, int], _File]]:
-        """All by namespace, with some system calls for each process and all that it has open."""
+        """The files by mount namespace. This costs system calls for every process and open file."""
         found: dict[str, dict[tuple[int, int], _File]] = {}
         for pid in filter(str.isdecimal, os.listdir("/proc")):
-            with suppress(OSError):  # it has ended, or is another user's
+            with suppress(OSError):  # The process exited or belongs to another user.
                 files = found.setdefault(os.readlink(f"/proc/{pid}/ns/mnt"), {})
                 for name in os.listdir(f"/proc/{pid}/fd"):
                     _look(f"/proc/{pid}/fd/{name}", files)
@@ -42,7 +42,7 @@ class UnlinkedFiles:
         return found
 
     def below(self, pid: int, directories: tuple[str, ...], but: tuple[str, ...] = ()) -> Taken:
-        """What is in these directories, but not in those, for the task of this process."""
+        """Return the usage of the task of `pid` in `directories`, except for those in `excluded`."""
         inside, outside = (tuple(f"{each}/" for each in paths) for paths in (directories, but))
         return _add_up(
             file
@@ -51,7 +51,7 @@ class UnlinkedFiles:
         )
 
     def on_root(self, pid: int) -> Taken:
-        """What is in the root file system of the task of this process."""
+        """Return the usage of the task of `pid` on its root file system."""
         try:
             device = os.stat(f"/proc/{pid}/root").st_dev
         except OSError:
@@ -66,14 +66,14 @@ class UnlinkedFiles:
 
 
 def _find_mapped(pid: str) -> list[str]:
-    """Where the memory of a process is a file without a name, which it need not have open."""
+    """Return the /proc/PID/map_files names of a process's mappings of deleted files."""
     with open(f"/proc/{pid}/maps", encoding="utf-8", errors="replace") as file:
         ranges = [line.split(" ", 1)[0] for line in file if line.endswith(f"{MARK}\n")]
     return ["-".join(f"{int(end, 16):x}" for end in each.split("-")) for each in ranges]
 
 
 def _look(link: str, files: dict[tuple[int, int], _File]) -> None:
-    with suppress(OSError):  # closed meanwhile
+    with suppress(OSError):  # The file was closed in the meantime.
         path = os.readlink(link)
         if not path.endswith(MARK):
             return

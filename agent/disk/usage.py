@@ -1,4 +1,4 @@
-"""Usage: what trees take of a disk, counted file by file."""
+"""Measures the disk usage of a directory tree by walking it."""
 
 import os
 import sys
@@ -8,13 +8,13 @@ from typing import NamedTuple
 
 from agent.disk.walk import walk
 
-BLOCK_BYTES = 512  # what st_blocks counts
-FILE_BYTES = 4096  # each takes that much, but for empty ones, which could use up a disk's files
-FILES_MIN = 1000  # also where little disk is asked for
+BLOCK_BYTES = 512  # The unit of st_blocks.
+FILE_BYTES = 4096  # One inode is allowed per this many bytes, so empty files cannot exhaust inodes.
+FILES_MIN = 1000  # The inode limit of even the smallest disk allocation.
 
 
 class Taken(NamedTuple):
-    """An amount of disk: bytes, and files of any kind."""
+    """An amount of disk, in bytes and inodes."""
 
     size_bytes: int = 0
     files: int = 0
@@ -24,7 +24,7 @@ class Taken(NamedTuple):
 
 
 def measure(path: str, entries_max: int = sys.maxsize) -> Taken:
-    """What a tree takes, or so many of its files; what vanishes takes nothing."""
+    """Return the usage of at most `entries_max` entries of a tree. Deleted files are skipped."""
     total_bytes = files = 0
     for entry in islice(walk(path), entries_max):
         with suppress(OSError):
@@ -35,12 +35,12 @@ def measure(path: str, entries_max: int = sys.maxsize) -> Taken:
 
 
 def files_of(size_bytes: int) -> int:
-    """How many files whoever may have so many bytes may have; 0: any number, for both."""
+    """Return the inode limit that goes with a byte limit. For both, 0 means no limit."""
     return max(size_bytes // FILE_BYTES, FILES_MIN) if size_bytes else 0
 
 
 def format_bytes(amount: int) -> str:
-    """An amount as people write it, in four digits at most."""
+    """Format a size in MiB, GiB or TiB with at most four digits."""
     for power, unit in ((40, "TiB"), (30, "GiB")):
         if amount >= 1 << power:
             return f"{amount / (1 << power):.4g} {unit}"

@@ -1,8 +1,8 @@
-"""Volumes on disk: directories that outlive tasks, made and deleted so that twice does no harm.
+"""Creates and deletes the directories of persistent volumes. Both operations are idempotent.
 
-`<work_dir>/volumes/<id>.<number>/`, or `quorate/<id>.<number>/` on another disk, belongs to the
-user of the task that has it mounted; one that is shared, to a group that all tasks with it are in.
-What is being deleted has another name from the first moment.
+A volume is at `<work_dir>/volumes/<id>.<number>/`, or at `quorate/<id>.<number>/` on an additional
+disk. An exclusive volume belongs to the user of the task that mounts it. A shared volume belongs to
+a Unix group that all its tasks join. Deletion starts by renaming the directory.
 """
 
 import os
@@ -17,21 +17,21 @@ from protocol.errors import QuorateError
 from protocol.messages.values import Volume
 
 PRIVATE, OPEN_TO_ALL, OPEN_TO_GROUP = 0o700, 0o1777, 0o2770
-GROUP_FIRST, GROUPS = 60_600, 500  # that neither Debian nor systemd gives to anybody
-# An access control list: owner and group may do everything, others nothing.
+GROUP_FIRST, GROUPS = 60_600, 500  # GIDs that neither Debian nor systemd allocates.
+# A POSIX ACL that gives the owner and the group full access, and others none.
 DEFAULT_RIGHTS = struct.pack("<I", 2) + b"".join(
     struct.pack("<HHI", tag, rights, 0xFFFFFFFF) for tag, rights in ((1, 7), (4, 7), (32, 0))
 )
 
 
 class TooMuchInside(QuorateError):
-    """More is in a volume than its new size."""
+    """A volume holds more data than its requested size."""
 
 
 def make_volume(paths: Paths, volume: Volume, disk: DiskKeeper) -> None:
-    """Make a volume's directory if it is not there, durably; one with content must fit its size.
+    """Durably create a volume's directory, or check that an existing one fits the volume's size.
 
-    Raises: OSError, TooMuchInside.
+    Raises: OSError, VolumeTooSmall.
     """
     os.makedirs(paths.volumes, PRIVATE, exist_ok=True)
     path = paths.volume(volume.id, volume.number, volume.disk)
@@ -40,7 +40,7 @@ def make_volume(paths: Paths, volume: Volume, disk: DiskKeeper) -> None:
     except FileExistsError:
         used_bytes = measure(str(path)).size_bytes
         if used_bytes > volume.size_bytes:
-            text = f"{used_bytes} bytes are in it, more than {volume.size_bytes}"
+            text = f"the volume holds {used_bytes} bytes, more than {volume.size_bytes}"
             raise TooMuchInside(text) from None
     else:
         if volume.is_shared:
@@ -50,17 +50,17 @@ def make_volume(paths: Paths, volume: Volume, disk: DiskKeeper) -> None:
 
 
 def group_of(number: int) -> int:
-    """The group of a shared volume; some have the same, but tasks see only their own."""
+    """Return a shared volume's GID. GIDs may collide, but a task sees only its own volumes."""
     return GROUP_FIRST + number % GROUPS
 
 
 def is_open_to_group(path: Path) -> bool:
-    """Whether tasks need its group: not when it is older, or of an agent that is not root."""
+    """Return whether access needs the volume's group, which a world-writable volume does not."""
     return not os.stat(path).st_mode & 0o002
 
 
 def _open_to_group(path: str, group: int) -> None:
-    """Let all who are in the group write to whatever any of them makes, whatever its umask."""
+    """Let all members of `group` write to each other's files, regardless of their umask."""
     if os.geteuid() != 0:
         os.chmod(path, OPEN_TO_ALL)
         return
@@ -68,14 +68,14 @@ def _open_to_group(path: str, group: int) -> None:
     os.chmod(path, OPEN_TO_GROUP)
     try:
         os.setxattr(path, "system.posix_acl_default", DEFAULT_RIGHTS)
-    except OSError:  # a file system without: then it is for tasks to set their umask
+    except OSError:  # The file system has no ACLs, so the tasks must set their own umask.
         return
 
 
 def wipe_volume(paths: Paths, name: str, number: int, disk: str = "") -> None:
-    """Delete a volume and all that is in it; nothing to do when it is not there.
+    """Delete a volume and its data, if it exists.
 
-    Raises: OSError when something of it is left.
+    Raises: OSError if some files could not be deleted.
     """
     path = paths.volume(name, number, disk)
     dying = path.parent / f".wiped.{number}"

@@ -1,4 +1,4 @@
-"""Trees: what is below directories that tasks fill, however deep; no link in them is followed."""
+"""Walks and removes directory trees of any depth without following symlinks."""
 
 import os
 import stat
@@ -7,13 +7,13 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, NamedTuple
 
-HELD_MAX = 64  # levels that stay open; to deeper ones it goes back through what is below them
+HELD_MAX = 64  # Levels whose descriptors stay open. Deeper levels are reopened through "..".
 WAITING_MAX = 10_000
 DIRECTORY = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
 
 
 class Entry(NamedTuple):
-    """A name in a directory; the descriptor is for use until the next entry is asked for."""
+    """A directory entry. The `directory` descriptor is valid until the next entry is requested."""
 
     directory: int
     name: str
@@ -21,9 +21,9 @@ class Entry(NamedTuple):
 
 
 def remove_tree(path: str | Path) -> OSError | None:
-    """Remove a directory and all in it; return what was in the way, None when nothing is left."""
+    """Remove a directory tree. Return the first error, or None if the tree is gone."""
     fault = None
-    for entry in walk(path, is_ours=os.geteuid() != 0):  # root needs no permission
+    for entry in walk(path, is_ours=os.geteuid() != 0):  # Root ignores permissions.
         remove = os.rmdir if entry.is_directory else os.unlink
         try:
             remove(entry.name, dir_fd=entry.directory)
@@ -41,10 +41,10 @@ def remove_tree(path: str | Path) -> OSError | None:
 
 
 def walk(top: str | Path, *, is_ours: bool = False) -> Iterator[Entry]:
-    """All that is below a directory, each directory after what is in it.
+    """Yield all entries below `top`, each directory after its contents.
 
-    One that cannot be entered, or moves elsewhere meanwhile, is named without what is in it.
-    `is_ours`: their owner's permissions are given to those that lack some.
+    A directory that cannot be opened or is moved during the walk is yielded without its contents.
+    If `is_ours` is set, missing owner permissions are added to directories first.
     """
     levels: list[_Level] = []
     try:
@@ -68,18 +68,18 @@ def walk(top: str | Path, *, is_ours: bool = False) -> Iterator[Entry]:
 
 
 class _Level:
-    """A directory that is being gone through."""
+    """One directory on the walk's stack."""
 
     __slots__ = ("found", "handle", "identity", "waiting")
 
     def __init__(self, handle: int) -> None:
-        self.handle = handle  # negative while only a deeper one is open
+        self.handle = handle  # -1 while closed to save descriptors.
         self.identity = _identify(handle)
-        self.found: Any = None  # what is still to be looked at, after those that wait
-        self.waiting: list[str] = []  # directories in it; the last one is the next, or entered
+        self.found: Any = None  # The unfinished scandir iterator, resumed after `waiting`.
+        self.waiting: list[str] = []  # Subdirectories to visit. The last is the current one.
 
     def scan(self) -> Iterator[Entry]:
-        """All that is no directory, until many of these wait."""
+        """Yield non-directories and queue subdirectories, until the queue is full."""
         with suppress(OSError):
             self.found = self.found or os.scandir(self.handle)
             for each in self.found:
@@ -94,7 +94,7 @@ class _Level:
             self.found = None
 
     def let_go(self) -> None:
-        """Hold no descriptor while a much deeper one is gone through."""
+        """Close the descriptor while a deeper level is walked."""
         if self.handle >= 0:
             os.close(self.handle)
             self.handle = -1
@@ -106,7 +106,7 @@ class _Level:
 
 
 def _enter(levels: list[_Level], name: str, *, is_ours: bool) -> bool:
-    """Go down into a directory if that is possible."""
+    """Push a directory onto the stack, and return whether it could be opened."""
     above = levels[-1] if levels else None
     try:
         if is_ours:
@@ -121,7 +121,10 @@ def _enter(levels: list[_Level], name: str, *, is_ours: bool) -> bool:
 
 
 def _open_up(name: str, above: int | None) -> None:
-    """Let the owner of a directory change it. Raises: OSError."""
+    """Give the owner full permissions on a directory.
+
+    Raises: OSError.
+    """
     place = os.open(name, os.O_PATH | DIRECTORY, dir_fd=above)
     try:
         if ~os.fstat(place).st_mode & stat.S_IRWXU:
@@ -131,7 +134,7 @@ def _open_up(name: str, above: int | None) -> None:
 
 
 def _climb(levels: list[_Level]) -> None:
-    """Go back to the level above or, if that is elsewhere by now, to the nearest that is open."""
+    """Return to the parent, or to the nearest open ancestor if the directory was moved."""
     left = levels.pop()
     if levels and levels[-1].handle < 0:
         with suppress(OSError):

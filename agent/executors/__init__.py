@@ -1,1 +1,1 @@
-"""Executors: programs of frameworks that run tasks in a container of their own."""
+"""Support for custom executors: framework programs that run several tasks in one container."""

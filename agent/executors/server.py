@@ -1,4 +1,4 @@
-"""The switchboard: connects the agent's core with the executors in its containers."""
+"""The executor server, which connects the agent's core to the executors in its containers."""
 
 import asyncio
 import hmac
@@ -29,28 +29,29 @@ from protocol.transport.streams import read_content
 
 log = structlog.get_logger()
 
-STRANGERS_MAX = 4  # of one executor's callers that have not said who they are; others wait
+STRANGERS_MAX = 4  # Unauthenticated connections per executor socket. Further ones wait.
 GREETING_S_MAX = 10.0
-GREETING_BYTES_MAX = 32 << 10  # it names all tasks that the executor has
-TURNED_AWAY_S = 0.25  # before the next is heard in the place of one who was turned away
-UNDECIDED_MAX = 64  # statuses of one executor; the next is read when one of them is durable
-# An executor's notes keep the agent and its link to the master busy for a small part of the time.
+HANDSHAKE_BYTES_MAX = 32 << 10  # The subscription lists all of the executor's tasks.
+TURNED_AWAY_S = 0.25  # A rejected connection holds its slot this long, which limits the retry rate.
+UNDECIDED_MAX = 64  # Uncommitted status updates per executor. Reading pauses at this limit.
+# Rate limits for framework messages, so that one executor cannot saturate the agent or its
+# connection to the master.
 NOTE_S, NOTES_BYTES_PER_S = 0.002, 16 << 20
-UNSENT_BYTES_MAX = 16 << 20  # an executor that does not read is dropped
+UNSENT_BYTES_MAX = 16 << 20  # An executor with this much unread data is disconnected.
 
 
 @dataclass(slots=True)
 class _Line:
-    """What one executor's connections have in common."""
+    """The state shared by all connections to one executor's socket."""
 
     writer: asyncio.StreamWriter | None = None
-    works: set[asyncio.Task[None]] = field(default_factory=set)  # that accept, and that speak
+    works: set[asyncio.Task[None]] = field(default_factory=set)  # Accept loop and handlers.
     strangers: asyncio.Semaphore = field(default_factory=lambda: asyncio.Semaphore(STRANGERS_MAX))
 
     def work(
         self, work: Coroutine[object, object, None], link: socket.socket | asyncio.StreamWriter
     ) -> None:
-        """Do this until it ends or the line does, and then close its link."""
+        """Run `work` until it ends or the endpoint is closed, and then close the connection."""
         task = asyncio.get_running_loop().create_task(work)
         self.works.add(task)
         task.add_done_callback(self.works.discard)
@@ -59,7 +60,7 @@ class _Line:
 
 @dataclass(frozen=True, slots=True)
 class _Caller:
-    """Who connected to an executor's socket."""
+    """One accepted connection to an executor's socket."""
 
     launch: int
     line: _Line
@@ -68,7 +69,7 @@ class _Caller:
 
 
 class Switchboard:
-    """Owns the sockets of this agent's executors. The owner sets `loop` before the first."""
+    """Owns the sockets of this agent's executors. The owner sets `loop` before the first `open`."""
 
     loop: CheckpointLoop
 
@@ -79,7 +80,10 @@ class Switchboard:
         self._lines: dict[int, _Line] = {}
 
     def open(self, launch: int, sandbox: str) -> str:
-        """Hear the executor of this launch from now on; return its token. Raises: OSError."""
+        """Listen on the socket of an executor, and return the executor's token.
+
+        Raises: OSError.
+        """
         self._key = self._key or make_key(self._paths)
         if launch not in self._lines:
             found = os.stat(sandbox)
@@ -89,9 +93,10 @@ class Switchboard:
         return token_of(self._key, launch)
 
     def recover(self, state: State) -> None:
-        """Hear all executors that an agent before this one left running.
+        """Reopen the sockets of the executors that kept running while the agent was down.
 
-        Their sandboxes are theirs: who made a socket impossible there is ended as a silent one.
+        An executor can block the socket's path in its sandbox. It then cannot subscribe and is
+        killed after the subscription timeout.
         """
         for launch in state.live.values():
             record = state.tasks[launch]
@@ -101,37 +106,39 @@ class Switchboard:
                 try:
                     self.open(launch, str(sandbox))
                 except OSError as error:
-                    log.warning("an executor cannot be heard", launch=launch, reason=str(error))
+                    log.warning(
+                        "cannot accept executor connections", launch=launch, reason=str(error)
+                    )
 
     def is_connected(self, launch: int) -> bool:
-        """Whether the executor has subscribed."""
+        """Return whether the executor is subscribed."""
         line = self._lines.get(launch)
         return line is not None and line.writer is not None
 
     def tell(self, launch: int, message: ExecutorMessage) -> None:
-        """Send to an executor; nothing happens when it is not connected."""
+        """Send a message to an executor. The message is dropped if it is not connected."""
         line = self._lines.get(launch)
         if line is None or line.writer is None:
             return
         if line.writer.transport.get_write_buffer_size() > UNSENT_BYTES_MAX:
-            log.warning("an executor does not read what it is sent", launch=launch)
+            log.warning("disconnecting an executor that does not read its messages", launch=launch)
             line.writer.transport.abort()
             return
         line.writer.write(encode_executor_message(message))
 
     def pass_on(self, launch: int, content: bytes) -> None:
-        """Tell an executor what its scheduler says."""
+        """Forward a framework message from the scheduler to an executor."""
         self.tell(launch, ExecutorNote(content))
 
     def close(self, launch: int) -> None:
-        """Hear it no more; harmless when there is none."""
+        """Close an executor's socket and connections, if there are any."""
         line = self._lines.pop(launch, None)
         if line is not None:
             for work in line.works:
                 work.cancel()
 
     async def stop(self) -> None:
-        """Let go of all; executors wait for the next agent."""
+        """Close all sockets. The executors reconnect after the agent restarts."""
         works = [work for line in self._lines.values() for work in line.works]
         for launch in tuple(self._lines):
             self.close(launch)
@@ -139,9 +146,9 @@ class Switchboard:
             await asyncio.wait(works)
 
     async def _accept(self, launch: int, line: _Line, listener: socket.socket) -> None:
-        """Hear whoever connects, while few have not said who they are; the kernel has the rest.
+        """Accept connections while few are unauthenticated. The rest wait in the kernel's backlog.
 
-        Anybody in the container may call, as often as it likes: that costs this agent nothing.
+        Any process in the container can connect, and this limit keeps a flood cheap for the agent.
         """
         while True:
             await line.strangers.acquire()
@@ -149,28 +156,28 @@ class Switchboard:
                 link, _ = await asyncio.get_running_loop().sock_accept(listener)
                 reader, writer = await asyncio.open_unix_connection(sock=link)
             except OSError as error:
-                log.warning("an executor cannot be heard", launch=launch, reason=str(error))
+                log.warning("cannot accept executor connections", launch=launch, reason=str(error))
                 await asyncio.sleep(GREETING_S_MAX)
                 line.strangers.release()
             else:
                 line.work(self._serve(_Caller(launch, line, reader, writer)), writer)
 
     async def _serve(self, caller: _Caller) -> None:
-        """Speak with whoever connected, until it breaks off or the rules."""
+        """Serve one connection until it closes or violates the protocol."""
         try:
             if await self._admit(caller):
                 await self._listen(caller.launch, caller.reader)
         except (Malformed, asyncio.IncompleteReadError, TimeoutError) as error:
-            log.warning("an executor is dropped", launch=caller.launch, reason=str(error))
+            log.warning("executor connection dropped", launch=caller.launch, reason=str(error))
         except (OSError, QuorateError, asyncio.CancelledError):
-            pass  # it went, or this agent does
+            pass  # The executor disconnected, or the agent is stopping.
         finally:
             if caller.line.writer is caller.writer:
                 caller.line.writer = None
                 self.loop.submit(ExecutorUnlinked(caller.launch))
 
     async def _admit(self, caller: _Caller) -> bool:
-        """Whether it has subscribed; one who has not keeps its place for a moment."""
+        """Run the handshake and return whether it succeeded. A failure frees its slot late."""
         is_admitted, strangers = False, caller.line.strangers
         try:
             is_admitted = await self._greet(caller)
@@ -182,14 +189,16 @@ class Switchboard:
         return is_admitted
 
     async def _greet(self, caller: _Caller) -> bool:
-        """Take a subscription; False when it is not known to run yet: it tries again."""
+        """Accept a subscription. Return False if the start is not recorded yet; it is retried."""
         launch, line = caller.launch, caller.line
         async with asyncio.timeout(GREETING_S_MAX):
-            message = decode_executor_message(await read_content(caller.reader, GREETING_BYTES_MAX))
+            message = decode_executor_message(
+                await read_content(caller.reader, HANDSHAKE_BYTES_MAX)
+            )
         if not isinstance(message, SubscribeExecutor):
-            raise UnknownMessage("it does not subscribe")
+            raise UnknownMessage("the first message is not a subscription")
         if not hmac.compare_digest(message.token.encode(), token_of(self._key, launch).encode()):
-            raise Malformed("it has a wrong token")
+            raise Malformed("invalid executor token")
         record = self.loop.state.tasks.get(launch)
         if record is None or not record.is_started:
             return False
@@ -209,7 +218,7 @@ class Switchboard:
         def decided(reply: object) -> None:
             room.release()
             if isinstance(reply, QuorateError):
-                failed.append(reply)  # not noted: it says it again when it subscribes again
+                failed.append(reply)  # The executor resends the update after it resubscribes.
 
         while content := await read_content(reader):
             message = decode_executor_message(content)

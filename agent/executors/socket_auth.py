@@ -1,4 +1,4 @@
-"""Doors: the socket of each executor, in its sandbox, and the token that opens it."""
+"""The Unix socket in each executor's sandbox, and the token that authenticates the executor."""
 
 import hashlib
 import hmac
@@ -11,11 +11,14 @@ from agent.paths import Paths
 
 SOCKET = "executor.sock"
 KEY_BYTES = 32
-WAITING_MAX = 8  # callers that the kernel keeps while others are heard
+WAITING_MAX = 8  # The listen backlog.
 
 
 def make_key(paths: Paths) -> bytes:
-    """Return this agent's secret, made at its first start. Raises: OSError."""
+    """Return the agent's secret key, and create it on first use.
+
+    Raises: OSError.
+    """
     try:
         with open(paths.executors_key, "rb") as file:
             key = file.read()
@@ -32,14 +35,16 @@ def make_key(paths: Paths) -> bytes:
 
 
 def token_of(key: bytes, launch: int) -> str:
-    """Return what only the executor of this launch knows; the same after a restart."""
+    """Return the token of an executor. It stays the same across agent restarts."""
     return hmac.new(key, str(launch).encode(), hashlib.sha256).hexdigest()
 
 
 def listen(sandbox: str, owner: Owner) -> socket.socket:
-    """Return the socket on which an executor is heard, anew if there was one.
+    """Create the listening socket in a sandbox, replacing any existing one.
 
-    Named through its directory's descriptor, for paths of any length. Raises: OSError.
+    The socket is bound through the directory's file descriptor, so the path may have any length.
+
+    Raises: OSError.
     """
     directory = os.open(sandbox, os.O_PATH | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC)
     listener = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
@@ -47,7 +52,7 @@ def listen(sandbox: str, owner: Owner) -> socket.socket:
         if SOCKET in os.listdir(f"/proc/self/fd/{directory}"):
             os.unlink(SOCKET, dir_fd=directory)
         listener.bind(f"/proc/self/fd/{directory}/{SOCKET}")
-        if owner is not None:  # to connect takes the right to write, which is its owner's alone
+        if owner is not None:  # Connecting needs write permission, which only the owner has.
             os.chown(SOCKET, *owner, dir_fd=directory, follow_symlinks=False)
         listener.listen(WAITING_MAX)
     except BaseException:

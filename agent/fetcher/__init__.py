@@ -1,0 +1,1 @@
+"""The fetcher, which downloads a task's URIs into its sandbox."""

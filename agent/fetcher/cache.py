@@ -1,11 +1,11 @@
-"""Cache: what was fetched from far away, kept for the next task that wants it.
+"""The fetcher cache, which keeps downloaded files for later tasks.
 
 <work_dir>/cache/
-  blobs/<sha256>      content; its name says what must be in it, and everyone who reads it checks
-  pages/<sha256>      of a URI: which content it had, and by what the server recognises it
-  incoming/           content on its way; removed at the next start
+  blobs/<sha256>      content, named by its digest, which is verified on every read
+  pages/<sha256>      one entry per URI: the digest of its content and its HTTP validators
+  incoming/           downloads in progress; cleared at startup
 
-Nothing here is needed: while no agent runs, all of it may be deleted.
+The whole directory may be deleted while the agent is stopped.
 """
 
 import contextlib
@@ -25,11 +25,11 @@ PAGES_MAX = 10_000
 
 
 class Damaged(QuorateError):
-    """Content in the cache is not what its name says; it has been removed."""
+    """Cached content did not match its digest, and was removed."""
 
 
 class Page(msgspec.Struct, frozen=True):
-    """What a URI had when it was fetched last; tag and date are the server's, for asking again."""
+    """The stored result of a URI's last fetch: digest, ETag (`tag`) and Last-Modified (`date`)."""
 
     digest: str
     tag: str = ""
@@ -37,14 +37,14 @@ class Page(msgspec.Struct, frozen=True):
 
 
 class Kept(NamedTuple):
-    """What a URI had, open: it can be read however soon it is removed. Who has it closes it."""
+    """An open cached file, which stays readable after eviction. The caller closes it."""
 
     page: Page
     content: IO[bytes]
 
 
 class Cache:
-    """Holds at most `bytes_max` of content, least recently used first out; for many threads."""
+    """A thread-safe LRU cache of at most `bytes_max` bytes."""
 
     def __init__(self, directory: Path, bytes_max: int) -> None:
         self.bytes_max = bytes_max
@@ -55,43 +55,43 @@ class Cache:
         self._evicting = threading.Lock()
 
     def open(self) -> None:
-        """Make the directories, and remove what was on its way when the agent ended."""
+        """Create the directories and remove unfinished downloads."""
         remove_tree(self._incoming)
         for directory in (self._blobs, self._pages, self._incoming):
             os.makedirs(directory, 0o700, exist_ok=True)
 
     def find(self, uri: str) -> Kept | None:
-        """What a URI had when it was fetched last, if that is still here."""
+        """Open the cached content of a URI, or return None if there is none."""
         try:
             page = msgspec.json.decode((self._pages / _name(uri)).read_bytes(), type=Page)
             content = (self._blobs / page.digest).open("rb")
         except (OSError, msgspec.DecodeError):
             return None
-        os.utime(content.fileno())  # used just now
+        os.utime(content.fileno())  # Mark it as recently used.
         return Kept(page, content)
 
     def receive(self) -> IO[bytes]:
-        """A new file for content on its way; `keep` or `drop` it."""
+        """Create a file for a download. The caller passes it to `keep` or `drop`."""
         name = f"{threading.get_ident()}.{os.urandom(4).hex()}"
         return (self._incoming / name).open("x+b")
 
     def keep(self, uri: str, received: IO[bytes], page: Page) -> None:
-        """Take in content whose digest has been found to be `page.digest`; it stays open."""
+        """Add a download whose verified digest is `entry.digest`. The file stays open."""
         received.flush()
         os.rename(received.name, self._blobs / page.digest)
         self._note(uri, page)
         self.shrink(self.bytes_max)
 
     def drop(self, received: IO[bytes]) -> None:
-        """Close what was received, and forget it unless it is kept."""
+        """Close a download, and delete it unless it was added to the cache."""
         received.close()
         with contextlib.suppress(FileNotFoundError):
             os.unlink(received.name)
 
     def copy(self, kept: Kept, out: IO[bytes], transfer: Transfer) -> None:
-        """Write all of what is kept to a file, and see that it is what it should be.
+        """Copy cached content to a file and verify its digest.
 
-        Raises: Damaged, ValueError, OSError, Unwanted, NoRoom.
+        Raises: CorruptCacheEntry, ValueError, OSError, FetchCancelled, DiskFull.
         """
         size_bytes = length_of(kept.content)
         transfer.check_size(size_bytes)
@@ -110,22 +110,22 @@ class Cache:
     def _read(self, kept: Kept) -> bytes:
         try:
             return kept.content.read(CHUNK_BYTES)
-        except OSError:  # the disk has lost it
+        except OSError:  # An I/O error counts as corruption.
             self._remove_damaged(kept.page.digest)
 
     def _remove_damaged(self, digest: str) -> NoReturn:
         (self._blobs / digest).unlink(missing_ok=True)
-        raise Damaged(f"the cached content {digest} was damaged")
+        raise Damaged(f"the cached content {digest} was corrupt")
 
     def shrink(self, bytes_max: int, used_since_ns: int = 0) -> int:
-        """Remove what was not used since then, and for longest, until no more than that is left.
+        """Evict content not used since `used_since_ns`, and LRU content beyond `bytes_max`.
 
-        Returns how many bytes were removed.
+        Return the number of bytes removed.
         """
         with self._evicting:
             blobs = []
             for entry in os.scandir(self._blobs):
-                with contextlib.suppress(FileNotFoundError):  # it was damaged
+                with contextlib.suppress(FileNotFoundError):  # It was just removed as corrupt.
                     found = entry.stat()
                     blobs.append((found.st_mtime_ns, found.st_size, entry.path))
             excess = sum(size for _, size, _ in blobs) - bytes_max
@@ -140,7 +140,7 @@ class Cache:
 
     def _note(self, uri: str, page: Page) -> None:
         names = os.listdir(self._pages)
-        if len(names) >= PAGES_MAX:  # most of them without their content by now
+        if len(names) >= PAGES_MAX:  # Most of them refer to evicted content by now.
             for name in names:
                 (self._pages / name).unlink(missing_ok=True)
         target = self._pages / _name(uri)

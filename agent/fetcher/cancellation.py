@@ -1,4 +1,4 @@
-"""Cancellation: ends what a transfer waits for elsewhere, from outside of its thread."""
+"""Cancels a transfer from another thread by interrupting the operation that it blocks on."""
 
 import socket
 import threading
@@ -9,11 +9,11 @@ from protocol.errors import QuorateError
 
 
 class Unwanted(QuorateError):
-    """Nobody waits for it any more."""
+    """The transfer was cancelled."""
 
 
 class Cancellation:
-    """Of one transfer. What it waits for is one thing at a time, and ends when it is cancelled."""
+    """The cancellation token of one transfer. It tracks one blocking operation at a time."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
@@ -21,14 +21,14 @@ class Cancellation:
         self._end: Callable[[], None] | None = None
 
     def check(self) -> None:
-        """Raises: Unwanted."""
+        """Raise FetchCancelled if the transfer was cancelled."""
         if self._is_cancelled:
-            raise Unwanted("no longer wanted")
+            raise Unwanted("cancelled")
 
     def hold(self, end: Callable[[], None]) -> None:
-        """Know how to end what the transfer waits for from now on; ends what it waited for before.
+        """Register the function that aborts the next operation, and abort the previous one.
 
-        Raises: Unwanted, having ended it.
+        Raises: FetchCancelled, after calling `end`, if the transfer is already cancelled.
         """
         with self._lock:
             self._let_go()
@@ -38,24 +38,28 @@ class Cancellation:
         self.check()
 
     def hold_connection(self, connection: socket.socket) -> None:
-        """The same for a socket, before it is connected. Raises: Unwanted, OSError."""
-        twin = connection.dup()  # whose number stays its own when the thread closes the other
+        """Register a socket to shut down on cancellation. Call this before connecting.
+
+        Raises: FetchCancelled, OSError.
+        """
+        # A duplicate, so that its number is not reused when the worker closes the socket.
+        twin = connection.dup()
 
         def hang_up() -> None:
-            with suppress(OSError):  # it may have ended by itself
+            with suppress(OSError):  # It may already be disconnected.
                 twin.shutdown(socket.SHUT_RDWR)
             twin.close()
 
         self.hold(hang_up)
 
     def cancel(self) -> None:
-        """Let the transfer end: nothing more is opened for it."""
+        """Abort the current operation and make all later ones fail."""
         with self._lock:
             self._is_cancelled = True
             self._let_go()
 
     def release(self) -> None:
-        """Wait for nothing elsewhere any more."""
+        """Abort and unregister the current operation without cancelling the transfer."""
         with self._lock:
             self._let_go()
 

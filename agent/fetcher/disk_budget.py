@@ -1,4 +1,4 @@
-"""Allowance: what a task may bring to its own disk, refused before the disk is full."""
+"""Checks fetched files against the task's disk limit before they are written."""
 
 from dataclasses import dataclass
 from typing import Protocol
@@ -9,20 +9,23 @@ from protocol.resources import format_amount
 
 @dataclass(slots=True)
 class Allowance:
-    """Of a launch whose `disk` is so big; 0: it may have anything. Files count by whole blocks."""
+    """The disk limit of one launch (0 for none) and the bytes used, rounded up to whole blocks."""
 
     disk_bytes: int = 0
     taken_bytes: int = 0
 
     def check(self, size_bytes: int) -> None:
-        """Raises: ValueError unless another file of this size fits."""
+        """Raise ValueError unless another file of this size fits."""
         if self.disk_bytes and self.taken_bytes + _in_blocks(size_bytes) > self.disk_bytes:
-            beside = f" beside {format_bytes(self.taken_bytes)}" if self.taken_bytes else ""
+            beside = f" in addition to {format_bytes(self.taken_bytes)}" if self.taken_bytes else ""
             limit = format_amount("disk", self.disk_bytes)
             raise ValueError(f"{format_bytes(size_bytes)}{beside}, but the task has disk:{limit}")
 
     def take(self, size_bytes: int) -> None:
-        """Count a file that is there now, or will be at once. Raises: ValueError."""
+        """Charge a file to the budget.
+
+        Raises: ValueError if it does not fit.
+        """
         self.check(size_bytes)
         self.taken_bytes += _in_blocks(size_bytes)
 
@@ -32,7 +35,7 @@ def _in_blocks(size_bytes: int) -> int:
 
 
 class Bounds(Protocol):
-    """Within which an archive is unpacked."""
+    """The limits for extracting an archive."""
 
     @property
     def bytes_max(self) -> int: ...
@@ -41,15 +44,15 @@ class Bounds(Protocol):
     def allowance(self) -> Allowance: ...
 
     def check(self) -> None:
-        """Called again and again; raises what ends it."""
+        """Raise an exception to abort the extraction. It is called frequently."""
 
 
 @dataclass(frozen=True, slots=True)
 class FixedBounds:
-    """Those that nobody changes meanwhile."""
+    """Limits that stay constant during the extraction."""
 
     bytes_max: int
     allowance: Allowance
 
     def check(self) -> None:
-        """Nothing: who does not want it any more ends this process."""
+        """Do nothing. The agent cancels an extraction by killing the worker process."""

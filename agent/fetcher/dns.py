@@ -1,6 +1,7 @@
-"""Names: the addresses of servers, asked for by threads that can be left behind.
+"""Cancellable DNS resolution.
 
-The system's resolver cannot be interrupted, and takes up to a minute where nobody answers it.
+`getaddrinfo` cannot be interrupted, and blocks for up to a minute if the DNS server does not
+respond. It therefore runs in a thread that a cancelled transfer abandons.
 """
 
 import socket
@@ -12,18 +13,19 @@ from typing import Any, TypeAlias
 
 from agent.fetcher.cancellation import Cancellation
 
-ASKING_MAX = 256  # left behind or not; who comes then asks by itself
+# Resolver threads, including abandoned ones. Beyond this, the caller resolves in its own thread.
+ASKING_MAX = 256
 
-# Family, kind and protocol of a socket, a name, and what it connects to.
+# Results of `getaddrinfo`: family, type, protocol, canonical name and address.
 Found: TypeAlias = Sequence[tuple[int, int, int, str, Any]]
 
 _asking = threading.BoundedSemaphore(ASKING_MAX)
 
 
 def find_addresses(server: tuple[str, int], cancellation: Cancellation) -> Found:
-    """Return where a host and port may be reached, as `getaddrinfo` does.
+    """Resolve a host and port as `getaddrinfo` does.
 
-    Raises: OSError, ValueError, Unwanted.
+    Raises: OSError, ValueError, FetchCancelled.
     """
     if not _asking.acquire(blocking=False):
         return _ask(server)
@@ -32,14 +34,14 @@ def find_addresses(server: tuple[str, int], cancellation: Cancellation) -> Found
     def work() -> None:
         try:
             answers.put(_ask(server))
-        except (OSError, ValueError) as error:  # of the server, or of its name
+        except (OSError, ValueError) as error:  # A failed lookup or an invalid host name.
             answers.put(error)
         finally:
             _asking.release()
 
     try:
         threading.Thread(target=work, name="resolve", daemon=True).start()
-    except RuntimeError:  # this machine has no more threads for us
+    except RuntimeError:  # No more threads can be started.
         _asking.release()
         return _ask(server)
     cancellation.hold(partial(answers.put, None))
@@ -47,7 +49,7 @@ def find_addresses(server: tuple[str, int], cancellation: Cancellation) -> Found
     cancellation.check()
     if isinstance(found, OSError | ValueError):
         raise found
-    assert found is not None  # nothing else ends the waiting
+    assert found is not None  # Only cancellation sends None.
     return found
 
 

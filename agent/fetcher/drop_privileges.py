@@ -1,4 +1,4 @@
-"""Confinement: the rights that a process gives up before it reads what strangers wrote."""
+"""Drops the privileges of a worker process before it parses untrusted data."""
 
 import ctypes
 import errno
@@ -17,23 +17,25 @@ from agent.containerizer.linux.userns import USERNS_OWNER_ID_BASE
 
 NOBODY = 65534
 SETGID, SETUID = 6, 7
-# Of Landlock: the same on every architecture.
+# Landlock system calls, which have the same numbers on every architecture.
 SYS_CREATE_RULESET, SYS_ADD_RULE, SYS_RESTRICT_SELF = 444, 445, 446
 GETS_VERSION, PATH_BENEATH = 1, 1
 RULESET, RULE = struct.Struct("3Q"), struct.Struct("=Qi")
-WRITES = 0x1FF2  # LANDLOCK_ACCESS_FS_…: to write, remove and make files of any kind
-REFERS, TRUNCATES = 1 << 13, 1 << 14  # since the second and third version
-ON_FILES = 1 << 1 | TRUNCATES  # that mean something for what is no directory
-SCOPES, SCOPES_SINCE = 0b11, 6  # no signals, and no abstract sockets, of processes outside
+WRITES = 0x1FF2  # LANDLOCK_ACCESS_FS_*: write, remove and create files of any type
+REFERS, TRUNCATES = 1 << 13, 1 << 14  # Since Landlock ABI 2 and 3.
+ON_FILES = 1 << 1 | TRUNCATES  # The rights that apply to non-directories.
+SCOPES, SCOPES_SINCE = 0b11, 6  # Block signals and abstract sockets to outside processes.
 
 
-Limits: TypeAlias = Sequence[tuple[int, int]]  # kinds of resources, and how much there may be
+Limits: TypeAlias = Sequence[tuple[int, int]]  # Pairs of an RLIMIT_* constant and its value.
 
 
 def confine(limits: Limits) -> None:
-    """Leave this process no rights but to read what everybody may.
+    """Restrict this process to reading world-readable files.
 
-    Nobody else on the machine has its user, whom it could see into or end. Raises: OSError.
+    If it is root, it switches to a UID of its own, so it cannot inspect or signal other processes.
+
+    Raises: OSError.
     """
     _limit(limits)
     _write_only(())
@@ -45,10 +47,11 @@ def confine(limits: Limits) -> None:
 def confine_to(
     directory: str, owner: Sequence[int], capabilities: Sequence[int], limits: Limits
 ) -> None:
-    """Leave this process nothing but a directory, to which it goes, and these capabilities.
+    """Confine this process to `directory`, which becomes its root, and to `capabilities`.
 
-    What it makes there belongs to `owner`. An agent that is not root has no such rights to take:
-    its process may still read elsewhere. Raises: OSError.
+    New files belong to `owner`. A non-root process cannot chroot, so it can still read other files.
+
+    Raises: OSError.
     """
     os.chdir(directory)
     _limit(limits)
@@ -63,7 +66,7 @@ def confine_to(
 
 
 def end_with_input() -> None:
-    """End this process when nobody holds its input any more: its agent has ended."""
+    """Block until stdin reaches EOF, which means that the agent has exited, and then exit."""
     os.read(sys.stdin.fileno(), 1)
     os._exit(1)
 
@@ -81,15 +84,15 @@ def _become_nobody(capabilities: Sequence[int]) -> None:
     try:
         switch_user(Account(number, number), -1, capabilities)
     except OSError as error:
-        if error.errno != errno.EINVAL:  # an agent within a container has few users
+        if error.errno != errno.EINVAL:  # An agent in a user namespace may have few UIDs.
             raise
         switch_user(Account(NOBODY, NOBODY), -1, capabilities)
 
 
 def _write_only(paths: Sequence[str]) -> None:
-    """Let this thread, and those that it starts, write nowhere else, if the kernel can do that."""
+    """Limit the writes of this thread and its future threads to `paths`, if Landlock exists."""
     version = int(libc.syscall(SYS_CREATE_RULESET, None, ctypes.c_size_t(0), GETS_VERSION))
-    if version < (2 if paths else 1):  # the first lets nobody link files between directories
+    if version < (2 if paths else 1):  # ABI 1 forbids all links between directories.
         return
     handled = WRITES | (REFERS if version >= 2 else 0) | (TRUNCATES if version >= 3 else 0)
     rules = RULESET.pack(handled, 0, SCOPES if version >= SCOPES_SINCE else 0)

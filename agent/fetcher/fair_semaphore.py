@@ -1,4 +1,4 @@
-"""Places: who may fetch now, so that nobody keeps the others from it."""
+"""Semaphores that share fetch slots fairly, so that no owner can starve the others."""
 
 import asyncio
 import threading
@@ -7,25 +7,25 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import TypeAlias
 
-TURN_S = 0.2  # between two looks of a thread whether it still waits
+TURN_S = 0.2  # Interval at which a waiting thread checks for cancellation.
 
-Owner: TypeAlias = tuple[str, ...]  # such as principal, framework, server: the widest first
+Owner: TypeAlias = tuple[str, ...]  # A path in a hierarchy: principal, framework, server.
 
 
 class Places:
-    """So many at once. Each may have as many as are left to the others beside it.
+    """An asyncio semaphore in which an owner gets a slot only if it holds fewer than are free.
 
-    So one principal has half of all at most, one framework half of that, one server half again,
-    and there is always room for somebody who has none.
+    The rule applies at each level: a principal gets at most half of all slots, a framework half of
+    those, and a server half again. Slots therefore remain for an owner that holds none.
     """
 
     def __init__(self, count: int) -> None:
         self._count = count
         self._taken: Counter[Owner] = Counter()
-        self._waiting: dict[asyncio.Future[None], Owner] = {}  # the first first
+        self._waiting: dict[asyncio.Future[None], Owner] = {}  # In arrival order.
 
     async def take(self, owner: Owner) -> None:
-        """Return once this owner has one more place, to be given back."""
+        """Acquire a slot for `owner`, waiting if necessary."""
         if self.take_now(owner):
             return
         turn = asyncio.get_running_loop().create_future()
@@ -33,22 +33,22 @@ class Places:
         try:
             await turn
         except asyncio.CancelledError:
-            if self._waiting.pop(turn, None) is None:  # it had been called
+            if self._waiting.pop(turn, None) is None:  # The slot was already granted.
                 self.give_back(owner)
             raise
 
     def take_now(self, owner: Owner) -> bool:
-        """Take one more place if there is one for this owner."""
+        """Acquire a slot without waiting, and return whether one was available."""
         has_room = self._has_room(owner)
         if has_room:
             self._count_in(owner, 1)
         return has_room
 
     def give_back(self, owner: Owner) -> None:
-        """Let those who wait have the place, if they may."""
+        """Release a slot and wake the waiters that may now have one."""
         self._count_in(owner, -1)
         for turn, waiting in tuple(self._waiting.items()):
-            if not turn.done() and self._has_room(waiting):  # it may be giving up
+            if not turn.done() and self._has_room(waiting):  # A done future was cancelled.
                 del self._waiting[turn]
                 self._count_in(waiting, 1)
                 turn.set_result(None)
@@ -71,7 +71,7 @@ class Places:
 
 
 class ThreadPlaces:
-    """The same for threads, which look by themselves whether there is a place."""
+    """A `FairSemaphore` for threads."""
 
     def __init__(self, count: int) -> None:
         self._places = Places(count)
@@ -79,7 +79,7 @@ class ThreadPlaces:
 
     @contextmanager
     def hold(self, owner: Owner, check: Callable[[], None]) -> Iterator[None]:
-        """Have a place for a while. Raises: what `check` raises, again and again, while we wait."""
+        """Hold a slot within the context. While waiting, call `check`, which may raise to abort."""
         with self._changed:
             while not self._places.take_now(owner):
                 self._changed.wait(TURN_S)

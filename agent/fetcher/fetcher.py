@@ -1,4 +1,4 @@
-"""Fetcher: brings what a task's URIs name into its sandbox before its command starts."""
+"""Fetches a task's URIs into its sandbox before its command starts."""
 
 import http.client
 import os
@@ -21,24 +21,24 @@ from agent.paths import split_inside
 from protocol.errors import QuorateError
 from protocol.messages.values import Uri
 from protocol.model.digests import parse_digest
-from protocol.model.uris import conceal_secrets
+from protocol.model.uris import redact_secrets
 
-CACHE_TRIES = 3  # what is damaged is fetched anew
+CACHE_TRIES = 3  # Corrupt cached content is fetched again.
 NOT_MODIFIED = 304
 
 
 class FetchFailed(QuorateError):
-    """A URI could not be brought in; the text names it and says why, to more than who gave it."""
+    """A URI could not be fetched. Secrets are removed from the message, which others can see."""
 
     def __init__(self, text: str) -> None:
-        super().__init__(conceal_secrets(text))
+        super().__init__(redact_secrets(text))
 
 
 @dataclass(frozen=True, slots=True)
 class FetchRules:
-    """What holds for every fetch of an agent.
+    """The agent-wide fetch configuration.
 
-    `schemes` are those left to libraries; nothing local comes from below `hidden`.
+    `schemes` are fetched through fsspec. Local files below the directory `hidden` are refused.
     """
 
     cache: Cache
@@ -48,7 +48,7 @@ class FetchRules:
 
 
 class Fetcher:
-    """Fetches for one launch; runs in a thread beside the loop."""
+    """Fetches the files of one launch. It blocks, so it runs in a worker thread."""
 
     def __init__(
         self,
@@ -58,7 +58,7 @@ class Fetcher:
         transfer: Transfer,
         reader: Owner,
     ) -> None:
-        """Files are given to `owner`; local ones must be readable for `reader`."""
+        """Fetched files belong to `owner`. Local source files must be readable by `reader`."""
         self._sandbox = sandbox
         self._reader = reader
         self._owner = owner
@@ -66,9 +66,9 @@ class Fetcher:
         self._transfer = transfer
 
     def fetch(self, uris: tuple[Uri, ...]) -> None:
-        """Bring every URI in, in order, also once more after it has failed.
+        """Fetch all URIs in order. The call may be repeated after a failure.
 
-        Raises: FetchFailed, NoRoom.
+        Raises: FetchFailed, DiskFull.
         """
         self._transfer.allowance.taken_bytes = 0
         for uri in uris:
@@ -98,7 +98,7 @@ class Fetcher:
             os.fchmod(out.fileno(), mode)
 
     def _fetch_archive(self, uri: Uri, name: str) -> None:
-        """Bring in what an archive holds; it is itself never in the sandbox."""
+        """Extract an archive into the sandbox. The archive itself is stored outside it."""
         cache, transfer = self._rules.cache, self._transfer
         archive = cache.receive()
         try:
@@ -111,7 +111,7 @@ class Fetcher:
             cache.drop(archive)
 
     def _write(self, uri: Uri, out: IO[bytes]) -> None:
-        """Write what a URI names, if it is what was wanted."""
+        """Write the content of a URI to `out` and verify its checksum."""
         wanted = parse_digest(uri.checksum) if uri.checksum else ""
         if local := local_path(uri.value):
             with open_file(local, self._reader, self._rules.hidden) as source:
@@ -120,7 +120,7 @@ class Fetcher:
             self._write_far(uri.value, wanted, out)
 
     def _write_far(self, value: str, wanted: str, out: IO[bytes]) -> None:
-        """Write what is far away to `out`, by way of the cache when it has room for it."""
+        """Write remote content to `out`, through the cache if it has room."""
         cache = self._rules.cache
         for _ in range(CACHE_TRIES):
             with ExitStack() as held:
@@ -135,10 +135,13 @@ class Fetcher:
                     out.truncate()
                 else:
                     return
-        raise ValueError("what the cache keeps is damaged again and again: is its disk?")
+        raise ValueError("the cached copy was repeatedly corrupt; check the agent's disk")
 
     def _bring(self, value: str, wanted: str, out: IO[bytes], held: ExitStack) -> Kept | None:
-        """Have it in the cache, and open as long as `held`; None when it went to `out` instead."""
+        """Return the content from the cache, downloading it if needed. `held` closes the file.
+
+        Return None if the content bypassed the cache and was written directly to `out`.
+        """
         cache = self._rules.cache
         known = cache.find(value)
         if known is not None:
@@ -154,7 +157,7 @@ class Fetcher:
             return known
         with source:
             promised = length_of(source)
-            # Once kept, it would be on the disk twice.
+            # Cached content takes disk space twice: in the cache and in the sandbox.
             if promised >= cache.bytes_max or self._transfer.explain_lack(2 * promised):
                 check_digest(self._transfer.pour(source, out), wanted)
                 return None
@@ -162,7 +165,7 @@ class Fetcher:
             held.callback(cache.drop, received)
             digest = self._transfer.pour(source, received)
             check_digest(digest, wanted)
-            if received.tell() > cache.bytes_max:  # nobody had said how long it is
+            if received.tell() > cache.bytes_max:  # The server did not announce the size.
                 received.seek(0)
                 self._transfer.pour(received, out)
                 return None
@@ -184,9 +187,9 @@ class Fetcher:
 
 
 def file_name(uri: Uri) -> str:
-    """The name of the file in the sandbox: the one asked for, else the last of the path.
+    """Return the file's name in the sandbox: `uri.filename`, or else the URI's last component.
 
-    Raises: ValueError when there is none that stays in the sandbox.
+    Raises: ValueError if the name is not a plain file name or is reserved for the task's output.
     """
     name = uri.filename or os.path.basename(urllib.parse.urlsplit(uri.value).path)
     parts = split_inside(urllib.parse.unquote(name) if not uri.filename else name)

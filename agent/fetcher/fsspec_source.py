@@ -1,6 +1,6 @@
-"""Library: what fsspec opens, read by a process of its own.
+"""Reads fsspec URIs through a worker process.
 
-Its file systems have threads and connections that nobody else can close: they end with the process.
+Fsspec file systems hold threads and connections that can be released only by ending the process.
 """
 
 import io
@@ -19,10 +19,13 @@ BUFFER_BYTES = 64 << 10
 
 
 class LibraryFile(io.BufferedReader):
-    """A file somewhere else, read from its beginning to its end; `size` is 0 where nobody knows."""
+    """A remote file for sequential reading. `size` is 0 if it is unknown."""
 
     def __init__(self, value: str, cancellation: Cancellation) -> None:
-        """Raises: ValueError, OSError, Unwanted."""
+        """Start the worker and wait for the file's size.
+
+        Raises: ValueError, OSError, FetchCancelled.
+        """
         content = _Content(value, cancellation)
         self.size = content.size
         super().__init__(content, BUFFER_BYTES)
@@ -31,7 +34,7 @@ class LibraryFile(io.BufferedReader):
 class _Content(io.RawIOBase):
     def __init__(self, value: str, cancellation: Cancellation) -> None:
         super().__init__()
-        self._complaint = tempfile.TemporaryFile()  # noqa: SIM115 - closed with us
+        self._complaint = tempfile.TemporaryFile()  # noqa: SIM115 - closed by `close`
         self._process = subprocess.Popen(
             COMMAND, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=self._complaint
         )
@@ -39,8 +42,8 @@ class _Content(io.RawIOBase):
             cancellation.hold(self._process.kill)
             assert self._process.stdin is not None
             assert self._process.stdout is not None
-            self._content: Any = self._process.stdout  # a buffered reader, whatever IO promises
-            # It stays open: the process ends with us.
+            self._content: Any = self._process.stdout  # A BufferedReader, although typed as IO.
+            # Keep stdin open. The worker exits at EOF, so it does not outlive the agent.
             os.write(self._process.stdin.fileno(), f"{value}\n".encode())
             head = self._content.readline()
             if not head:
@@ -54,7 +57,10 @@ class _Content(io.RawIOBase):
         return True
 
     def readinto(self, buffer: Any, /) -> int:
-        """Raises: ValueError when there is more that could not be read."""
+        """Read into `buffer`.
+
+        Raises: ValueError if the worker failed before the end of the file.
+        """
         count: int = self._content.readinto(buffer)
         if not count:
             self._check_end()
@@ -72,4 +78,4 @@ class _Content(io.RawIOBase):
             end = self._complaint.seek(0, io.SEEK_END)
             self._complaint.seek(max(end - COMPLAINT_BYTES_MAX, 0))
             lines = self._complaint.read().decode(errors="replace").splitlines()
-            raise ValueError(lines[-1] if lines else "it cannot be read any further")
+            raise ValueError(lines[-1] if lines else "the fsspec worker failed")

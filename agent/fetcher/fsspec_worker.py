@@ -1,7 +1,7 @@
-"""Reader: the program that writes what fsspec opens to its output; library.py runs it.
+"""The worker process that copies an fsspec URI to stdout. `fsspec_source` starts it.
 
-A line of JSON with the size comes first. What went wrong is the last line of its errors. When it
-begins to read, it has no rights but to do that: see confinement.py.
+It writes one line of JSON with the size, and then the content. On failure, the last line of stderr
+is the error message. It drops its privileges before it opens the URI.
 """
 
 import codecs
@@ -16,20 +16,20 @@ from agent.fetcher.drop_privileges import confine, end_with_input
 
 CHUNK_BYTES = 1 << 20
 LIMITS = (
-    (resource.RLIMIT_FSIZE, 1 << 20),  # of its errors: there is no other file that it may write
-    (resource.RLIMIT_DATA, 2 << 30),  # some libraries read a file whole
+    (resource.RLIMIT_FSIZE, 1 << 20),  # For stderr, the only file that it can write.
+    (resource.RLIMIT_DATA, 2 << 30),  # Some file systems read a whole file into memory.
     (resource.RLIMIT_NPROC, 1024),
 )
 
 
 def main() -> None:
-    """Read what the first line of the input names: arguments can be seen by others."""
+    """Fetch the URI given on stdin. As an argument, it would be visible to other users."""
     value = sys.stdin.readline().rstrip("\n")
     try:
         import fsspec
 
-        codecs.lookup("idna")  # of servers' names: Python would load it when it is too late
-        # With the operator's settings, which others may not read.
+        codecs.lookup("idna")  # Load the host name codec before privileges are dropped.
+        # Import the file system while the operator's private configuration is still readable.
         fsspec.get_filesystem_class(value.partition("://")[0])
         confine(LIMITS)
         threading.Thread(target=end_with_input, daemon=True).start()
@@ -39,7 +39,7 @@ def main() -> None:
             sys.stdout.buffer.write(f"{head}\n".encode())
             shutil.copyfileobj(source, sys.stdout.buffer, CHUNK_BYTES)
             sys.stdout.buffer.flush()
-    except Exception as error:  # each of its file systems has errors of its own
+    except Exception as error:  # Each file system has its own exception types.
         text = " ".join(str(error).split()) or type(error).__name__
         sys.exit(f"\n{text}")
 

@@ -1,7 +1,7 @@
-"""Web: pages of strangers, from where the operator lets them be fetched from.
+"""An HTTP client for untrusted URLs that enforces the operator's address blocklist.
 
-What is refused is looked at where we connect, after names are resolved: no name, redirect or odd
-spelling of an address gets around it.
+Addresses are checked at connect time, after DNS resolution, so no host name, redirect or
+alternative spelling of an address bypasses the blocklist.
 """
 
 import base64
@@ -22,17 +22,17 @@ import psutil
 
 from agent.fetcher.cancellation import Cancellation
 from agent.fetcher.dns import find_addresses
-from protocol.model.uris import conceal_secrets
+from protocol.model.uris import redact_secrets
 
 SCHEMES = ("http", "https")
-STALL_S = 60.0  # a server that is silent for so long is given up
-WRAPPED = ipaddress.IPv6Network("64:ff9b::/96")  # IPv4 addresses as NAT64 writes them
+STALL_S = 60.0  # Timeout for a server that sends nothing.
+WRAPPED = ipaddress.IPv6Network("64:ff9b::/96")  # The NAT64 prefix, which embeds IPv4 addresses.
 
 Network = ipaddress.IPv4Network | ipaddress.IPv6Network
 
 
 class PageError(ValueError):
-    """The server answers, but not with the page."""
+    """The server responded with an unexpected HTTP status."""
 
     def __init__(self, status: int, reason: str, headers: Message) -> None:
         super().__init__(f"HTTP {status} {reason}")
@@ -42,18 +42,18 @@ class PageError(ValueError):
 
 @dataclass(frozen=True, slots=True)
 class WebPolicy:
-    """Which addresses are never asked, how many redirects are followed, by which proxy if any.
+    """The blocked addresses, the redirect limit and the optional proxy.
 
-    A proxy connects by itself: then it decides about addresses.
+    The blocklist does not apply with a proxy, because the proxy makes the connections.
     """
 
     blocked: tuple[Network, ...] = ()
-    blocks_machine: bool = False  # all addresses that it has when it is asked for one
+    blocks_machine: bool = False  # Block all addresses that the host has at connect time.
     redirects_max: int = 10
     proxy: str = ""
 
     def check(self, address: str) -> None:
-        """Raises: ValueError for an address that is blocked."""
+        """Raise ValueError if the address is blocked."""
         found = ipaddress.ip_address(address.partition("%")[0])
         if isinstance(found, ipaddress.IPv6Address):
             if found.ipv4_mapped is not None:
@@ -61,24 +61,24 @@ class WebPolicy:
             elif found in WRAPPED:
                 found = ipaddress.IPv4Address(found.packed[-4:])
         if self.blocks_machine and str(found) in _list_addresses():
-            raise ValueError(f"{address} is this machine, which fetch_blocked forbids here")
+            raise ValueError(f"{address} is an address of this host, which fetch_blocked forbids")
         for network in self.blocked:
             if found.version == network.version and found in network:
-                raise ValueError(f"{address} is in {network}, which fetch_blocked forbids here")
+                raise ValueError(f"{address} is in {network}, which fetch_blocked forbids")
 
 
 @dataclass(frozen=True, slots=True)
 class Web:
-    """The web as one transfer may use it: a page at a time, until it is cancelled."""
+    """The HTTP policy and the cancellation token of one transfer, for one request at a time."""
 
     policy: WebPolicy = WebPolicy()
     cancellation: Cancellation = field(default_factory=Cancellation)
 
 
 def open_page(url: str, web: Web, headers: Mapping[str, str] | None = None) -> HTTPResponse:
-    """Return the answer to a GET, with its content still to be read; the caller closes it.
+    """Send a GET request and return the response with its body unread. The caller closes it.
 
-    Raises: PageError, ValueError, OSError, Unwanted.
+    Raises: HttpStatusError, ValueError, OSError, FetchCancelled.
     """
     proxies = dict.fromkeys(SCHEMES, web.policy.proxy) if web.policy.proxy else {}
     opener = urllib.request.build_opener(
@@ -92,7 +92,7 @@ def open_page(url: str, web: Web, headers: Mapping[str, str] | None = None) -> H
     try:
         page = opener.open(request, timeout=STALL_S)
     except urllib.error.HTTPError as error:
-        error.close()  # it is a response too, and holds the connection
+        error.close()  # The error is also a response, and holds the connection.
         raise PageError(error.code, error.reason, error.headers) from None
     except urllib.error.URLError as error:
         if isinstance(error.reason, Exception):
@@ -103,9 +103,9 @@ def open_page(url: str, web: Web, headers: Mapping[str, str] | None = None) -> H
 
 
 class _Redirects(urllib.request.HTTPRedirectHandler):
-    """Follows redirects to pages only, and reads nothing of what comes with them."""
+    """Follows only HTTP and HTTPS redirects, and never reads their bodies."""
 
-    inf_msg = "redirected too often; the last answer was: "
+    inf_msg = "too many redirects; the last response was: "
 
     def redirect_request(
         self,
@@ -116,34 +116,34 @@ class _Redirects(urllib.request.HTTPRedirectHandler):
         headers: HTTPMessage,
         newurl: str,
     ) -> urllib.request.Request | None:
-        fp.close()  # or all of it would be read, however much that is
-        shown = conceal_secrets(newurl)[:200]
+        fp.close()  # Otherwise urllib reads the whole body, whatever its size.
+        shown = redact_secrets(newurl)[:200]
         if self.max_redirections == 0:
-            raise ValueError(f"it redirects to {shown!r}, and no redirect is followed here")
+            raise ValueError(f"redirect to {shown!r} refused: fetch_redirects_max is 0")
         target = urllib.parse.urlsplit(newurl)
         if target.scheme not in SCHEMES:
-            raise ValueError(f"it redirects to {shown!r}, and only http(s) is followed")
+            raise ValueError(f"redirect to {shown!r} refused: only http(s) is followed")
         if req.type == "https" and target.scheme == "http":
-            raise ValueError(f"it redirects from https to {shown!r}, where all can read it")
+            raise ValueError(f"redirect from https to {shown!r} refused: it is not encrypted")
         newurl, login = _split_login(newurl)
         followed = super().redirect_request(req, fp, code, msg, headers, newurl)
         if followed is None:
             return None
         if followed.host != req.host:
-            followed.remove_header("Authorization")  # it was meant for the first server
+            followed.remove_header("Authorization")  # The credentials are for the first host only.
         for name, value in login.items():
             followed.add_header(name, value)
         return followed
 
 
 def _list_addresses() -> set[str]:
-    """Return the addresses of this machine: containers' networks and cables come and go."""
+    """Return the host's current addresses, which change as container networks are created."""
     found = (each for of_device in psutil.net_if_addrs().values() for each in of_device)
     return {each.address.partition("%")[0] for each in found}
 
 
 def _split_login(url: str) -> tuple[str, dict[str, str]]:
-    """Return a URL without the user and password in it, and the header that tells them."""
+    """Split a URL into the URL without credentials and a Basic Authorization header."""
     split = urllib.parse.urlsplit(url)
     login, at, host = split.netloc.rpartition("@")
     if not at:
@@ -175,7 +175,7 @@ class _Secure(urllib.request.HTTPSHandler):
 def _make_connection(
     kind: type[HTTPConnection], web: Web, host: str, **options: Any
 ) -> HTTPConnection:
-    """A connection that will be opened by `_connect`."""
+    """Return a connection that opens its socket with `_connect`."""
     connection = kind(host, **options)
     connection._create_connection = partial(_connect, web)  # type: ignore[attr-defined] # no other way
     return connection
@@ -183,18 +183,18 @@ def _make_connection(
 
 @cache
 def _trusted() -> ssl.SSLContext:
-    return ssl.create_default_context()  # reads some hundred certificates
+    return ssl.create_default_context()  # Cached, because it loads over a hundred certificates.
 
 
 def _with(kind: type, **changes: object) -> Any:
-    """A class like this one with other class variables, where urllib has no other way."""
+    """Return a subclass with other class attributes, for options that urllib has only there."""
     return type(kind.__name__, (kind,), changes)
 
 
 def _connect(web: Web, server: tuple[str, int], *_options: object) -> socket.socket:
-    """Connect to the first address that answers; one that is blocked ends it.
+    """Connect to the first address that accepts. A blocked address aborts the attempt.
 
-    Raises: ValueError, OSError, Unwanted.
+    Raises: ValueError, OSError, FetchCancelled.
     """
     failure: OSError | None = None
     found = find_addresses(server, web.cancellation)
@@ -206,7 +206,7 @@ def _connect(web: Web, server: tuple[str, int], *_options: object) -> socket.soc
             web.cancellation.hold_connection(connection)
             connection.settimeout(STALL_S)
             connection.connect(address)
-            web.cancellation.check()  # it may have been cancelled before there was anything to end
+            web.cancellation.check()  # A shutdown before `connect` has no effect.
         except OSError as error:
             connection.close()
             failure = error

@@ -1,4 +1,4 @@
-"""Downloads: pages of the web, read on where their connection was cut."""
+"""HTTP downloads that resume with a Range request after the connection breaks."""
 
 import http.client
 import io
@@ -14,32 +14,37 @@ from agent.fetcher.http import PageError, Web, open_page
 
 WHOLE, PARTIAL, TROUBLED_MIN = (200, 203), 206, 500
 BUFFER_BYTES = 64 << 10
-PAUSES_S = (0.1, 0.5, 2.0, 5.0)  # before each new try, as long as nothing comes
+PAUSES_S = (0.1, 0.5, 2.0, 5.0)  # Delays between consecutive retries that receive no data.
 
 OpenPage = Callable[[Mapping[str, str]], HTTPResponse]
 
 
 class Download(io.BufferedReader):
-    """A page with its content still to be read; whoever has it closes it."""
+    """A resumable stream of a response body. The caller closes it."""
 
     def __init__(self, page: HTTPResponse, reopen: OpenPage, *, is_checked: bool) -> None:
-        """`reopen` asks for it once more, with these headers.
+        """`reopen` repeats the request with the given headers.
 
-        Where the server gives nothing to recognise the page by, it is read on only if the
-        content `is_checked` by whoever reads it. Raises: PageError.
+        If the server sends no strong validator, the download resumes only when `is_checked` says
+        that the caller verifies a checksum.
+
+        Raises: HttpStatusError.
         """
-        if page.status not in WHOLE:  # a part that nobody asked for, or nothing
+        if page.status not in WHOLE:  # Unrequested partial content, or no content.
             page.close()
             raise PageError(page.status, page.reason, page.headers)
         self.headers = page.headers
-        self.size = page.length or 0  # 0: the server does not say
+        self.size = page.length or 0  # 0 without a Content-Length.
         super().__init__(_Content(page, reopen, is_checked), BUFFER_BYTES)
 
 
 def open_download(
     url: str, web: Web, headers: Mapping[str, str] | None = None, *, is_checked: bool
 ) -> Download:
-    """Return a page that is read on where it is cut. Raises: PageError, ValueError, OSError."""
+    """Start a resumable download.
+
+    Raises: HttpStatusError, ValueError, OSError.
+    """
     reopen = partial(open_page, url, web)
     return Download(reopen(headers), reopen, is_checked=is_checked)
 
@@ -56,7 +61,10 @@ class _Content(io.RawIOBase):
         return True
 
     def readinto(self, buffer: Any, /) -> int:
-        """Raises: ValueError, OSError, HTTPException."""
+        """Read into `buffer`, and reconnect after a failure.
+
+        Raises: ValueError, OSError, HTTPException.
+        """
         pauses_s = iter(PAUSES_S if self._can_resume else ())
         while True:
             try:
@@ -84,7 +92,7 @@ class _Content(io.RawIOBase):
         self._page = None
 
     def _resume(self) -> HTTPResponse:
-        """Return the page with the rest to be read."""
+        """Repeat the request, and return a response that is positioned at the next unread byte."""
         headers = {"Range": f"bytes={self._read_bytes}-"}
         if self._validator:
             headers["If-Range"] = self._validator
@@ -93,19 +101,19 @@ class _Content(io.RawIOBase):
         except PageError as error:
             if error.status < TROUBLED_MIN:
                 raise
-            raise OSError(str(error)) from None  # its server may be starting
+            raise OSError(str(error)) from None  # Retry: the server may be restarting.
         try:
-            if page.status != PARTIAL:  # all of it
+            if page.status != PARTIAL:  # The server ignored the range.
                 if find_validator(page.headers) != self._validator:
-                    raise ValueError("it has changed while it was fetched")
+                    raise ValueError("the file changed during the download")
                 left_bytes = self._read_bytes
                 while left_bytes:
                     content = read_piece(page, min(left_bytes, BUFFER_BYTES))
                     if not content:
-                        raise ValueError("it has become shorter while it was fetched")
+                        raise ValueError("the file became shorter during the download")
                     left_bytes -= len(content)
             elif not page.headers.get("Content-Range", "").startswith(f"bytes {self._read_bytes}-"):
-                raise ValueError("its server sends another part than it was asked for")
+                raise ValueError("the server sent a different range than requested")
         except BaseException:
             page.close()
             raise
@@ -113,11 +121,11 @@ class _Content(io.RawIOBase):
 
 
 def find_validator(headers: Message) -> str:
-    """Return what tells a page from each later one byte by byte; empty where nothing does."""
+    """Return a strong validator for If-Range, or "" if the response has none."""
     tag, changed, now = (headers.get(name, "") for name in ("ETag", "Last-Modified", "Date"))
     if tag:
         return "" if tag.startswith("W/") else tag
-    try:  # within the second it may have changed again
+    try:  # Last-Modified is strong only if it is at least one second before Date.
         is_settled = parsedate_to_datetime(changed) < parsedate_to_datetime(now)
     except (TypeError, ValueError):
         return ""
@@ -125,7 +133,10 @@ def find_validator(headers: Message) -> str:
 
 
 def read_piece(page: HTTPResponse, size: int) -> bytes:
-    """Return what has come; nothing at the end. Raises: OSError, HTTPException."""
+    """Return the bytes that are available, or b"" at the end of the body.
+
+    Raises: OSError, HTTPException.
+    """
     content = page.read1(size)
     if not content and page.length:
         raise ConnectionResetError(f"ended {page.length} bytes too early")

@@ -1,4 +1,4 @@
-"""Sources: what a URI names, opened for reading; the web has a module of its own."""
+"""Checks the schemes of URIs, and opens local files with the permissions of the task's user."""
 
 import grp
 import os
@@ -9,11 +9,12 @@ from typing import IO
 
 from agent.fetcher.extract.archive import Owner
 
-OURS = ("", "file", "http", "https")  # no library opens these: they would miss our rules
+# Never passed to fsspec, which would bypass the access checks.
+OURS = ("", "file", "http", "https")
 
 
 def local_path(value: str) -> str:
-    """The path of `file:///path` or `/path`; empty when it is neither."""
+    """Return the path of `file:///path` or `/path`, or "" for any other URI."""
     split = urllib.parse.urlsplit(value)
     if split.scheme == "file" and split.netloc in ("", "localhost"):
         return urllib.parse.unquote(split.path)
@@ -21,27 +22,28 @@ def local_path(value: str) -> str:
 
 
 def check_scheme(value: str, schemes: tuple[str, ...]) -> None:
-    """Raises: ValueError unless it is for a library, and the operator allows its scheme."""
+    """Raise ValueError unless the URI has an fsspec scheme that the operator allows."""
     scheme = value.partition("://")[0]
-    is_chain = "::" in value  # fsspec would open one thing within another, of any scheme
+    is_chain = "::" in value  # An fsspec URL chain could reach any other scheme.
     if scheme in OURS or scheme not in schemes or is_chain:
         known = ", ".join(("http://", "https://", "file:///", *(f"{each}://" for each in schemes)))
-        raise ValueError(f"only {known} and absolute paths are fetched here (see fetch_schemes)")
+        raise ValueError(f"only {known} and absolute paths can be fetched (see fetch_schemes)")
 
 
 def open_file(path: str, reader: Owner, hidden: str = "") -> IO[bytes]:
-    """A local file that `reader` may read and that is not below the directory `hidden`.
+    """Open a local file that `reader` may read and that is not below the directory `hidden`.
 
     Raises: ValueError, OSError.
     """
-    source = os.open(path, os.O_PATH | os.O_CLOEXEC)  # some devices act as soon as they are opened
+    # O_PATH, because opening a device can have side effects.
+    source = os.open(path, os.O_PATH | os.O_CLOEXEC)
     try:
         found = os.fstat(source)
         if not stat.S_ISREG(found.st_mode):
             raise ValueError("not a regular file")
-        place = os.readlink(f"/proc/self/fd/{source}")  # whatever links lead there by now
+        place = os.readlink(f"/proc/self/fd/{source}")  # The real path, with all symlinks resolved.
         if hidden and place.startswith(f"{hidden}/"):
-            raise PermissionError("it is the agent's own")
+            raise PermissionError("the file is inside the agent's work directory")
         if reader is not None:
             _check_permits(place, found, reader[0])
         return open(f"/proc/self/fd/{source}", "rb")
@@ -50,18 +52,18 @@ def open_file(path: str, reader: Owner, hidden: str = "") -> IO[bytes]:
 
 
 def check_directory(path: str, hidden: str) -> None:
-    """Raises: ValueError unless a directory is there that neither holds `hidden` nor is in it."""
+    """Raise ValueError unless `path` is a directory that does not overlap `hidden`."""
     if not os.path.isdir(path):
-        raise ValueError("there is no such directory")
+        raise ValueError("no such directory")
     if hidden and os.path.commonpath((path, hidden)) in (path, hidden):
-        raise ValueError(f"it shows {hidden}, which is the agent's own")
+        raise ValueError(f"the directory overlaps the agent's work directory {hidden}")
 
 
 def _check_permits(path: str, found: os.stat_result, uid: int) -> None:
-    """Refuse what the agent may read and the task's user may not: the agent is no way around."""
+    """Raise PermissionError unless the user `uid` could read the file without the agent's help."""
     groups = groups_of(uid)
     if not _permits(found, uid, groups, 0o4):
-        raise PermissionError(f"the task's user may not read {path} (root inside is nobody here)")
+        raise PermissionError(f"the task's user may not read {path} (root tasks read as UID 65534)")
     parent = os.path.dirname(path)
     while True:
         if not _permits(os.stat(parent), uid, groups, 0o1):
@@ -72,7 +74,7 @@ def _check_permits(path: str, found: os.stat_result, uid: int) -> None:
 
 
 def groups_of(uid: int) -> frozenset[int]:
-    """The groups of a user, none when the user has no account here."""
+    """Return a user's GIDs, or none if the user has no account on this host."""
     try:
         account = pwd.getpwuid(uid)
     except KeyError:

@@ -1,4 +1,4 @@
-"""Transfer: content on its way here, within limits, watched by whoever waits for it."""
+"""Copies fetched content with size limits, progress reporting and cancellation."""
 
 import hashlib
 import os
@@ -17,19 +17,19 @@ from agent.tasks.fetch_progress import Progress
 from protocol.errors import QuorateError
 
 CHUNK_BYTES = 1 << 20
-SHOWN_CHARS_MAX = 40  # of what somebody else speaks
+SHOWN_CHARS_MAX = 40  # Characters of a non-HTTP response that an error message quotes.
 
 
 class NoRoom(QuorateError):
-    """Nothing more may be brought to this disk now."""
+    """The agent's disk has too little free space for the transfer."""
 
 
 @dataclass(frozen=True, slots=True)
 class Transfer:
-    """Of one launch; `bytes_max` holds for each thing that is brought.
+    """The limits and state of one launch's fetching. `bytes_max` applies to each file.
 
-    `explain_lack` says why so many more bytes may not come to the disk, and nothing while there is
-    room; `allowance` is what the task may have there.
+    `check_headroom` returns an error if the agent's disk cannot take the given number of bytes, and
+    otherwise "". `budget` is the task's own disk limit.
     """
 
     bytes_max: int
@@ -37,25 +37,27 @@ class Transfer:
     progress: Progress = field(default_factory=Progress)
     explain_lack: Callable[[int], str] = lambda coming_bytes: ""
     allowance: Allowance = field(default_factory=Allowance)
-    unpacking: Callable[[], AbstractContextManager[None]] = nullcontext  # held by who unpacks
+    # Acquires a slot for an extraction.
+    unpacking: Callable[[], AbstractContextManager[None]] = nullcontext
 
     def check(self, coming_bytes: int = 0) -> None:
-        """Raises: Unwanted, NoRoom."""
+        """Raise FetchCancelled if cancelled, or DiskFull if `coming_bytes` more do not fit."""
         self.cancellation.check()
         if lack := self.explain_lack(coming_bytes):
             raise NoRoom(lack)
 
     def check_size(self, size_bytes: int) -> None:
-        """Raises: ValueError for what is too big, or has become so."""
+        """Raise ValueError if a file of this size exceeds `bytes_max` or the task's budget."""
         if size_bytes > self.bytes_max:
             raise ValueError(f"more than {self.bytes_max} bytes (fetch_bytes_max)")
         self.allowance.check(size_bytes)
 
     def pour(self, source: IO[bytes], out: IO[bytes]) -> str:
-        """Copy all there is; return its sha256.
+        """Copy `source` to `out` and return its SHA-256 digest.
 
-        What says how much it is, is refused before any of it is read.
-        Raises: ValueError, OSError, Unwanted, NoRoom.
+        A source that announces too large a size is refused before it is read.
+
+        Raises: ValueError, OSError, FetchCancelled, DiskFull.
         """
         promised = length_of(source)
         self.check_size(promised)
@@ -70,14 +72,15 @@ class Transfer:
             found.update(chunk)
             out.write(chunk)
             self.progress.advance(len(chunk))
-        self.cancellation.check()  # what is ended from outside may look whole
-        if written < promised and hasattr(source, "size"):  # files of the kernel claim too much
+        self.cancellation.check()  # A cancelled read can look like a normal EOF.
+        # Not for local files: sysfs reports sizes that are too large.
+        if written < promised and hasattr(source, "size"):
             raise ValueError(f"ended after {written} of {promised} bytes")
         return found.hexdigest()
 
 
 class Turns:
-    """Lets many threads that want the same have it brought once."""
+    """One lock per key, so that concurrent threads download the same content only once."""
 
     def __init__(self) -> None:
         self._taken: set[str] = set()
@@ -85,7 +88,10 @@ class Turns:
 
     @contextmanager
     def take(self, name: str, transfer: Transfer) -> Iterator[None]:
-        """Hold a name for us. Raises: Unwanted."""
+        """Hold the lock of `name` within the context.
+
+        Raises: FetchCancelled.
+        """
         with self._changed:
             while name in self._taken:
                 self._changed.wait(TURN_S)
@@ -100,28 +106,28 @@ class Turns:
 
 
 def check_digest(found: str, wanted: str) -> None:
-    """Raises: ValueError when something else was wanted."""
+    """Raise ValueError if an expected digest is given and does not match."""
     if wanted and found != wanted:
-        raise ValueError(f"its content is sha256:{found}, not sha256:{wanted}")
+        raise ValueError(f"checksum mismatch: the content is sha256:{found}, not sha256:{wanted}")
 
 
 def length_of(source: IO[bytes]) -> int:
-    """How much there is of a file here, or the other side says there is; 0 when it does not."""
-    size: int | None = getattr(source, "size", None)  # of downloads, and of fsspec's files
+    """Return the size of a local file or the announced size of a remote one, or 0 if unknown."""
+    size: int | None = getattr(source, "size", None)  # Downloads and fsspec files have a `size`.
     return os.fstat(source.fileno()).st_size if size is None else size
 
 
 def text_of(error: Exception) -> str:
-    """What went wrong, without the numbers of the system."""
+    """Return an error's message without the errno prefix."""
     if type(error) is BadStatusLine:
-        return f"its server does not speak HTTP, but begins with {str(error)[:SHOWN_CHARS_MAX]!r}"
+        return f"the response is not HTTP; it begins with {str(error)[:SHOWN_CHARS_MAX]!r}"
     if isinstance(error, OSError) and error.strerror:
         return error.strerror
     return str(error)
 
 
 def _chunks(source: IO[bytes]) -> Iterator[bytes]:
-    """Yield what there is as it comes: a server that drips must not hold us until it stops."""
+    """Yield data as it arrives, so that a slow server does not delay the cancellation checks."""
     read = source.read1 if isinstance(source, Download) else source.read
     while chunk := read(CHUNK_BYTES):
         yield chunk

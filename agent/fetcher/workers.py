@@ -1,4 +1,4 @@
-"""Workers: threads that are shared out among those who launch."""
+"""A thread pool for transfers whose slots are shared fairly among principals and frameworks."""
 
 import asyncio
 from collections.abc import Callable
@@ -10,28 +10,29 @@ from agent.fetcher.fair_semaphore import Owner, Places
 from agent.fetcher.transfer import Transfer
 from protocol.support.fd_limit import bound_connections
 
-LOOK_S = 2.0  # between two looks how much has come
-SLOW_BYTES = 128 << 10  # who gets less in that time is in nobody's way
-DESCRIPTORS = 8  # for each thread: twice what a fetch holds
+LOOK_S = 2.0  # Interval between checks of a transfer's throughput.
+SLOW_BYTES = 128 << 10  # A transfer that moves less per interval releases its slot.
+DESCRIPTORS = 8  # File descriptors budgeted per thread: twice the number that a fetch holds.
 
 T = TypeVar("T")
 
 
 class Workers:
-    """So many bring things at a time; who waits for others meanwhile does not count.
+    """Runs at most `count` active transfers at a time.
 
-    What hangs keeps its thread, but not its place: there are threads for all that an agent may run.
+    A stalled transfer keeps its thread but releases its slot. The pool can have a thread for every
+    task that an agent may run, as far as the file descriptor limit allows.
     """
 
     def __init__(self, count: int, name: str) -> None:
         self._places = Places(count)
         threads_max = bound_connections(TASKS_MAX * DESCRIPTORS) // DESCRIPTORS
-        self._threads = ThreadPoolExecutor(threads_max, name)  # none before its first use
+        self._threads = ThreadPoolExecutor(threads_max, name)  # Threads are started on demand.
 
     async def run(self, owner: Owner, work: Callable[[Transfer], T], transfer: Transfer) -> T:
-        """Return what the work does, begun once there is a place for its owner.
+        """Run `work` once its owner has a slot, and return its result.
 
-        Who is cancelled leaves the thread until it has ended.
+        If the caller is cancelled, the thread keeps running until `work` returns.
         """
         await self._places.take(owner)
         has_place = True
@@ -41,7 +42,7 @@ class Workers:
             if has_place:
                 self._places.give_back(owner)
             if not done.cancelled():
-                done.exception()  # seen: asyncio logs what nobody waits for as our bug
+                done.exception()  # Retrieve it, or asyncio logs it as an unhandled exception.
 
         working.add_done_callback(finish)
         while not working.done():
@@ -56,5 +57,5 @@ class Workers:
         return working.result()
 
     def stop(self) -> None:
-        """Begin nothing more."""
+        """Cancel the work that has not started."""
         self._threads.shutdown(wait=False, cancel_futures=True)

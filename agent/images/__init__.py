@@ -1,1 +1,1 @@
-"""Images: root file systems that tasks bring along, by name; layers shared between them."""
+"""Container images: references, registries, pulling, and a store of shared layers."""

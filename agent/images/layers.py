@@ -1,7 +1,7 @@
-"""Layers: unpacked as overlayfs wants them, below a directory that nothing leaves.
+"""Extracts an untrusted image layer into a directory in overlayfs format.
 
-A layer is a stranger's archive too, but of a root file system: it has owners and links that begin
-at its own root. Devices and set-uid bits are left out; containers have devices of their own.
+Unlike a plain archive, a layer keeps its file owners, and its symlinks resolve within its own root.
+Device nodes and setuid bits are dropped. Containers get their own devices.
 """
 
 import contextlib
@@ -18,7 +18,7 @@ from agent.fetcher.extract.archive import RATIO_FREE_BYTES, RATIO_MAX
 from agent.fetcher.extract.tar import CHUNK_BYTES, BadArchive, open_tar, refuse_unreadable
 
 MEMBERS_MAX = 1_000_000
-SYS_OPENAT2 = 437  # the same on every architecture
+SYS_OPENAT2 = 437  # The same on every architecture.
 RESOLVE_NO_MAGICLINKS, RESOLVE_IN_ROOT = 0x02, 0x10
 OPEN_HOW = struct.Struct("3Q")  # struct open_how: flags, mode, resolve
 WHITEOUT, OPAQUE = ".wh.", ".wh..wh..opq"
@@ -31,7 +31,7 @@ libc = ctypes.CDLL(None, use_errno=True)
 
 
 class LayerTree:
-    """Files below a directory, found as a process would whose root it is."""
+    """Opens paths below a directory as if it were the root, using openat2(RESOLVE_IN_ROOT)."""
 
     def __init__(self, directory: str) -> None:
         self._root = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW)
@@ -40,7 +40,10 @@ class LayerTree:
         os.close(self._root)
 
     def open(self, path: str, flags: int) -> int:
-        """Raises: OSError."""
+        """Open a path and return its descriptor.
+
+        Raises: OSError.
+        """
         how = OPEN_HOW.pack(flags | os.O_CLOEXEC, 0, RESOLVE_IN_ROOT | RESOLVE_NO_MAGICLINKS)
         name = os.fsencode(path or ".")
         found = int(libc.syscall(SYS_OPENAT2, self._root, name, how, ctypes.c_size_t(len(how))))
@@ -50,7 +53,7 @@ class LayerTree:
         return found
 
     def open_directory(self, path: str) -> int:
-        """A directory, made with those above it if it is not there."""
+        """Open a directory, creating it and its parents if they are missing."""
         with contextlib.suppress(FileNotFoundError):
             return self.open(path, os.O_RDONLY | os.O_DIRECTORY)
         above, _, name = path.rpartition("/")
@@ -64,10 +67,10 @@ class LayerTree:
 
 
 class _Outflow:
-    """Writes what comes out of a layer, as long as that is in proportion to what was packed.
+    """Writes a layer's files and enforces the compression ratio limit.
 
-    Images may well hold long rows of zeros, such as empty disks: these become holes, which take
-    no room.
+    Images can legitimately contain long runs of zeros, such as empty disk images. Those become
+    holes and do not count toward the limit.
     """
 
     def __init__(self, packed_bytes: int, bounds: Bounds) -> None:
@@ -75,7 +78,10 @@ class _Outflow:
         self._bounds = bounds
 
     def pour(self, content: IO[bytes], out: IO[bytes]) -> None:
-        """Raises: BadArchive, OSError, and what ends it by `bounds`."""
+        """Copy one file's content.
+
+        Raises: BadArchive, OSError, and any exception of `bounds.check`.
+        """
         while chunk := content.read(CHUNK_BYTES):
             self._bounds.check()
             if ZEROS.startswith(chunk):
@@ -83,15 +89,15 @@ class _Outflow:
                 continue
             self._left_bytes -= len(chunk)
             if self._left_bytes < 0:
-                raise BadArchive(f"it unpacks to more than {RATIO_MAX} times its size")
+                raise BadArchive(f"the layer unpacks to more than {RATIO_MAX} times its size")
             out.write(chunk)
         out.truncate()
 
 
 def unpack_layer(archive: io.BufferedReader, directory: str, bounds: Bounds) -> None:
-    """Unpack a layer into an empty directory.
+    """Extract a layer into an empty directory.
 
-    Raises: BadArchive, OSError, and what ends it by `bounds`.
+    Raises: BadArchive, OSError, and any exception of `bounds.check`.
     """
     tree = LayerTree(directory)
     unpacked = 0
@@ -102,9 +108,9 @@ def unpack_layer(archive: io.BufferedReader, directory: str, bounds: Bounds) -> 
             for count, member in enumerate(tar):
                 unpacked += member.size
                 if count >= MEMBERS_MAX:
-                    raise BadArchive(f"it has more than {MEMBERS_MAX} files")
+                    raise BadArchive(f"the layer has more than {MEMBERS_MAX} files")
                 if unpacked > bounds.bytes_max:
-                    raise BadArchive(f"it unpacks to more than {bounds.bytes_max} bytes")
+                    raise BadArchive(f"the layer unpacks to more than {bounds.bytes_max} bytes")
                 bounds.check()
                 _place(tree, tar, member, outflow)
     finally:
@@ -147,12 +153,12 @@ def _place(
 
 
 def _hide(parent: int, name: str, member: tarfile.TarInfo) -> None:
-    """Let nothing be seen of what lower layers have under this name."""
+    """Create a whiteout, which hides `name` in all lower layers."""
     if name in ("", ".", ".."):
-        raise BadArchive(f"{member.name!r} hides nothing")
+        raise BadArchive(f"{member.name!r} is not a valid whiteout")
     try:
         os.mknod(name, stat.S_IFCHR, os.makedev(0, 0), dir_fd=parent)
-    except FileExistsError:  # this layer has another one, which hides it unless both are merged
+    except FileExistsError:  # This layer's own entry hides the lower one, unless directories merge.
         if _is_directory(parent, name):
             _mark_opaque(parent, name)
 
@@ -164,7 +170,7 @@ def _make_directory(parent: int, name: str, member: tarfile.TarInfo) -> None:
         if not _is_directory(parent, name):
             os.unlink(name, dir_fd=parent)
             os.mkdir(name, 0o755, dir_fd=parent)
-            _mark_opaque(parent, name)  # what was hidden stays so
+            _mark_opaque(parent, name)  # It replaces a whiteout, so lower content stays hidden.
     _own(os.open(name, DIRECTORY, dir_fd=parent), member)
 
 
@@ -181,10 +187,10 @@ def _mark_opaque(parent: int, name: str) -> None:
 
 
 def _own(directory: int, member: tarfile.TarInfo) -> None:
-    """Give a directory its owner and mode, and close it."""
+    """Set a directory's owner and mode, and close its descriptor."""
     try:
         os.fchown(directory, member.uid, member.gid)
-        os.fchmod(directory, member.mode & 0o3777)  # without set-uid, which means nothing there
+        os.fchmod(directory, member.mode & 0o3777)  # Setuid has no meaning on a directory.
     finally:
         os.close(directory)
 
@@ -192,15 +198,15 @@ def _own(directory: int, member: tarfile.TarInfo) -> None:
 def _write(
     content: IO[bytes], member: tarfile.TarInfo, place: tuple[int, str], outflow: _Outflow
 ) -> None:
-    """Make a file of this name in a directory."""
+    """Create a file at `location`, which is a directory descriptor and a name."""
     parent, name = place
     flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os.O_CLOEXEC
     with open(os.open(name, flags, 0o600, dir_fd=parent), "wb") as out:
         outflow.pour(content, out)
         os.fchown(out.fileno(), member.uid, member.gid)
-        os.fchmod(out.fileno(), member.mode & 0o777)  # neither set-uid nor set-gid
+        os.fchmod(out.fileno(), member.mode & 0o777)  # Drop setuid and setgid.
         stamp_ns = int(member.mtime * 1e9)
-        os.utime(out.fileno(), ns=(stamp_ns, stamp_ns))  # Python compares it with its .pyc files
+        os.utime(out.fileno(), ns=(stamp_ns, stamp_ns))  # Python validates .pyc files by mtime.
 
 
 def _link(tree: LayerTree, member: tarfile.TarInfo, parent: int, name: str) -> None:
@@ -217,6 +223,6 @@ def _link(tree: LayerTree, member: tarfile.TarInfo, parent: int, name: str) -> N
 
 
 def _clear(parent: int, name: str) -> None:
-    """Let a later member of the same name replace an earlier one."""
+    """Remove an earlier member of the same name."""
     with contextlib.suppress(FileNotFoundError):
         os.unlink(name, dir_fd=parent)

@@ -1,4 +1,4 @@
-"""Layouts: images as files, the way OCI lays them out and the way `docker save` does."""
+"""Image sources that are files: OCI image layouts and the output of `docker save`."""
 
 import hashlib
 import json
@@ -22,14 +22,14 @@ OpenFile = Callable[[str], IO[bytes]]
 
 
 class Layout:
-    """An OCI layout, wherever its files are."""
+    """An OCI image layout whose files are read through `open_file`."""
 
     def __init__(self, place: str, open_file: OpenFile) -> None:
         self.place = place
         self._open_file = open_file
 
     def read_manifest(self, name: str) -> bytes:
-        """The manifest of a tag or digest; of the only image there is, for an empty name.
+        """Return the manifest of a tag or digest. An empty name selects the default image.
 
         Raises: ValueError, OSError.
         """
@@ -45,14 +45,17 @@ class Layout:
 
 
 class SavedImages:
-    """A directory with what `docker save` wrote before it wrote layouts, or `podman save`."""
+    """An extracted archive in the legacy format of `docker save` and `podman save`."""
 
     def __init__(self, directory: str) -> None:
         self.place = directory
-        self._paths: dict[str, str] = {}  # by digest
+        self._paths: dict[str, str] = {}  # Digest → path of the blob.
 
     def read_manifest(self, name: str) -> bytes:
-        """Make up the manifest that a registry would have. Raises: ValueError, OSError."""
+        """Build the manifest that a registry would serve for the image.
+
+        Raises: ValueError, OSError.
+        """
         with self._open(SAVED) as file:
             images = decode(file.read(MANIFEST_BYTES_MAX), list[dict[str, object]], SAVED)
         for image in images:
@@ -61,14 +64,14 @@ class SavedImages:
                 layers = [self._describe(str(each)) for each in _list(image.get("Layers"))]
                 config = self._describe(str(image.get("Config")))
                 return json.dumps({"config": config, "layers": layers}).encode()
-        raise ValueError(f"it holds {len(images)} images, none with the tag {name!r}")
+        raise ValueError(f"the archive has {len(images)} images, but none with the tag {name!r}")
 
     def open_blob(self, digest: str) -> IO[bytes]:
         return self._open(self._paths[digest])
 
     def _describe(self, path: str) -> dict[str, object]:
         with self._open(path) as file:
-            found: Any = file  # a buffered reader, whatever IO promises
+            found: Any = file  # A BufferedReader, although typed as IO.
             digest = f"sha256:{hashlib.file_digest(found, 'sha256').hexdigest()}"
             self._paths[digest] = path
             return {"digest": digest, "size": os.fstat(file.fileno()).st_size}
@@ -78,7 +81,10 @@ class SavedImages:
 
 
 def open_below(directory: str, path: str) -> IO[bytes]:
-    """Open a file whose name a stranger wrote. Raises: ValueError, OSError."""
+    """Open an untrusted relative path, which must resolve to a file inside `directory`.
+
+    Raises: ValueError, OSError.
+    """
     found = os.path.realpath(os.path.join(directory, path))
     if os.path.commonpath((found, os.path.realpath(directory))) != os.path.realpath(directory):
         raise ValueError(f"{path!r} leads out of the image")
@@ -86,7 +92,7 @@ def open_below(directory: str, path: str) -> IO[bytes]:
 
 
 def find_tag(manifests: tuple[Descriptor, ...], tag: str) -> Descriptor:
-    """The manifest with a tag; without one, the only tag's, for this machine.
+    """Return the manifest of `tag` for this platform. The default is the only tag, or "latest".
 
     Raises: ValueError.
     """
@@ -101,7 +107,7 @@ def find_tag(manifests: tuple[Descriptor, ...], tag: str) -> Descriptor:
     )
     if not found:
         known = ", ".join(sorted(filter(None, tags))[:10])
-        raise ValueError(f"it holds no image with the tag {wanted!r}, but {known or 'none at all'}")
+        raise ValueError(f"no image has the tag {wanted!r}; available tags: {known or 'none'}")
     return choose_platform(found)
 
 

@@ -1,17 +1,18 @@
-"""Listings: the files that tell an archive of images from one of plain files."""
+"""Detects whether a tar archive holds images or a plain root file system."""
 
 import io
 
 from agent.fetcher.extract.tar import open_tar, refuse_unreadable
 
-INDEX, SAVED = "index.json", "manifest.json"  # of an OCI layout, and of `docker save`
+# The index files of an OCI layout and of `docker save`.
+INDEX, SAVED = "index.json", "manifest.json"
 FILES = frozenset(
     ("bin", "boot", "dev", "etc", "home", "lib", "opt", "proc", "root", "sbin", "usr")
 )
 
 
 def find_listing(archive: io.BufferedReader) -> str:
-    """Return which listing is in an archive; none when it is a root file system.
+    """Return the name of the archive's image index, or "" for a plain root file system.
 
     Raises: BadArchive.
     """

@@ -1,11 +1,11 @@
-"""Manifests: what an image consists of and how it wants to be run, as OCI and Docker write it."""
+"""Types and parsing for OCI and Docker image manifests and configurations."""
 
 import platform
 from typing import Any
 
 import msgspec
 
-LAYERS_MAX = 128  # containers have places for so many
+LAYERS_MAX = 128  # The most layers that the containerizer can mount.
 MANIFEST_BYTES_MAX = 4 << 20
 MACHINES = {"x86_64": "amd64", "aarch64": "arm64", "armv7l": "arm", "i686": "386"}
 ACCEPTED = (
@@ -17,14 +17,14 @@ ACCEPTED = (
 
 
 class Platform(msgspec.Struct, frozen=True):
-    """For which machines a manifest is."""
+    """The platform that a manifest is built for."""
 
     architecture: str = ""
     os: str = ""
 
 
 class Descriptor(msgspec.Struct, frozen=True, rename="camel"):
-    """Names content by its digest."""
+    """A reference to a blob by its digest."""
 
     digest: str
     size: int = 0
@@ -34,7 +34,7 @@ class Descriptor(msgspec.Struct, frozen=True, rename="camel"):
 
 
 class Manifest(msgspec.Struct, frozen=True):
-    """Of an image: its configuration and its layers, lowest first; or of several such."""
+    """An image manifest (config and layers, lowest first) or an index of several manifests."""
 
     config: Descriptor | None = None
     layers: tuple[Descriptor, ...] = ()
@@ -42,7 +42,7 @@ class Manifest(msgspec.Struct, frozen=True):
 
 
 class Runtime(msgspec.Struct, frozen=True, rename="pascal"):
-    """How an image wants to be run."""
+    """An image's defaults for running a container."""
 
     entrypoint: tuple[str, ...] | None = None
     cmd: tuple[str, ...] | None = None
@@ -52,13 +52,13 @@ class Runtime(msgspec.Struct, frozen=True, rename="pascal"):
 
 
 class Configuration(msgspec.Struct, frozen=True):
-    """An image's configuration."""
+    """An image's configuration blob."""
 
     config: Runtime | None = None
 
 
 def decode(content: bytes, kind: Any, what: str) -> Any:
-    """Return the JSON of a stranger as one of the types above.
+    """Decode untrusted JSON as `kind`. `label` names the document in the error message.
 
     Raises: ValueError.
     """
@@ -69,7 +69,7 @@ def decode(content: bytes, kind: Any, what: str) -> Any:
 
 
 def choose_platform(manifests: tuple[Descriptor, ...]) -> Descriptor:
-    """The manifest for this machine.
+    """Return the manifest for this host's platform.
 
     Raises: ValueError.
     """
@@ -83,4 +83,4 @@ def choose_platform(manifests: tuple[Descriptor, ...]) -> Descriptor:
     known = sorted(
         {f"{each.platform.os}/{each.platform.architecture}" for each in manifests if each.platform}
     )
-    raise ValueError(f"it is not for linux/{machine}, only for {', '.join(known) or 'nothing'}")
+    raise ValueError(f"no image for linux/{machine}; available: {', '.join(known) or 'none'}")

@@ -1,4 +1,4 @@
-"""Puller: from an image's name in a task to its layers here."""
+"""Resolves a task's image name and pulls the image into the store."""
 
 import os
 from collections.abc import Callable
@@ -22,14 +22,14 @@ from agent.images.registry import Registry
 from agent.images.sources import Source
 from agent.images.store import Image, ImageStore
 from protocol.messages.values import Uri
-from protocol.model.uris import conceal_secrets
+from protocol.model.uris import redact_secrets
 
-PACKED = "image"  # what the file of an archive is called here
+PACKED = "image"  # The temporary file name of a fetched image archive.
 
 
 @dataclass(frozen=True, slots=True)
 class ImageRules:
-    """What the operator says of images."""
+    """The agent-wide image configuration."""
 
     fetch: FetchRules
     registry: str
@@ -38,21 +38,21 @@ class ImageRules:
 
 
 class Puller:
-    """Brings images into the store for one launch; runs in a thread beside the loop."""
+    """Pulls the image of one launch. It blocks, so it runs in a worker thread."""
 
     def __init__(
         self, store: ImageStore, rules: ImageRules, reader: Owner, transfer: Transfer
     ) -> None:
-        """`reader` is who must be allowed to read what is named by a path on this machine."""
+        """Images at local paths must be readable by `reader`."""
         self._store = store
         self._rules = rules
         self._reader = reader
         self._transfer = transfer
 
     def pull(self, name: str) -> Image:
-        """Return the image, all of it here.
+        """Pull an image and return it once all its layers are in the store.
 
-        Raises: ValueError, OSError, BadArchive, Unwanted, NoRoom, FetchFailed.
+        Raises: ValueError, OSError, BadArchive, FetchCancelled, DiskFull, FetchFailed.
         """
         reference = parse_reference(name, self._rules.registry)
         if reference.kind is Kind.DIRECTORY:
@@ -63,7 +63,7 @@ class Puller:
         wanted = f"sha256:{reference.digest}" if reference.digest else reference.tag
         if reference.digest and (known := self._store.find(wanted)):
             return known
-        self._transfer.progress.begin(f"asking for {conceal_secrets(name)}")
+        self._transfer.progress.begin(f"resolving {redact_secrets(name)}")
         try:
             return self._store.pull(self._source_of(reference), wanted, self._transfer)
         finally:
@@ -84,7 +84,7 @@ class Puller:
         return open_file(path, self._reader, self._rules.fetch.hidden)
 
     def _pull_archive(self, reference: Reference) -> Image:
-        """Have the image of an archive, which is not read again as long as it is the same."""
+        """Import the image in an archive. An unchanged archive is not read again."""
         name = self._name_archive(reference)
         if name and (known := self._store.find(name)):
             return known
@@ -102,7 +102,7 @@ class Puller:
         return image
 
     def _name_archive(self, reference: Reference) -> str:
-        """What tells an archive from others without reading it; empty when nothing does."""
+        """Return a cache key that identifies an archive without reading it, or "" if none does."""
         if path := local_path(reference.place):
             with self._open_file(path) as file:
                 found = os.fstat(file.fileno())
@@ -111,7 +111,7 @@ class Puller:
 
     def _open_archive(self, archive: Path, files: str) -> Image:
         listing = unpack_apart(Unpacked.LISTING, str(archive), str(archive.parent), self._transfer)
-        if not listing:  # a root file system, as if it were an image of one layer
+        if not listing:  # A plain root file system becomes an image with one layer.
             with archive.open("rb") as packed, open(os.devnull, "wb") as nowhere:
                 digits = self._transfer.pour(packed, nowhere)
             return Image((self._store.add_layer(archive, digits, self._transfer),))

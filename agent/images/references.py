@@ -1,9 +1,9 @@
-"""References: how a task names its image.
+"""Parses image references, which have these forms:
 
-debian:12  team/app@sha256:…          of the operator's registry
-registry.example:5000/team/app:1.2    of that registry
-oci:/srv/images/app:1.2               of an OCI layout, a directory here or served by http(s)
-/srv/app.tar  https://host/app.tgz    an archive: of a layout, of `docker save`, or of plain files
+debian:12  team/app@sha256:…          in the agent's default registry
+registry.example:5000/team/app:1.2    in the given registry
+oci:/srv/images/app:1.2               an OCI layout, in a directory or served over HTTP(S)
+/srv/app.tar  https://host/app.tgz    an archive of a layout, `docker save` or a root
 dir:/srv/root                         a directory on the agent
 """
 
@@ -18,13 +18,13 @@ REPOSITORY = re.compile(
     r"[a-z0-9]+(?:(?:\.|_{1,2}|-+)[a-z0-9]+)*(?:/[a-z0-9]+(?:[._-]+[a-z0-9]+)*)*"
 )
 TAG = re.compile(r"[A-Za-z0-9_][A-Za-z0-9._-]{0,127}")
-DOCKER = "docker.io"  # what people mean by a name without a host
+DOCKER = "docker.io"  # The conventional registry for names without a host.
 LATEST = "latest"
 HOST_WITH_PORT = re.compile(r"[^:]+:\d+(?![^:])")
 
 
 class Kind(Enum):
-    """Where an image comes from."""
+    """The type of an image source."""
 
     REGISTRY = 1
     LAYOUT = 2
@@ -34,16 +34,16 @@ class Kind(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Reference:
-    """`place`: host and repository, path or address; of tag and digest the digest counts."""
+    """A parsed reference. `location` is host/repository, a path or a URL. A digest overrides a tag."""
 
     kind: Kind
     place: str
     tag: str = ""
-    digest: str = ""  # the hexadecimal digits
+    digest: str = ""  # Hexadecimal, without the "sha256:" prefix.
 
     @property
     def host(self) -> str:
-        """Of a registry."""
+        """The registry's host."""
         return self.place.partition("/")[0]
 
     @property
@@ -52,17 +52,20 @@ class Reference:
 
 
 def parse_reference(text: str, registry: str = DOCKER) -> Reference:
-    """Return what an image's name means; `registry` is for names without a host.
+    """Parse an image reference.
 
-    It may be a host, or the beginning of the place of layouts such as oci:/srv/images.
+    `registry` applies to names without a host. It is a host, or a prefix for OCI layouts such as
+    oci:/srv/images.
+
     Raises: ValueError.
     """
     name, at, digest = text.rpartition("@")
-    if not at or ("://" in name and not digest.startswith(f"{KIND}:")):  # of a login there
+    # The "@" may belong to credentials in a URL.
+    if not at or ("://" in name and not digest.startswith(f"{KIND}:")):
         name, at = text, ""
     digits = parse_digest(digest) if at else ""
     if not name or not name.isprintable() or " " in name:
-        raise ValueError(f"{text[:80]!r} is no name of an image")
+        raise ValueError(f"invalid image name {text[:80]!r}")
     if directory := directory_of(name):
         return Reference(Kind.DIRECTORY, directory)
     if name.startswith(("/", "file:///", "http://", "https://")):
@@ -79,12 +82,14 @@ def parse_reference(text: str, registry: str = DOCKER) -> Reference:
         is_official = registry == DOCKER and not slash
         place = f"{registry}/library/{place}" if is_official else f"{registry}/{place}"
     if not REPOSITORY.fullmatch(place.partition("/")[2]):
-        raise ValueError(f"{text[:80]!r} is no name of an image: small letters, digits and ._-/")
+        raise ValueError(
+            f"invalid image name {text[:80]!r}: use lowercase letters, digits and ._-/"
+        )
     return Reference(Kind.REGISTRY, place, tag or ("" if digits else LATEST), digits)
 
 
 def name_in_full(text: str, registry: str) -> str:
-    """Return an image's name with the registry that it leaves out; any other as it is."""
+    """Return a reference with the default registry filled in. Other names are unchanged."""
     try:
         reference = parse_reference(text, registry)
     except ValueError:
@@ -97,12 +102,12 @@ def name_in_full(text: str, registry: str) -> str:
 
 
 def _split_tag(name: str) -> tuple[str, str]:
-    """Part a tag off the last component; ports stand before it."""
+    """Split the tag off the last path component."""
     head, slash, last = name.rpartition("/")
     host = ""
-    if head.endswith(":/") and (found := HOST_WITH_PORT.match(last)):  # the port is no tag
+    if head.endswith(":/") and (found := HOST_WITH_PORT.match(last)):  # A URL's port is not a tag.
         host, last = found[0], last[found.end() :]
     last, colon, tag = last.partition(":")
     if colon and not TAG.fullmatch(tag):
-        raise ValueError(f"{tag[:80]!r} is no tag of an image")
+        raise ValueError(f"invalid image tag {tag[:80]!r}")
     return f"{head}{slash}{host}{last}", tag

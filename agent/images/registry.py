@@ -1,4 +1,4 @@
-"""Registry: images from servers that speak the distribution API, version 2."""
+"""A client for image registries that implement the Distribution API v2."""
 
 import base64
 import json
@@ -18,23 +18,23 @@ from agent.images.manifests import ACCEPTED, MANIFEST_BYTES_MAX, decode
 from agent.images.references import DOCKER, Reference
 
 DOCKER_HOST = "registry-1.docker.io"
-DOCKER_LOGIN = "https://index.docker.io/v1/"  # as `docker login` writes it
+DOCKER_LOGIN = "https://index.docker.io/v1/"  # The key that `docker login` uses for Docker Hub.
 UNAUTHORIZED, NOT_FOUND = 401, 404
 TOKEN_BYTES_MAX = 1 << 20
 
 
 class Token(msgspec.Struct, frozen=True):
-    """What a registry wants to be shown, under either name."""
+    """A token server's response. The token may be in either field."""
 
     token: str = ""
     access_token: str = ""
 
 
 class Registry:
-    """One repository; a token is asked for when the registry wants one."""
+    """Reads one repository, and authenticates when the registry sends a challenge."""
 
     def __init__(self, reference: Reference, web: Web, logins: str, plain: tuple[str, ...]) -> None:
-        """`logins` is a file as `docker login` writes it; `plain` hosts are spoken to by http."""
+        """`logins` is a `docker login` config file. Hosts in `plain` are accessed over HTTP."""
         self.place = reference.place
         self._reference = reference
         self._web = web
@@ -46,7 +46,7 @@ class Registry:
         self._authorization = ""
 
     def read_manifest(self, name: str) -> bytes:
-        """The manifest of a tag or digest.
+        """Return the manifest of a tag or digest.
 
         Raises: ValueError, OSError.
         """
@@ -54,14 +54,17 @@ class Registry:
             page = self._open(f"{self._base}/manifests/{name}", {"Accept": ", ".join(ACCEPTED)})
         except PageError as error:
             if error.status in (UNAUTHORIZED, NOT_FOUND):
-                text = f"{self._reference.host} has no such image, or not for us ({error})"
+                text = f"{self._reference.host} has no such image, or denies access ({error})"
                 raise ValueError(text) from None
             raise
         with page:
             return page.read(MANIFEST_BYTES_MAX)
 
     def open_blob(self, digest: str) -> IO[bytes]:
-        """Raises: ValueError, OSError."""
+        """Open a blob for reading.
+
+        Raises: ValueError, OSError.
+        """
         reopen = partial(self._open, f"{self._base}/blobs/{digest}")
         return Download(reopen({}), reopen, is_checked=True)
 
@@ -79,30 +82,32 @@ class Registry:
         return {"Authorization": self._authorization} if self._authorization else {}
 
     def _answer(self, challenge: str) -> str:
-        """What the registry wants to see: a token of its server, or the login itself."""
+        """Return the Authorization header for a challenge: a bearer token or Basic credentials."""
         login = find_login(self._logins, self._reference.host)
         kind, _, rest = challenge.partition(" ")
         if kind.lower() == "basic":
             if not login:
-                raise ValueError(f"{self._reference.host} wants a login (see image_logins)")
+                raise ValueError(f"{self._reference.host} requires a login (see image_logins)")
             return f"Basic {login}"
         parts = urllib.request.parse_keqv_list(urllib.request.parse_http_list(rest))
         realm = parts.get("realm", "")
         if kind.lower() != "bearer" or not realm:
-            raise ValueError(f"{self._reference.host} wants to be shown {challenge[:80]!r}")
+            raise ValueError(
+                f"{self._reference.host} sent an unsupported challenge: {challenge[:80]!r}"
+            )
         if login and realm.startswith("http://") and self._base.startswith("https://"):
-            raise ValueError(f"{self._reference.host} wants the login sent to {realm[:80]!r}")
+            raise ValueError(f"refusing to send the login over plain HTTP to {realm[:80]!r}")
         query = {"scope": f"repository:{self._reference.repository}:pull"}
         if "service" in parts:
             query["service"] = parts["service"]
         headers = {"Authorization": f"Basic {login}"} if login else {}
         with open_page(f"{realm}?{urllib.parse.urlencode(query)}", self._web, headers) as page:
-            found: Token = decode(page.read(TOKEN_BYTES_MAX), Token, "its token")
+            found: Token = decode(page.read(TOKEN_BYTES_MAX), Token, "the token")
         return f"Bearer {found.token or found.access_token}"
 
 
 def find_login(path: str, host: str) -> str:
-    """User and secret for a registry, packed as Basic wants them; empty when there are none.
+    """Return a registry's credentials in Basic encoding, or "" if there are none.
 
     Raises: ValueError, OSError.
     """

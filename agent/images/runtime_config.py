@@ -1,4 +1,4 @@
-"""Running: how a task is begun in an image, as the image and the task want it."""
+"""Combines an image's defaults with a task's settings into the container spec."""
 
 import os
 from collections.abc import Sequence
@@ -17,8 +17,11 @@ from protocol.messages.values import TaskDescription
 
 @dataclass(frozen=True, slots=True)
 class Room:
-    """An image made ready for one container; `layers`: the topmost first, `user` as it is known
-    there, `changes`: where the container writes."""
+    """An image that is prepared for one container.
+
+    `layers` has the topmost layer first, `changes` is the writable directory, and `user` is the
+    user's name inside the image.
+    """
 
     layers: tuple[str, ...]
     changes: str
@@ -30,9 +33,9 @@ class Room:
 def make_room(
     store: ImageStore, image: Image, directory: Path, task_user: str, default: Owner
 ) -> Room:
-    """Say who and where the task is: the user it names, else the image's, else the default.
+    """Resolve the layer paths and the user: the task's user, else the image's, else `default`.
 
-    Raises: ValueError for a user that the image does not know.
+    Raises: ValueError if the user does not exist in the image.
     """
     usual = "" if default is None else f"{default[0]}:{default[1]}"
     layers = tuple(str(store.layers / name) for name in reversed(image.layers))
@@ -45,9 +48,9 @@ def make_room(
 
 
 def move_in(spec: ContainerSpec, room: Room, description: TaskDescription) -> ContainerSpec:
-    """The same container, but in the image: its variables below the task's, its entry point first.
+    """Add the image's layers, user, entrypoint and environment. The task's variables win.
 
-    Raises: ValueError when neither names a command.
+    Raises: ValueError if neither the task nor the image has a command.
     """
     named = {variable.name for variable in description.environment}
     usual = {"HOME": room.account.home}
@@ -58,7 +61,7 @@ def move_in(spec: ContainerSpec, room: Room, description: TaskDescription) -> Co
     entrypoint = () if ignores else room.runtime.entrypoint or ()
     argv = (*entrypoint, *(description.command or room.runtime.cmd or ()))
     if not argv:
-        raise ValueError("neither the task nor its image names a command")
+        raise ValueError("neither the task nor its image specifies a command")
     return replace(
         spec,
         argv=argv,
@@ -71,7 +74,7 @@ def move_in(spec: ContainerSpec, room: Room, description: TaskDescription) -> Co
 
 
 def read_in(layers: Sequence[str], path: str) -> bytes:
-    """What is in the uppermost file of this name, nothing where there is none."""
+    """Read a file from the topmost layer that has it. Return b"" if no layer does."""
     for layer in layers:
         tree = LayerTree(layer)
         try:

@@ -1,19 +1,22 @@
-"""Sources: what every place that has images can do."""
+"""The interface that registries and image layouts implement."""
 
 from typing import IO, Protocol
 
 
 class Source(Protocol):
-    """One repository of images; `place` tells it from others."""
+    """One image repository, identified by `location`."""
 
     @property
     def place(self) -> str: ...
 
     def read_manifest(self, name: str) -> bytes:
-        """The manifest of a tag, or of a digest written sha256:…; not checked.
+        """Return the unverified manifest of a tag or of a `sha256:…` digest.
 
         Raises: ValueError, OSError.
         """
 
     def open_blob(self, digest: str) -> IO[bytes]:
-        """Content by its digest; not checked. Raises: ValueError, OSError."""
+        """Open an unverified blob by its digest.
+
+        Raises: ValueError, OSError.
+        """

@@ -1,12 +1,11 @@
-"""Store: the images of one agent, their layers unpacked once for all that use them.
+"""The agent's image store. Each layer is extracted once and shared by all images that use it.
 
 <work_dir>/images/
-  layers/<digest>/        unpacked layer, whole since it has this name
-  records/<name>          what is known of an image: its layers and how it wants to be run
-  incoming/               on its way; removed at the next start
-<work_dir>/roots/<launch>/
-  image                   the record of the image that a container runs in: its layers stay
-  upper/  work/           what the container writes to its root file system
+  layers/<digest>/        an extracted layer; it gets this name only when it is complete
+  records/<name>          an image's layers and runtime defaults
+  incoming/               work in progress; cleared at startup <work_dir>/roots/<launch>/
+  image                   the record of the container's image, which pins its layers
+  upper/  work/           the container's overlayfs directories
 """
 
 import ctypes
@@ -36,65 +35,65 @@ from protocol.model.digests import parse_digest
 
 MakeDirectory = Callable[[str], None]
 
-NEVER_NS = 1 << 63  # later than any file's time
+NEVER_NS = 1 << 63  # Later than any file timestamp.
 
 libc = ctypes.CDLL(None, use_errno=True)
 
 
 class Image(msgspec.Struct, frozen=True):
-    """A root file system: its layers, lowest first, in `layers/` or by absolute path."""
+    """An image record. `layers` lists names in `layers/` or absolute paths, lowest first."""
 
     layers: tuple[str, ...]
     runtime: Runtime = Runtime()
 
 
 class ImageGoneError(Exception):
-    """A layer was removed before the image was used; pull it again."""
+    """A layer was garbage-collected before the image was used. The caller pulls it again."""
 
 
 class ImageStore:
-    """Brings, keeps and removes images; for many threads."""
+    """Pulls, stores and garbage-collects images. It is thread-safe."""
 
     def __init__(self, images: Path, roots: Path) -> None:
-        self.layers = images.resolve() / "layers"  # containers follow no links to layers
+        self.layers = images.resolve() / "layers"  # Containers do not follow symlinks to layers.
         self._records = images / "records"
         self._incoming = images / "incoming"
         self._roots = roots
         self._turns = Turns()
-        self._keeping = threading.Lock()  # held while it is decided what stays
+        self._keeping = threading.Lock()  # Serializes garbage collection and the pinning of layers.
 
     def open(self) -> None:
-        """Make the directories, and remove what was on its way when the agent ended."""
+        """Create the directories and remove unfinished work."""
         remove_tree(self._incoming)
         for directory in (self.layers, self._records, self._incoming, self._roots):
             os.makedirs(directory, 0o700, exist_ok=True)
 
     def new_directory(self) -> str:
-        """A directory for what is on its way; who asks for it removes it."""
+        """Create a temporary directory, which the caller removes."""
         path = self._incoming / os.urandom(8).hex()
         path.mkdir(0o700)
         return str(path)
 
     def find(self, name: str) -> Image | None:
-        """What was remembered under a name, if all of it is here."""
+        """Return the image recorded under `name`, or None if it or one of its layers is missing."""
         path = self._records / _digest_of(name)
         image = _read(path)
         if image is None or not self._is_whole(image):
             return None
-        os.utime(path)  # used just now
+        os.utime(path)  # Mark it as recently used.
         return image
 
     def remember(self, name: str, image: Image) -> None:
-        """Know an image by a name that will never mean another one."""
+        """Record an image under an immutable name, such as its digest."""
         path = self._records / _digest_of(name)
         temporary = self._incoming / f"{path.name}.{threading.get_ident()}"
         temporary.write_bytes(msgspec.json.encode(image))
         os.rename(temporary, path)
 
     def pull(self, source: Source, name: str, transfer: Transfer) -> Image:
-        """Have the image of a tag or digest here, bringing only the layers that are missing.
+        """Pull the image of a tag or digest. Only missing layers are downloaded.
 
-        Raises: ValueError, OSError, BadArchive, Unwanted, NoRoom.
+        Raises: ValueError, OSError, BadArchive, FetchCancelled, DiskFull.
         """
         content = source.read_manifest(name)
         digest = f"sha256:{hashlib.sha256(content).hexdigest()}"
@@ -102,7 +101,7 @@ class ImageStore:
             check_digest(parse_digest(digest), parse_digest(name))
         if known := self.find(digest):
             return known
-        manifest: Manifest = decode(content, Manifest, "its manifest")
+        manifest: Manifest = decode(content, Manifest, "the manifest")
         if manifest.manifests:
             image = self.pull(source, choose_platform(manifest.manifests).digest, transfer)
         else:
@@ -111,7 +110,7 @@ class ImageStore:
         return image
 
     def add_layer(self, archive: Path, digits: str, transfer: Transfer) -> str:
-        """Unpack a layer whose content is known to be what it should; return its name."""
+        """Extract a layer whose digest was already verified, and return its name."""
         with self._turns.take(f"unpack {digits}", transfer):
             if not (self.layers / digits).exists():
                 directory = self.new_directory()
@@ -124,7 +123,7 @@ class ImageStore:
         return digits
 
     def make_root(self, launch: int, image: Image, make_directory: MakeDirectory) -> Path:
-        """Make what a container needs that runs in an image; its layers stay as long as this.
+        """Create a container's root directory, which pins the image's layers until it is removed.
 
         Raises: ImageGoneError, OSError.
         """
@@ -138,14 +137,14 @@ class ImageStore:
         return root
 
     def remove_root(self, launch: int) -> None:
-        """Remove what a container wrote to its root file system."""
+        """Remove a container's writable layer and unpin its image."""
         remove_tree(self._roots / str(launch))
 
     def collect(self, live: Collection[int], used_since_ns: int, brought_until_ns: int) -> int:
-        """Remove the images not used since then, and roots of what does not live.
+        """Remove images not used since `used_since_ns`, and the roots of launches not in `live`.
 
-        What was brought later stays: it may be of a container that is about to start. Returns how
-        many layers were removed.
+        Files created after `created_until_ns` stay, because their container may be about to start.
+        Return the number of removed layers.
         """
         for root in self._roots.iterdir():
             if int(root.name) not in live and root.stat().st_ctime_ns < brought_until_ns:
@@ -153,14 +152,14 @@ class ImageStore:
         return self._drop(used_since_ns, brought_until_ns)
 
     def free(self) -> int:
-        """Remove all images that no container has, however new; who wants one pulls it again.
+        """Remove all images that no container uses, regardless of their age.
 
-        Returns how many layers were removed.
+        Return the number of removed layers.
         """
         return self._drop(NEVER_NS, NEVER_NS)
 
     def layers_of(self, launch: int) -> tuple[Path, ...]:
-        """Return the layers that are kept here for a container."""
+        """Return the stored layers that a container uses."""
         image = _read(self._roots / str(launch) / "image")
         names = image.layers if image is not None else ()
         return tuple(self.layers / name for name in names if "/" not in name)
@@ -173,7 +172,7 @@ class ImageStore:
             for path in self._records.iterdir():
                 image = _read(path)
                 if image is not None and image.layers in running:
-                    os.utime(path)  # used just now
+                    os.utime(path)  # Mark it as recently used.
                 elif image is None or _is_older(path, used_since_ns):
                     path.unlink(missing_ok=True)
                     continue
@@ -192,13 +191,15 @@ class ImageStore:
 
     def _pull_manifest(self, source: Source, manifest: Manifest, transfer: Transfer) -> Image:
         if manifest.config is None or not manifest.layers:
-            raise ValueError("its manifest names no layers: is it an image?")
+            raise ValueError("the manifest has no layers; it may not be an image")
         if len(manifest.layers) > LAYERS_MAX:
-            raise ValueError(f"it has {len(manifest.layers)} layers, at most {LAYERS_MAX} are used")
+            raise ValueError(
+                f"the image has {len(manifest.layers)} layers; the limit is {LAYERS_MAX}"
+            )
         with source.open_blob(manifest.config.digest) as blob:
             content = blob.read(MANIFEST_BYTES_MAX)
         check_digest(hashlib.sha256(content).hexdigest(), parse_digest(manifest.config.digest))
-        found: Configuration = decode(content, Configuration, "its configuration")
+        found: Configuration = decode(content, Configuration, "the image configuration")
         count = len(manifest.layers)
         layers = tuple(
             self._bring_layer(source, layer, f"pulling layer {number} of {count}", transfer)
@@ -208,7 +209,8 @@ class ImageStore:
 
     def _bring_layer(self, source: Source, layer: Descriptor, what: str, transfer: Transfer) -> str:
         digits = parse_digest(layer.digest)
-        with self._turns.take(f"{source.place} {digits}", transfer):  # others may be quicker
+        # The key includes the source, so that a slow source does not block a faster one.
+        with self._turns.take(f"{source.place} {digits}", transfer):
             if (self.layers / digits).exists():
                 return digits
             archive = self._incoming / f"{digits}.{os.urandom(4).hex()}.packed"
@@ -225,7 +227,7 @@ class ImageStore:
 
 
 def _read(path: Path) -> Image | None:
-    """What is in a record; None when it is gone, or a power cut has torn it."""
+    """Read an image record. Return None if it is missing or was torn by a power failure."""
     try:
         return msgspec.json.decode(path.read_bytes(), type=Image)
     except (OSError, msgspec.DecodeError):
@@ -241,7 +243,7 @@ def _digest_of(name: str) -> str:
 
 
 def _sync(directory: str) -> None:
-    """Have the disk hold a tree before its name says that it is whole."""
+    """Flush the file system, so that a layer is durable before it gets its final name."""
     handle = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
     try:
         if libc.syncfs(handle) < 0:

@@ -1,4 +1,4 @@
-"""Perform: carries out the core's effects and reports back what became of them."""
+"""Runs the core's effects and reports their results back to the core."""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Coroutine
@@ -51,12 +51,12 @@ from protocol.support.decision import Refused
 log = structlog.get_logger()
 
 REPORT_RETRY_S = 0.2
-CLEARING_MAX = 2  # at once; threads of their own: a task may leave millions of files
+CLEARING_MAX = 2  # Cleanup has its own threads, because a task may leave millions of files.
 CLEAR_AGAIN_S_MIN, CLEAR_AGAIN_S_MAX = 0.5, 30.0
 
 
 class Performer:
-    """Owns the starts on their way and the small works around containers.
+    """Runs effects, and owns the pending launches and the background work on containers.
 
     The owner sets `loop` and `session` before the first effect.
     """
@@ -80,14 +80,14 @@ class Performer:
         self._probe = probe
         self.prober = Prober(containerizer, probe)
         self._starts: dict[int, Start] = {}
-        self._fits: dict[int, bool] = {}  # executors that are being resized; whether once more
-        self._resizes: dict[int, None] = {}  # launches that are being resized
+        self._fits: dict[int, bool] = {}  # Executor being resized → whether to resize again.
+        self._resizes: dict[int, None] = {}  # Launches that are being resized.
         self._clearing = ThreadPoolExecutor(CLEARING_MAX, "clear")
         self._works: set[asyncio.Task[object]] = set()
         self._is_stopping = False
 
     def perform(self, effect: Effect) -> None:
-        """Begin what the effect asks for; never waits."""
+        """Start an effect without blocking."""
         match effect:
             case StartContainer(launch):
                 self._start(launch)
@@ -113,7 +113,7 @@ class Performer:
                 self.session.send_reports(reports)
 
     def report(self, command: Command) -> None:
-        """Have the core decide what happened here, however long its queue is."""
+        """Submit a result to the core, and retry while the core's queue is full."""
 
         def done(reply: object) -> None:
             if isinstance(reply, Overloaded) and not self._is_stopping:
@@ -126,7 +126,7 @@ class Performer:
         self.loop.submit(command, done)
 
     def note_exit(self, container: str, exited: Exited) -> None:
-        """Report a container's end; the containerizer calls this."""
+        """Report a container's exit. The containerizer calls this."""
         outcome = outcome_of(int(container), exited)
         record = self.loop.state.tasks.get(outcome.launch)
         if record is not None and (exited.exit_code or exited.signal):
@@ -136,7 +136,7 @@ class Performer:
         self.report(outcome)
 
     def note_ended(self, status: TaskStatus) -> None:
-        """Say in the log and the counters that a task has its last status."""
+        """Log and count a task's terminal status."""
         log.info(
             "task ended",
             framework=status.framework_id,
@@ -149,7 +149,7 @@ class Performer:
         self._probe.task_ended(status.state.name, status.reason.name)
 
     async def stop(self) -> None:
-        """Let go of everything on its way; containers run on, the checkpoint knows the rest."""
+        """Cancel all pending work. Containers keep running, and recovery resumes the rest."""
         self._is_stopping = True
         self._starter.stop()
         self._clearing.shutdown(wait=False, cancel_futures=True)
@@ -178,7 +178,8 @@ class Performer:
     def _kill(self, launch: int, grace_ns: int) -> None:
         start = self._starts.get(launch)
         if start is not None:
-            start.unwanted.set()  # a container that runs all the same is killed once reported
+            # If the container still starts, the core kills it when the start is reported.
+            start.unwanted.set()
             return
         record, switchboard = self.loop.state.tasks.get(launch), self._starter.switchboard
         number = (record.description.kill_signal if record else 0) or SIGTERM
@@ -188,12 +189,12 @@ class Performer:
             return
         if switchboard.is_connected(launch):
             switchboard.tell(launch, ShutdownExecutor(grace_ns))
-            number = 0  # none: it ends its tasks first, within the grace
+            number = 0  # No signal: the executor kills its own tasks within the grace period.
         kill = partial(self._containerizer.kill, str(launch), grace_ns / 1e9, number)
-        self._work(self._try("a container cannot be killed now", launch, kill))
+        self._work(self._try("cannot kill the container", launch, kill))
 
     async def _fit(self, launch: int) -> None:
-        """Resize an executor's container until it has what it needs by now, one step at a time."""
+        """Resize an executor's container to its current needs. Concurrent requests are merged."""
         is_fitting = launch in self._fits
         self._fits[launch] = True
         if is_fitting:
@@ -212,24 +213,24 @@ class Performer:
         needs = needs_of(self.loop.state, record)
         amounts = amounts_of(needs, record.description.limits)
         if fault := await self._containerizer.resize(str(launch), amounts):
-            log.info("an executor keeps what it had", launch=launch, reason=fault)
+            log.info("cannot resize the executor", launch=launch, reason=fault)
         try:
             if ports := self._starter.ports_of(record.description, needs):
                 self._containerizer.allow_ports(str(launch), ports)
         except OSError as error:
-            log.warning("an executor cannot use its tasks' ports", launch=launch, reason=str(error))
+            log.warning("cannot allow task ports in the executor", launch=launch, reason=str(error))
 
     async def _resize(self, effect: ResizeContainer) -> None:
         launch, resources = effect.launch, effect.resources
         if launch in self._resizes:
-            return  # the master repeats what is not settled
+            return  # The master retries a resize that has no result.
         self._resizes[launch] = None
         try:
             record = self.loop.state.tasks.get(launch)
             limits = record.description.limits if record else EMPTY
             amounts = amounts_of(resources, limits)
             if record and record.description.execution != Execution():
-                fault = "an executor has what its tasks were launched with; launch another task"
+                fault = "executors and their tasks cannot be resized; launch another task"
             else:
                 fault = await self._containerizer.resize(str(launch), amounts)
         finally:
@@ -241,11 +242,11 @@ class Performer:
         record = self.loop.state.tasks.get(launch)
         if record is not None and not record.is_ended:
             fault = await self.prober.ask(record, place)
-            if fault is not None:  # else the core asks again
+            if fault is not None:  # Without a result, the core runs the check again.
                 self.report(CheckAnswered(launch, place, fault))
 
     async def _destroy(self, effect: DestroyContainer) -> None:
-        """Clear away what there was for a container; what fails is tried until it is done."""
+        """Release everything that a container used. Failed steps are retried with backoff."""
         path = self._paths.sandbox(effect.framework_id, effect.task_id, effect.launch)
         sandbox = Sandbox(effect.framework_id, effect.task_id, effect.launch, path)
         ended_ns = self.loop.state.now_ns
@@ -261,7 +262,7 @@ class Performer:
         if effect.group and not any(map(self._is_live, effect.group)):
             works.append(partial(self._clear, remove_tree, self._paths.group(effect.group[0])))
         pause_s = CLEAR_AGAIN_S_MIN
-        failure = "a container cannot be cleared away now"
+        failure = "container cleanup failed; retrying"
         while works := [
             work for work in works if not await self._try(failure, effect.launch, work)
         ]:
@@ -269,7 +270,7 @@ class Performer:
             pause_s = min(2 * pause_s, CLEAR_AGAIN_S_MAX)
 
     async def _clear(self, work: Callable[..., object], *arguments: object) -> None:
-        """Do something with files that ended tasks left."""
+        """Run a file cleanup function in the cleanup thread pool."""
         await asyncio.get_running_loop().run_in_executor(self._clearing, work, *arguments)
 
     def _is_live(self, launch: int) -> bool:
@@ -281,7 +282,7 @@ class Performer:
         try:
             await loop.run_in_executor(None, make_volume, self._paths, volume, self._starter.disk)
         except (OSError, TooMuchInside) as error:
-            log.warning("a volume cannot be made", volume=volume.id, reason=str(error))
+            log.warning("cannot create the volume", volume=volume.id, reason=str(error))
             self.report(VolumeNotMade(volume, str(error)))
         else:
             self.report(VolumeMade(volume))
@@ -291,14 +292,14 @@ class Performer:
         loop = asyncio.get_running_loop()
         try:
             await loop.run_in_executor(None, wipe_volume, self._paths, name, number, wipe.disk)
-        except OSError as error:  # the master asks again
-            log.error("a volume cannot be deleted", volume=name, number=number, reason=str(error))
+        except OSError as error:  # The master retries.
+            log.error("cannot delete the volume", volume=name, number=number, reason=str(error))
         else:
             log.info("volume deleted", volume=name, number=number)
             self.report(VolumeDeleted(name, number))
 
     async def _try(self, failure: str, launch: int, work: Callable[[], Awaitable[None]]) -> bool:
-        """Whether it is done; the log says why not."""
+        """Run `work` and return whether it succeeded. A failure is logged."""
         try:
             await work()
         except (Unavailable, OSError) as error:
@@ -320,7 +321,7 @@ class Performer:
         record = self.loop.state.tasks.get(command.launch)
         if record is None:
             return
-        if isinstance(command, ContainerStarted):  # by now a short one may have ended, too
+        if isinstance(command, ContainerStarted):  # A short task may already have ended.
             log.info(
                 "task started",
                 framework=record.framework_id,

@@ -1,4 +1,4 @@
-"""Handlers: turn the leading master's messages into commands, those for registrations too."""
+"""Translates the leading master's messages into commands, and builds registrations."""
 
 from collections.abc import Callable
 from dataclasses import replace
@@ -35,11 +35,11 @@ from protocol.support.decision import Refused
 
 log = structlog.get_logger()
 
-OVERLOADED_S = 1.0  # after which the master is asked to say it all again
+OVERLOADED_S = 1.0  # Delay before an overloaded agent re-registers, so that the master resends.
 
 
 class Handlers:
-    """Stands between the session with the master and the agent's loop."""
+    """Connects the master session to the agent's state machine loop."""
 
     def __init__(
         self,
@@ -47,7 +47,7 @@ class Handlers:
         session: Session,
         introduction: RegisterAgent,
     ) -> None:
-        """`introduction` is the registration without the tasks."""
+        """`registration` is the registration message without tasks and volumes."""
         self._loop = loop
         self._session = session
         self._introduction = introduction
@@ -59,10 +59,10 @@ class Handlers:
         session.on_led = lambda is_led: self._submit(NoteMasters(is_led))
 
     def register(self) -> None:
-        """Introduce the agent with every task that it has, or that waits to be accepted.
+        """Register with all tasks, including launches that are still queued for a decision.
 
-        Only the newest registration is sent: an older one may leave out launches of a master
-        that has led since, and go to the one after it.
+        Only the most recently requested registration is sent. An older one could omit the launches
+        of a master that led in the meantime, and would reach that master's successor.
         """
         self._registrations += 1
         number = self._registrations
@@ -79,9 +79,9 @@ class Handlers:
         self._loop.submit(TellTasks(), done)
 
     def handle(self, message: AgentMessage, size_bytes: int) -> None:
-        """Submit what a master's message asks for.
+        """Submit the commands for one message from the master.
 
-        Raises: UnknownMessage for one that masters do not send.
+        Raises: UnknownMessage for a message type that masters do not send.
         """
         match message:
             case LaunchTasks(launches):
@@ -125,7 +125,7 @@ class Handlers:
     def _submit(self, command: Command, size_bytes: int = 256) -> None:
         def done(reply: object) -> None:
             if isinstance(reply, Overloaded):
-                log.warning("too much is waiting, the master will repeat it")
+                log.warning("command queue is full; the master will resend")
                 self._session.ask_again(OVERLOADED_S)
             elif isinstance(reply, Refused):
                 log.debug("command refused", reason=reply.reason.name, text=reply.text)
@@ -134,7 +134,7 @@ class Handlers:
 
 
 def pending_statuses(state: State) -> tuple[TaskStatus, ...]:
-    """What no master has acknowledged, oldest first within each launch."""
+    """Return all unacknowledged status updates, oldest first within each launch."""
     return tuple(
         status for launch in state.unacknowledged for status in state.tasks[launch].pending
     )

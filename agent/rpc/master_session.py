@@ -1,4 +1,4 @@
-"""Session: what the agent says to the leading master, and hears from it."""
+"""The agent's session with the leading master: registration and outgoing messages."""
 
 import asyncio
 import random
@@ -23,22 +23,24 @@ from protocol.messages.agent import (
 from protocol.messages.values import TaskStatus
 from protocol.security.handshake import LinkIdentity
 from protocol.transport.connection import Peer
-from protocol.transport.master_connections import MasterLinks
+from protocol.transport.master_connections import MasterConnections
 from protocol.transport.reconnecting_client import ConnectionTimeouts
 
 log = structlog.get_logger()
 
-ANSWER_S_MAX = 10.0  # a registration without answer, or refused, is repeated after so long
-STATUSES_PER_MESSAGE = 256  # far below one frame
-GONE = "AGENT_GONE"  # the reason of a refusal that is for ever
+ANSWER_S_MAX = 10.0  # An unanswered or refused registration is retried after this time.
+STATUSES_PER_MESSAGE = 256  # Well below the frame size limit.
+GONE = "AGENT_GONE"  # The only refusal reason that is permanent.
 
 
 class Session:
-    """Keeps links to all masters and speaks with the leader once it knows the agent.
+    """Keeps connections to all masters and exchanges messages with the leader once registered.
 
-    Callbacks of the owner: `on_leader()` when a registration is wanted, `on_led(is_led)` when a
-    leader has taken this agent in or is lost, `on_gone()` when the masters have given it up,
-    `on_message(message, size_bytes)` for everything else.
+    The owner sets these callbacks:
+    - `on_leader()`: a registration must be sent.
+    - `on_led(is_led)`: a leader accepted the agent, or the leader was lost.
+    - `on_gone()`: the master marked this agent as gone.
+    - `on_message(message, size_bytes)`: any other message arrived.
     """
 
     def __init__(
@@ -51,7 +53,7 @@ class Session:
         *,
         origin: str = "",
     ) -> None:
-        """With an `origin` no other cluster's masters are followed, whatever their epoch."""
+        """If `origin` is set, masters of other clusters are ignored whatever their epoch is."""
         self.is_registered = False
         self.on_leader: Callable[[], None] = lambda: None
         self.on_gone: Callable[[], None] = lambda: None
@@ -59,28 +61,28 @@ class Session:
         self.on_message: Callable[[AgentMessage, int], None] = lambda message, size_bytes: None
         self._agent_id = identity.name
         self._probe = probe
-        self._links = MasterLinks(masters, identity, self, rng, pace, origin=origin)
+        self._links = MasterConnections(masters, identity, self, rng, pace, origin=origin)
         self._peer: Peer | None = None
         self._epoch = 0
         self._again: asyncio.TimerHandle | None = None
 
     @property
     def origin(self) -> str:
-        """Which cluster's masters are followed, empty while none was found."""
+        """The identity of the masters' cluster, or "" until a master is found."""
         return self._links.origin
 
     def start(self) -> None:
-        """Begin to look for the leading master."""
+        """Start connecting to the masters."""
         self.on_led(False)
         self._links.start()
 
     async def stop(self) -> None:
-        """Close every link."""
+        """Close all connections."""
         self._cancel_again()
         await self._links.stop()
 
     def register(self, registration: RegisterAgent) -> None:
-        """Introduce the agent with all its tasks; asks again when no answer comes."""
+        """Send a registration, and retry if the master does not answer."""
         if self._peer is None:
             return
         content = encode_agent_message(registration)
@@ -93,13 +95,13 @@ class Session:
         self.ask_again(ANSWER_S_MAX)
 
     def ask_again(self, delay_s: float) -> None:
-        """Have the agent registered anew after a while, so that the master repeats itself."""
+        """Register again after a delay, which makes the master resend its pending requests."""
         self._cancel_again()
         loop = asyncio.get_running_loop()
         self._again = loop.call_later(delay_s, self._want_registration)
 
     def send_statuses(self, statuses: Sequence[TaskStatus]) -> None:
-        """Tell the leader, when it knows us and keeps up; what is dropped here is repeated."""
+        """Send status updates if registered and not backlogged. The core retries dropped ones."""
         if not self.is_registered or self._peer is None or not self._peer.is_writable:
             return
         for first in range(0, len(statuses), STATUSES_PER_MESSAGE):
@@ -108,31 +110,31 @@ class Session:
         self._probe.statuses_sent(len(statuses))
 
     def send_reports(self, reports: Sequence[VolumeReport]) -> None:
-        """Tell the leader about volumes; it asks again about what is dropped here."""
+        """Send volume reports. If they are dropped, the master repeats its request."""
         if self.is_registered and self._peer is not None and self._peer.is_writable:
             self._peer.send(encode_agent_message(VolumeReports(tuple(reports))), self._epoch)
 
     def send_note(self, note: PassedNote) -> None:
-        """Pass on what an executor says; lost when no leader is there."""
+        """Forward an executor's framework message. It is dropped if there is no leader."""
         if self.is_registered and self._peer is not None and self._peer.is_writable:
             self._peer.send(encode_agent_message(note), self._epoch)
 
     def send_usage(self, usage: AgentUsage) -> bool:
-        """Tell the leader what runs here, if there is one; the next report makes up for it."""
+        """Send a usage report and return whether it was sent. The next one replaces a lost one."""
         if not self.is_registered or self._peer is None or not self._peer.is_writable:
             return False
         self._peer.send(encode_agent_message(usage), self._epoch)
         return True
 
-    # What the links call.
+    # Callbacks of the master connections.
 
     def leader_found(self, peer: Peer, epoch: int) -> None:
-        """Introduce the agent to the new leader."""
+        """Register with the new leader."""
         self._peer, self._epoch = peer, epoch
         self._want_registration()
 
     def leader_lost(self) -> None:
-        """Say nothing until a leader is found; tasks run on."""
+        """Stop sending until a new leader is found. Tasks keep running."""
         was_registered, self.is_registered = self.is_registered, False
         self._peer = None
         self._cancel_again()
@@ -142,7 +144,10 @@ class Session:
             self._probe.registered(0)
 
     def received(self, payload: bytes, epoch: int) -> None:
-        """Hand on what the leader sends. Raises: Malformed."""
+        """Dispatch a message from the leader.
+
+        Raises: Malformed.
+        """
         message = decode_agent_message(payload)
         if isinstance(message, AgentRegistered):
             self._note_registered(message)
@@ -156,11 +161,11 @@ class Session:
         self.on_message(message, len(payload))
 
     def refused(self, address: str, code: str, text: str) -> None:
-        """Nothing to do: the link has said so in the log and tries on, slowly."""
+        """Do nothing. The connection has logged the refusal and retries with a long delay."""
 
     def _note_registered(self, message: AgentRegistered) -> None:
         if message.agent_id != self._agent_id:
-            log.error("registered under another name", name=message.agent_id)
+            log.error("the master registered a different agent id", name=message.agent_id)
             return
         self._cancel_again()
         if not self.is_registered:
@@ -181,6 +186,6 @@ class Session:
 
 
 def without_texts(registration: RegisterAgent) -> RegisterAgent:
-    """The same without the messages of its tasks: ids and numbers of all fit into one frame."""
+    """Remove the tasks' status messages, so that the registration fits into one frame."""
     tasks = tuple(replace(task, message="") for task in registration.tasks)
     return replace(registration, tasks=tasks)

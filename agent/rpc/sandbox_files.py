@@ -1,4 +1,4 @@
-"""Files: lets operators see and read what is in the sandboxes of tasks, and nothing else."""
+"""Serves sandbox files and directory listings to operators, confined to the sandbox."""
 
 import asyncio
 import errno
@@ -33,16 +33,16 @@ from protocol.transport.connection import Peer
 log = structlog.get_logger()
 
 LENGTH_MAX = 256 << 10
-READS_MAX = 64  # on their way at once; each holds a thread's time and a chunk
-FILES_MAX = 1000  # in one answer
+READS_MAX = 64  # Concurrent reads. Each needs a thread and a chunk of memory.
+FILES_MAX = 1000  # Directory entries per response.
 KINDS = {stat.S_IFREG: "file", stat.S_IFDIR: "directory", stat.S_IFLNK: "link"}
 
-Places: TypeAlias = Mapping[tuple[str, ...], Volume]  # path in a sandbox → what is mounted there
+Places: TypeAlias = Mapping[tuple[str, ...], Volume]  # Path in a sandbox → volume mounted there.
 Reading: TypeAlias = "asyncio.Future[FileChunk] | asyncio.Future[FileList]"
 
 
 class Unreadable(QuorateError):
-    """The file cannot be had: a reason's name and a text."""
+    """A file cannot be read. `reason` is the error code for the response."""
 
     def __init__(self, reason: str, text: str) -> None:
         super().__init__(text)
@@ -50,7 +50,7 @@ class Unreadable(QuorateError):
 
 
 class Files:
-    """Reads for operators, in threads: disks may take their time."""
+    """Runs operators' file reads in threads, because disk I/O may block."""
 
     def __init__(self, paths: Paths, state: Callable[[], State]) -> None:
         self._paths = paths
@@ -58,9 +58,9 @@ class Files:
         self._reads: set[Reading] = set()
 
     def read(self, peer: Peer, request: ReadFile | ListFiles) -> None:
-        """Answer with a piece of a file or of a directory's list, or why there is none."""
+        """Respond with a chunk of a file, a page of a directory listing or an error."""
         if len(self._reads) >= READS_MAX:
-            text = f"{READS_MAX} reads are on their way"
+            text = f"the agent has reached its limit of {READS_MAX} concurrent reads; try again"
             self._answer(peer, Failed(request.call, "OVERLOADED", text))
             return
         state = self._state()
@@ -93,7 +93,7 @@ class Files:
 
 
 def find_volumes(state: State, live: int) -> Places:
-    """Return what a running task has mounted where in its sandbox: the machine does not see it."""
+    """Return a running task's volumes by sandbox path. The host cannot see these mounts."""
     mounts = state.tasks[live].description.volumes if live else ()
     return {
         split_inside(mount.path): volume
@@ -105,10 +105,12 @@ def find_volumes(state: State, live: int) -> Places:
 def read_chunk(
     paths: Paths, request: ReadFile, live: int, places: Places = MappingProxyType({})
 ) -> FileChunk:
-    """A piece of a file in the sandbox of a task's newest launch.
+    """Read a chunk of a file in the sandbox of a task's latest launch.
 
-    `live` is that launch while it has not ended, else 0. Output that is not there yet is empty.
-    Raises: Unreadable.
+    `live` is the task's non-terminal launch, or 0. A stdout or stderr that does not exist yet is
+    read as empty.
+
+    Raises: UnreadableFile.
     """
     sandbox = paths.newest_sandbox(request.framework_id, request.task_id)
     is_output = request.file in OUTPUTS
@@ -129,16 +131,16 @@ def read_chunk(
 
 
 def list_files(paths: Paths, request: ListFiles, places: Places = MappingProxyType({})) -> FileList:
-    """What is in a directory of the sandbox of a task's newest launch, by name, from `after` on.
+    """List a directory in the sandbox of a task's latest launch, sorted, starting after `after`.
 
-    Raises: Unreadable.
+    Raises: UnreadableFile.
     """
     sandbox = paths.newest_sandbox(request.framework_id, request.task_id)
     if sandbox is None:
         raise _no_sandbox(request)
     directory = _open(paths, sandbox, request.path, os.O_RDONLY | os.O_DIRECTORY, places)
     try:
-        with os.scandir(directory) as found:  # there may be millions
+        with os.scandir(directory) as found:  # There may be millions of entries.
             names = (each.name for each in found if each.name > request.after)
             chosen = heapq.nsmallest(FILES_MAX + 1, names)
         views = tuple(_view(directory, name) for name in chosen[:FILES_MAX])
@@ -148,12 +150,15 @@ def list_files(paths: Paths, request: ListFiles, places: Places = MappingProxyTy
 
 
 def _no_sandbox(request: ReadFile | ListFiles) -> Unreadable:
-    text = f"no sandbox of task {request.task_id} of {request.framework_id} is here"
+    text = f"this agent has no sandbox for task {request.task_id} of {request.framework_id}"
     return Unreadable("UNKNOWN_TASK", text)
 
 
 def _open(paths: Paths, sandbox: Sandbox, path: str, flags: int, places: Places) -> int:
-    """A descriptor of something in a sandbox, that itself for no path. Raises: Unreadable."""
+    """Open a path in a sandbox, or the sandbox itself if the path is empty.
+
+    Raises: UnreadableFile.
+    """
     try:
         is_inside = any(part not in ("", ".") for part in path.split("/"))
         parts = split_inside(path) if is_inside else ()
@@ -170,12 +175,12 @@ def _open(paths: Paths, sandbox: Sandbox, path: str, flags: int, places: Places)
             descriptor = open_inside(root, parts, flags)
             if _is_smuggled(os.fstat(descriptor), os.fstat(root)):
                 os.close(descriptor)
-                raise Unreadable("BAD_FILE", f"{path} is another user's, linked into the sandbox")
+                raise Unreadable("BAD_FILE", f"{path} is a hard link to another user's file")
             return descriptor
         finally:
             os.close(root)
     except FileNotFoundError:
-        raise Unreadable("UNKNOWN_FILE", f"the sandbox has no {path}") from None
+        raise Unreadable("UNKNOWN_FILE", f"{path} does not exist in the sandbox") from None
     except (ValueError, OSError) as error:
         text = error.strerror if isinstance(error, OSError) and error.strerror else str(error)
         if isinstance(error, OSError) and error.errno == errno.ELOOP:
@@ -184,13 +189,13 @@ def _open(paths: Paths, sandbox: Sandbox, path: str, flags: int, places: Places)
 
 
 def _is_smuggled(found: os.stat_result, root: os.stat_result) -> bool:
-    """Whether a file has another name elsewhere and was never the task's to show."""
+    """Return whether a file is a hard link to a file of a user other than the sandbox's owner."""
     is_linked = stat.S_ISREG(found.st_mode) and found.st_nlink > 1
     return is_linked and found.st_uid != root.st_uid
 
 
 def _view(directory: int, name: str) -> FileView:
-    """What is known of an entry; nothing but its name when it has just gone."""
+    """Describe a directory entry. An entry that was just deleted has only its name."""
     shown = name.encode(errors="surrogateescape").decode(errors="replace")
     try:
         found = os.stat(name, dir_fd=directory, follow_symlinks=False)
@@ -213,17 +218,17 @@ def _read_open(descriptor: int, request: ReadFile, *, is_ended: bool, is_output:
     length = min(request.length or LENGTH_MAX, LENGTH_MAX)
     content = os.pread(descriptor, length, offset)
     while is_output and (kept := _find_kept(descriptor, offset, found.st_size)) > offset:
-        offset = kept  # zeros, which the task did not write
+        offset = kept  # Skip the hole that log trimming left.
         content = os.pread(descriptor, length, offset)
     end = offset + len(content)
     size = max(found.st_size, end)
-    if is_output and offset > request.offset:  # what is kept begins within a line
+    if is_output and offset > request.offset:  # Drop the partial first line after the hole.
         content = content[content.find(b"\n") + 1 :]
     return FileChunk(request.call, content, size, is_final=is_ended and end >= size, next=end)
 
 
 def _find_kept(descriptor: int, offset: int, size: int) -> int:
-    """The first offset from this one on that has not been given back to the disk."""
+    """Return the first offset at or after `offset` that is not in a hole."""
     try:
         return os.lseek(descriptor, offset, os.SEEK_DATA)
     except OSError as error:

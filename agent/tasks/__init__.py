@@ -1,0 +1,1 @@
+"""Preparation of task launches (sandbox, mounts, files, environment) and running of checks."""

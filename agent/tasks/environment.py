@@ -1,14 +1,14 @@
-"""Environment: what a task finds in its environment variables."""
+"""Builds the environment variables of a task."""
 
 from protocol.messages.agent import Launch
 
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-TOKEN = "QUORATE_EXECUTOR_TOKEN"  # noqa: S105 - where the token is
-PORTS_MAX = 1024  # that get a variable of their own
+TOKEN = "QUORATE_EXECUTOR_TOKEN"  # noqa: S105 - a variable name, not a secret
+PORTS_MAX = 1024  # Only this many ports get a PORT<n> variable.
 
 
 def environment_of(launch: Launch, agent_id: str, sandbox: str) -> tuple[tuple[str, str], ...]:
-    """The variables of a task, sorted: a usual start, its own, and those that say where it is."""
+    """Return the sorted environment: defaults, the task's variables and the QUORATE_* variables."""
     description = launch.description
     spans = description.resources.ranges.get("ports", ())
     variables = {"PATH": PATH, "HOME": sandbox}

@@ -1,4 +1,4 @@
-"""Progress: how far something is that a launch waits for, told to whoever waits."""
+"""Progress of a fetch or an image pull, for STARTING status updates."""
 
 from dataclasses import dataclass
 
@@ -7,15 +7,15 @@ MIB = 1 << 20
 
 @dataclass(slots=True)
 class Progress:
-    """Written by the thread that works, read by the loop; a torn reading shows an older number."""
+    """A worker thread writes it and the event loop reads it. A race only yields a stale number."""
 
     what: str = ""
     done_bytes: int = 0
-    total_bytes: int = 0  # 0: not known
-    moved_bytes: int = 0  # of all things
+    total_bytes: int = 0  # 0 if unknown.
+    moved_bytes: int = 0  # Total over all steps.
 
     def begin(self, what: str, total_bytes: int = 0) -> None:
-        """Go on with the next thing."""
+        """Start the next step."""
         self.what, self.done_bytes, self.total_bytes = what, 0, total_bytes
 
     def advance(self, count_bytes: int) -> None:
@@ -23,7 +23,7 @@ class Progress:
         self.moved_bytes += count_bytes
 
     def describe(self) -> str:
-        """Such as "fetching app.tar.gz: 120 of 400 MiB"; empty when nothing has begun."""
+        """Return a text such as "fetching app.tar.gz: 120 of 400 MiB", or "" before any step."""
         if not self.what or not self.done_bytes:
             return self.what
         if self.total_bytes < MIB:

@@ -1,4 +1,4 @@
-"""Gathering: where the tasks of a group wait for each other, and the directory they share."""
+"""The start barrier of a task group, and the directory that its tasks share."""
 
 import asyncio
 import contextlib
@@ -13,25 +13,25 @@ from agent.paths import Paths
 from agent.tasks.provisioner import Start
 from protocol.model.task import members_of
 
-DIRECTORY = "group"  # in the sandbox of each task
-OPEN_TO_ALL = 0o1777  # tasks of several users
+DIRECTORY = "group"  # Mount point in each member's sandbox.
+OPEN_TO_ALL = 0o1777  # Used if the members run as different users.
 
 
 @dataclass(slots=True)
 class _Gate:
-    ready: set[int] = field(default_factory=set)  # those that nobody has to wait for
-    left: set[int] = field(default_factory=set)  # those that will not come any more
+    ready: set[int] = field(default_factory=set)  # Members that no longer block the others.
+    left: set[int] = field(default_factory=set)  # Members that started or failed.
     opened: asyncio.Event = field(default_factory=asyncio.Event)
 
 
 class Gathering:
-    """Lets no task of a group begin before all can that it needs."""
+    """Holds back the tasks of a group until all required members are ready to start."""
 
     def __init__(self) -> None:
-        self._gates: dict[int, _Gate] = {}  # by the first launch of the group
+        self._gates: dict[int, _Gate] = {}  # Keyed by the group's first launch.
 
     async def wait(self, start: Start, state: State) -> None:
-        """Return when all others are as ready as this one, or it is not wanted any more."""
+        """Wait until all members are ready, or until this launch is cancelled."""
         gate = self._note_ready(start, state)
         waits = [asyncio.ensure_future(each.wait()) for each in (gate.opened, start.unwanted)]
         try:
@@ -41,7 +41,7 @@ class Gathering:
                 each.cancel()
 
     def leave(self, start: Start, state: State) -> None:
-        """This one has begun or never will: the others go on if they can do without it."""
+        """Record that a launch started or failed. An expendable member stops blocking the rest."""
         launch, group = start.launch.launch, start.launch.description.group
         members = members_of(launch, group)
         if group.is_expendable:
@@ -63,7 +63,7 @@ class Gathering:
 
 
 def _is_past(state: State, launch: int) -> bool:
-    """Whether a member runs or ran, as an agent before this one saw to it, or is done without."""
+    """Return whether a member has started, perhaps before a restart, or is no longer needed."""
     record = state.tasks.get(launch)
     if record is None or record.is_started:
         return True
@@ -71,7 +71,10 @@ def _is_past(state: State, launch: int) -> bool:
 
 
 def share_directory(paths: Paths, first: int, owner: Owner) -> str:
-    """Make the directory of a group unless it is there; return it. Raises: OSError."""
+    """Create the shared directory of a group if it is missing, and return its path.
+
+    Raises: OSError.
+    """
     path = paths.group(first)
     os.makedirs(path.parent, mode=0o711, exist_ok=True)
     with contextlib.suppress(FileExistsError):
@@ -84,7 +87,7 @@ def share_directory(paths: Paths, first: int, owner: Owner) -> str:
 
 
 def clear_directories(paths: Paths, tasks: Mapping[int, TaskRecord]) -> None:
-    """Delete what groups shared of which nobody remembers a task."""
+    """Delete the shared directories of groups that have no task in the checkpoint."""
     groups = {members_of(each, record.description.group)[0] for each, record in tasks.items()}
     with contextlib.suppress(FileNotFoundError):
         for name in os.listdir(paths.groups):

@@ -1,4 +1,4 @@
-"""Starter: brings an accepted launch to a running container, or says why not."""
+"""Takes an accepted launch through sandbox setup, fetching and networking to its container."""
 
 import asyncio
 import errno
@@ -40,7 +40,7 @@ from agent.tasks.sandbox import (
 from protocol.errors import Unavailable
 from protocol.messages.agent import Launch
 from protocol.messages.values import TaskDescription, TaskReason
-from protocol.model.port_mappings import settle_published
+from protocol.model.port_mappings import resolve_published
 from protocol.model.ranges import Ranges
 from protocol.model.task import members_of
 from protocol.model.task_permissions import find_forbidden
@@ -56,7 +56,7 @@ Outcome: TypeAlias = ContainerStarted | ContainerEnded | LaunchFailed
 
 
 class Starter:
-    """Prepares the sandbox, fetches, and launches; one attempt per launch."""
+    """Prepares the sandbox, fetches files and starts the container. A launch gets one attempt."""
 
     def __init__(
         self,
@@ -79,9 +79,9 @@ class Starter:
         self.provisioner = Provisioner(config, paths, self.disk, probe)
 
     async def run(self, start: Start, state: State) -> Outcome:
-        """Return what became of a launch; never raises but when cancelled.
+        """Run a launch and return the command that reports its result. Only cancellation raises.
 
-        `state` says who the agent is, and which volumes the launch may have.
+        `state` supplies the agent's id and the volumes that the launch may mount.
         """
         started_s = asyncio.get_running_loop().time()
         try:
@@ -97,13 +97,16 @@ class Starter:
         return outcome
 
     def open(self) -> None:
-        """Make ready what is kept on disk, and find out what holds there. Raises: OSError."""
+        """Open the caches, detect disk quota support and remove stale secrets.
+
+        Raises: OSError.
+        """
         self.provisioner.open()
         self.disk.open()
         self.mounts.sweep()
 
     def stop(self) -> None:
-        """Fetch nothing more."""
+        """Stop fetching."""
         self.provisioner.stop()
 
     async def _prepare_and_launch(self, start: Start, state: State) -> Outcome:
@@ -114,7 +117,7 @@ class Starter:
             return self._failed(start, "cancelled", "")
         user = description.user or launch.user
         if forbidden := find_forbidden(description.container, self._allowed, user):
-            text = f"it asks for {forbidden}, which this agent does not allow (its setting `allow`)"
+            text = f"the task requests {forbidden}, which this agent's `allow` setting forbids"
             return self._failed(start, "isolation", text)
         try:
             spec = await self._prepare(start, state, sandbox)
@@ -123,30 +126,31 @@ class Starter:
         except FetchFailed as error:
             return self._failed(start, "fetch", str(error), TaskReason.FETCH_FAILED)
         except OSError as error:
-            return self._failed(start, "sandbox", f"the sandbox cannot be made: {error}")
+            return self._failed(start, "sandbox", f"cannot create the sandbox: {error}")
         except ValueError as error:
             return self._failed(start, "refused", str(error))
         try:
             spec = await self._connect(start, state, spec)
         except OSError as error:
-            text = f"it cannot have a network of its own: {error.strerror or error}"
+            text = f"cannot create the container's network: {error.strerror or error}"
             return self._failed(start, "network", text)
         try:
             if description.group.size:
                 await self._gathering.wait(start, state)
             found = await self._launch(start, spec)
         finally:
-            if spec.network >= 0:  # it lives on with the container
+            if spec.network >= 0:  # The container keeps the namespace alive.
                 os.close(spec.network)
         if found is None:
             return self._failed(start, "cancelled", "")
         if isinstance(found, NotLaunched):
-            is_command = found.step in EXITS_OF_STEPS  # what was to be run is wrong, not this agent
+            # The task's command is at fault, not the agent.
+            is_command = found.step in EXITS_OF_STEPS
             self._probe.launch_failed("command" if is_command else "launcher")
         return outcome_of(launch.launch, found)
 
     async def _prepare(self, start: Start, state: State, sandbox: Sandbox) -> ContainerSpec:
-        """Have on disk all that the container needs.
+        """Prepare the sandbox, image, mounts and fetched files, and return the container spec.
 
         Raises: NoSuchUser, FetchFailed, OSError, ValueError.
         """
@@ -161,7 +165,7 @@ class Starter:
         spec = self._spec_of(start, state.agent_id, sandbox, account)
         if is_in_image:
             if not any("mnt" in each for each in self._containerizer.isolation):
-                raise ValueError("images need an agent that is run by root and has namespaces")
+                raise ValueError("images need an agent that runs as root and has mount namespaces")
             room = await self.provisioner.pull(start, account)
             spec = move_in(spec, room, description)
             owner = (room.account.uid, room.account.gid)
@@ -174,7 +178,7 @@ class Starter:
         return replace(spec, volumes=mounted.volumes, groups=mounted.groups)
 
     async def _connect(self, start: Start, state: State, spec: ContainerSpec) -> ContainerSpec:
-        """Return the spec with a network of its own if that is wanted; the caller closes it.
+        """Add a network namespace to the spec if the task wants one. The caller closes it.
 
         Raises: OSError.
         """
@@ -182,7 +186,7 @@ class Starter:
         if not description.container.network.is_own:
             return spec
         if not any(each.startswith("namespaces:") for each in self._containerizer.isolation):
-            raise OSError(errno.EPERM, "containers have no namespaces on this machine")
+            raise OSError(errno.EPERM, "namespaces are not available on this host")
         wish = wish_of(start.launch, state)
         joined = await self._network.join(spec.container, wish)
         return replace(spec, hostname=wish.hostname, network=joined.namespace, files=joined.files)
@@ -190,9 +194,9 @@ class Starter:
     async def _launch(
         self, start: Start, spec: ContainerSpec
     ) -> Started | Exited | NotLaunched | None:
-        """Launch, and find out what happened when the launcher went away meanwhile.
+        """Start the container. If the launcher dies, reconnect and check whether it started.
 
-        None: nothing runs, and nobody wants it any more.
+        Return None if the launch was cancelled and no container exists.
         """
         is_first = True
         while True:
@@ -206,7 +210,9 @@ class Starter:
                     return None
                 return await self._containerizer.launch(spec)
             except Unavailable as error:
-                log.warning("no launcher; trying on", launch=spec.container, reason=str(error))
+                log.warning(
+                    "launcher unavailable; retrying", launch=spec.container, reason=str(error)
+                )
                 is_first = False
                 await asyncio.sleep(LAUNCHER_RETRY_S)
 
@@ -238,9 +244,9 @@ class Starter:
         )
 
     def ports_of(self, description: TaskDescription, resources: Resources) -> Ranges:
-        """Return which ports of the machine a task may listen on.
+        """Return the host ports that a task may listen on.
 
-        An executor has one in any case, which says nothing: it gets those of its tasks later.
+        An executor always gets a placeholder range, so that its tasks' ports can be added later.
         """
         if self._config.host_ports == "any":
             return EVERY_PORT
@@ -258,7 +264,7 @@ class Starter:
 
 
 def wish_of(launch: Launch, state: State) -> Wish:
-    """Return what a task wants of the network; those of a group have one, as fast as any wants."""
+    """Return a task's network config. A group shares one network with its highest rate limits."""
     description = launch.description
     members = members_of(launch.launch, description.group)
     descriptions = [state.tasks[each].description for each in members if each in state.tasks]
@@ -268,7 +274,7 @@ def wish_of(launch: Launch, state: State) -> Wish:
         for name in ("receive_bits_max", "send_bits_max")
     ]
     receive_bits_max, send_bits_max = (max(each) if all(each) else 0 for each in limits)
-    published = settle_published(description.container.network, description.resources)
+    published = resolve_published(description.container.network, description.resources)
     return Wish(
         hostname=description.task_id[:HOSTNAME_CHARS_MAX],
         published=tuple(Publication(p.protocol, p.host_port, p.number) for p in published),
@@ -279,7 +285,7 @@ def wish_of(launch: Launch, state: State) -> Wish:
 
 
 def huge_bytes_of(resources: Resources) -> int:
-    """Return how much memory in huge pages a task has, of the size that the machine prefers."""
+    """Return a task's huge page allocation in bytes, using the host's default huge page size."""
     pages_milli = resources.scalars.get("hugepages", 0)
     if not pages_milli:
         return 0
@@ -289,13 +295,13 @@ def huge_bytes_of(resources: Resources) -> int:
 
 
 def console_of(description: TaskDescription) -> str:
-    """Return what operators may attach to, in the words of containers."""
+    """Return the containerizer's console mode for `attach`."""
     console = description.container.console
     return TERMINAL if console.has_terminal else INPUT if console.has_input else ""
 
 
 def amounts_of(resources: Resources, limits: Resources) -> Amounts:
-    """Return what a task has and may use, in the words of containers."""
+    """Convert a task's resources and limits to the containerizer's type."""
     return Amounts(
         cpus_milli=resources.scalars.get("cpus", 0),
         memory_bytes=resources.scalars.get("mem", 0),
@@ -305,13 +311,13 @@ def amounts_of(resources: Resources, limits: Resources) -> Amounts:
 
 
 def limit_outputs(description: TaskDescription, bytes_max: int) -> int:
-    """Return how much stays of each output: of a small disk a part, so that talk never fills it."""
+    """Return the size limit of stdout and of stderr. Each gets at most 1/8 of a disk limit."""
     disk_bytes = description.resources.scalars.get("disk", 0)
     return min(bytes_max, max(HOLE_BYTES, disk_bytes // 8)) if disk_bytes else bytes_max
 
 
 def outcome_of(launch: int, found: Started | Exited | NotLaunched) -> Outcome:
-    """What the containerizer says, in the words of the core."""
+    """Convert the containerizer's launch result to the core's command."""
     if isinstance(found, Started):
         return ContainerStarted(launch, found.pid, found.start_ticks)
     if isinstance(found, NotLaunched) and found.step in EXITS_OF_STEPS:

@@ -1,7 +1,7 @@
-"""Mounts: what of the machine a task finds in its sandbox: volumes and secrets.
+"""Prepares the volumes, the group directory and the secrets that are mounted into a sandbox.
 
-Secrets are copied into memory for the task, `<memory>/quorate-<uid>/<agent>/<launch>/`, so that no
-disk holds more of them than the operator's own.
+Secrets are copied to a tmpfs, at `<tmpfs>/quorate-<uid>/<agent>/<launch>/`, so that the operator's
+original is the only copy on disk.
 """
 
 import contextlib
@@ -27,38 +27,38 @@ from protocol.model.container_validation import SECRETS
 from protocol.model.task import members_of
 
 SECRET_BYTES_MAX = 1 << 20
-OWNER = "work_dir"  # a link to that of the agent whose secrets these are
-MEMORY = ("/run", "/dev/shm")  # noqa: S108 – only where a file system in memory is mounted
+OWNER = "work_dir"  # Name of a symlink to the work directory of the agent that owns the secrets.
+MEMORY = ("/run", "/dev/shm")  # noqa: S108 - used only if it is a tmpfs
 
 
 class Mounted(NamedTuple):
-    """What a container gets, and the groups in which it may write to shared volumes."""
+    """A container's mounts, and the supplementary groups for writing to shared volumes."""
 
     volumes: tuple[MountedVolume, ...] = ()
     groups: tuple[int, ...] = ()
 
 
 class Mounts:
-    """Makes ready what launches mount; for threads. Raises ValueError for what is not allowed."""
+    """Prepares the mounts of launches. Its methods block, so call them in a thread."""
 
     def __init__(self, config: AgentConfig, paths: Paths, disk: DiskKeeper) -> None:
-        self.mode = 0o700  # of the directory with the secrets of all tasks
+        self.mode = 0o700  # Mode of the directory that holds the secrets of all tasks.
         self._secrets = config.secrets_dir
         self._paths = paths
         self._disk = disk
-        owner = str(os.geteuid())  # agents of several users may share a machine
+        owner = str(os.geteuid())  # Agents of several users may share a host.
         self._memory = Path(find_memory(), f"quorate-{owner}", name_tree(str(paths.work_dir)))
 
     def make_ready(self, launch: Launch, state: State, owner: Owner) -> Mounted:
-        """Return where everything is; volumes for the task alone belong to its user.
+        """Prepare and return a launch's mounts. An exclusive volume is chowned to the task's user.
 
-        Raises: OSError, ValueError.
+        Raises: OSError; ValueError if a mount is not allowed.
         """
         ready, groups = [], []
         group = launch.description.group
         for mount in launch.description.volumes:
             volume = state.volumes.get(mount.volume)
-            if volume is None:  # the launch has just been ended, and the volume removed
+            if volume is None:  # The launch was just killed and its volume was deleted.
                 raise FileNotFoundError(errno.ENOENT, "no such volume", mount.volume)
             path = self._paths.volume(volume.id, volume.number, volume.disk)
             if is_unmade(volume):
@@ -77,13 +77,12 @@ class Mounts:
         return Mounted(tuple(ready), tuple(groups))
 
     def clear(self, launch: int) -> None:
-        """Forget the secrets of a launch that has ended."""
+        """Delete the secrets of an ended launch."""
         if self._memory.is_absolute():
             remove_tree(self._memory / str(launch))
 
     def sweep(self) -> None:
-        """Forget the secrets of all that ended while no agent was there, and of agents that are
-        gone with their work directory."""
+        """Delete the secrets of launches without a container and of deleted work directories."""
         for agent in self._memory.parent.glob("*"):
             if (agent / OWNER).is_symlink() and not (agent / OWNER).exists():
                 remove_tree(agent)
@@ -115,9 +114,9 @@ class Mounts:
         return place
 
     def _read_secret(self, role: str, name: str) -> bytes:
-        """The secret of a role, or of the nearest one above it."""
+        """Read the secret of a role, or else of its nearest ancestor that has one."""
         if not self._secrets:
-            raise ValueError("this agent has no secrets (see secrets_dir)")
+            raise ValueError("this agent has no secrets (set secrets_dir)")
         if not self._memory.is_absolute():
             raise ValueError(f"secrets need a tmpfs at {' or '.join(MEMORY)}, and there is none")
         parts = role.split("/")
@@ -133,7 +132,7 @@ class Mounts:
 
 
 def find_memory() -> str:
-    """Where files are in memory on this machine; empty when they are nowhere."""
+    """Return a writable tmpfs mount point, or "" if there is none."""
     with open("/proc/self/mounts", encoding="utf-8") as file:
         mounted = {fields[1]: fields[2] for fields in map(str.split, file)}
     usable = (path for path in MEMORY if mounted.get(path) == "tmpfs" and os.access(path, os.W_OK))
@@ -141,7 +140,7 @@ def find_memory() -> str:
 
 
 def make_trusted(directory: Path) -> None:
-    """Make a directory where everybody may make some; another one's is not taken for ours.
+    """Create a directory under a world-writable parent, and check that this user owns it.
 
     Raises: ValueError, OSError.
     """
@@ -149,4 +148,4 @@ def make_trusted(directory: Path) -> None:
         directory.mkdir(0o711)
     found = directory.lstat()
     if not stat.S_ISDIR(found.st_mode) or found.st_uid != os.geteuid() or found.st_mode & 0o022:
-        raise ValueError(f"{directory} is not the agent's own; remove it")
+        raise ValueError(f"{directory} is not a private directory of the agent's user; remove it")

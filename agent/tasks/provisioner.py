@@ -1,4 +1,4 @@
-"""Provisioner: has what a launch needs from elsewhere brought here, while others start."""
+"""Fetches URIs and pulls images for launches in worker threads."""
 
 import asyncio
 import http.client
@@ -36,30 +36,31 @@ from agent.tasks.fetch_progress import Progress
 from agent.tasks.sandbox import Account
 from protocol.messages.agent import Launch
 
-# Threads of their own, for neither the log nor who copies what is here waits for a server.
+# Separate thread pools, so that a slow server delays neither the checkpoint nor local copies.
 FETCHING_MAX, COPYING_MAX = 64, 16
-UNPACKING_MAX = 4  # a processor each, which tasks want, too
-TELL_S_MIN, TELL_S_MAX = 1.0, 30.0  # between two words on progress: each is kept by all masters
-PULL_TRIES = 3  # its layers may be collected before they are used
+UNPACKING_MAX = 4  # Each extraction takes a CPU away from the tasks.
+# Interval between progress updates. It grows because every update is replicated to all masters.
+TELL_S_MIN, TELL_S_MAX = 1.0, 30.0
+PULL_TRIES = 3  # Garbage collection may remove an image's layers before they are used.
 
 T = TypeVar("T")
 
 
 @dataclass(slots=True)
 class Start:
-    """One launch on its way; nobody wants it any more once it is to be killed."""
+    """A launch whose container has not started yet. A kill cancels it."""
 
     launch: Launch
     unwanted: asyncio.Event = field(default_factory=asyncio.Event)
 
     @property
     def is_wanted(self) -> bool:
-        """Whether nobody has asked for the end yet."""
+        """Whether the launch has not been cancelled."""
         return not self.unwanted.is_set()
 
 
 class Provisioner:
-    """Fetches in threads; whoever waits is told by `on_progress` how far that is."""
+    """Fetches in worker threads and reports progress through `on_progress`."""
 
     def __init__(
         self, config: AgentConfig, paths: Paths, disk: DiskKeeper, probe: AgentProbe
@@ -80,23 +81,27 @@ class Provisioner:
             logins=config.image_logins,
             plain_registries=config.image_plain_registries,
         )
-        self._robbed: set[int] = set()  # launches that lost layers to others, and bring them again
+        # Launches that are pulling again because their layers were collected.
+        self._robbed: set[int] = set()
         self._fetching = Workers(FETCHING_MAX, "fetch")
         self._copying = Workers(COPYING_MAX, "copy")
         self._unpacking = ThreadPlaces(UNPACKING_MAX)
 
     def open(self) -> None:
-        """Make ready what is kept on disk. Raises: OSError."""
+        """Open the fetcher cache and the image store.
+
+        Raises: OSError.
+        """
         self.cache.open()
         self.images.open()
 
     def stop(self) -> None:
-        """Fetch nothing more; what is on its way ends with those who wait for it."""
+        """Stop the worker threads. A running transfer ends when its waiter is cancelled."""
         self._fetching.stop()
         self._copying.stop()
 
     async def fetch(self, start: Start, sandbox: Sandbox, owner: Owner, reader: Owner) -> None:
-        """Bring the task's URIs into its sandbox, for `owner`; `reader` may read local ones.
+        """Fetch the task's URIs into its sandbox as `owner`. Local files are read as `reader`.
 
         Raises: FetchFailed.
         """
@@ -117,7 +122,7 @@ class Provisioner:
         self._probe.fetched(len(uris), asyncio.get_running_loop().time() - started_s)
 
     async def pull(self, start: Start, account: Account) -> Room:
-        """Bring the task's image, in which it runs as `account` where nobody says otherwise.
+        """Pull the task's image and prepare its root file system. `account` is the default user.
 
         Raises: FetchFailed.
         """
@@ -136,7 +141,7 @@ class Provisioner:
                     self._robbed.add(start.launch.launch)
             finally:
                 self._robbed.discard(start.launch.launch)
-            raise ValueError("it is removed again and again; is the disk too full for it?")
+            raise ValueError("the image was repeatedly garbage-collected; the disk may be too full")
 
         try:
             return await self._wait(start, [full_name], work)
@@ -146,11 +151,14 @@ class Provisioner:
             raise FetchFailed(f"image {full_name}: {text_of(error)}") from error
 
     def free(self) -> int:
-        """Remove what was brought and no container has; return how many files and layers."""
+        """Delete all unused cache entries and image layers, and return a nonzero amount if any."""
         return self.cache.shrink(0) + self.images.free()
 
     def _find_room(self, bring: Callable[[], T]) -> T:
-        """Bring something, at the cost of what nobody needs. Raises: NoRoom, and what it raises."""
+        """Call `bring`. If the disk is full, delete unused cached data and retry once.
+
+        Raises: DiskFull, and any exception of `bring`.
+        """
         try:
             return bring()
         except NoRoom:
@@ -160,7 +168,7 @@ class Provisioner:
             return bring()
 
     def _make_root(self, launch: Launch, image: Image) -> Path:
-        """Where the container writes counts as much as its sandbox, and with it."""
+        """Create the container's writable layer, which shares the sandbox's disk quota."""
         root = self.images.make_root(launch.launch, image, self._disk.make_directory)
         disk_bytes = launch.description.resources.scalars.get("disk", 0)
         self._disk.limit_sandbox(str(root), launch.launch, disk_bytes)
@@ -173,10 +181,11 @@ class Provisioner:
         work: Callable[[Transfer], T],
         allowance: Allowance | None = None,
     ) -> T:
-        """Return what the work does in a thread with what has these names; end it when it is late
-        or unwanted.
+        """Run `work` for the given URIs or images in a thread, and return its result.
 
-        Raises: FetchFailed, and what the work raises.
+        The work is cancelled when it times out or the launch is killed.
+
+        Raises: FetchFailed, and any exception of `work`.
         """
         loop = asyncio.get_running_loop()
         deadline_s = loop.time() + self._timeout_s
@@ -202,7 +211,7 @@ class Provisioner:
             transfer.cancellation.cancel()
             working.cancel()
         if not working.done():
-            text = f"not there within {self._timeout_s:g} s" if start.is_wanted else "unwanted"
+            text = f"timed out after {self._timeout_s:g} s" if start.is_wanted else "cancelled"
             raise FetchFailed(f"{text}; {progress.describe()}")
         return working.result()
 
@@ -211,7 +220,7 @@ class Provisioner:
         return Transfer(
             self._bytes_max,
             cancellation,
-            Progress("waiting for its turn to fetch"),
+            Progress("waiting for a fetch slot"),
             self._explain_lack,
             allowance,
             partial(self._unpacking.hold, owner, cancellation.check),
@@ -219,17 +228,17 @@ class Provisioner:
 
 
 def is_here(name: str) -> bool:
-    """Whether a URI or an image is on this machine."""
+    """Return whether a URI or an image name refers to this host's file system."""
     return name.startswith("dir:") or bool(local_path(name.removeprefix("oci:")))
 
 
 def server_of(name: str) -> str:
-    """Return whom a URI or an image comes from."""
+    """Return the server of a URI or an image name."""
     return urllib.parse.urlsplit(name.removeprefix("oci:")).netloc or name.partition("/")[0]
 
 
 def web_policy_of(config: AgentConfig) -> WebPolicy:
-    """What the operator allows of the web."""
+    """Build the HTTP fetch policy from the settings."""
     return WebPolicy(
         blocked=tuple(
             ipaddress.ip_network(each) for each in config.fetch_blocked if each != MACHINE

@@ -1,1 +1,1 @@
-"""What containers use, what that leaves over, and who has to give way."""
+"""Container usage statistics, oversubscription estimates and the QoS controller."""

@@ -1,4 +1,4 @@
-"""Slack: what the tasks of this machine hold and, going by what they used, are not going to use."""
+"""Estimators of slack: resources that tasks have allocated but are not expected to use."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -10,22 +10,22 @@ from agent.usage.series import Series
 from protocol.messages.values import ContainerUsage
 from protocol.resources import EMPTY, Resources
 
-SAMPLES_MIN = 6  # of a task, before it is trusted to go on like this
+SAMPLES_MIN = 6  # A task contributes slack only after more than this many samples.
 PERCENTILE = 95
-RISE = 4  # slack rises by one part in so many a sample, and falls at once
-STEPS = {"cpus": 100, "mem": 64 << 20}  # it is told in these, so that it seldom changes
+RISE = 4  # The estimate closes 1/4 of the gap per sample when rising, and falls immediately.
+STEPS = {"cpus": 100, "mem": 64 << 20}  # Rounding steps, so that the report rarely changes.
 
 
 class Estimator(Protocol):
-    """Tells how much may be lent beside what is free."""
+    """Estimates the allocated resources that can be offered as revocable."""
 
     def estimate(self, records: Sequence[TaskRecord], series: Series) -> Resources | None:
-        """Return the slack of tasks that run, none of them revocable; None: not known yet."""
+        """Return the slack of the given running, non-revocable tasks, or None if it is unknown."""
 
 
 @dataclass(frozen=True, slots=True)
 class Fixed:
-    """As much as an operator says, but never more than tasks hold."""
+    """A configured amount of slack, capped at the tasks' total allocation."""
 
     resources: Resources
 
@@ -36,13 +36,13 @@ class Fixed:
 
 
 class ByUsage:
-    """What each task holds above its usual peak and a margin.
+    """Estimates a task's slack as its allocation minus its peak usage and a margin.
 
-    A peak is what a task does not exceed 95 times in 100; of memory, its most.
+    The peak is the 95th percentile for CPU and the maximum for memory.
     """
 
     def __init__(self, margin_milli: int) -> None:
-        """Leave each task so many thousandths of what it holds above its peak."""
+        """`margin_milli` is the margin, in thousandths of each task's allocation."""
         self._margin_milli = margin_milli
         self._smooth: dict[str, int] = {}
         self._samples = 0
@@ -65,7 +65,7 @@ class ByUsage:
 
 
 def peak_cpus_milli(samples: Sequence[ContainerUsage]) -> int:
-    """Return what a task's use of cpus was below in nearly all intervals between samples."""
+    """Return the 95th percentile of a task's CPU usage over the intervals between samples."""
     rates = sorted(
         max(0, now.cpu_ns - before.cpu_ns) * 1000 // (now.stamp_ns - before.stamp_ns)
         for before, now in pairwise(samples)
@@ -75,7 +75,7 @@ def peak_cpus_milli(samples: Sequence[ContainerUsage]) -> int:
 
 
 def peak_memory_bytes(samples: Sequence[ContainerUsage]) -> int:
-    """Return the most that a task has held lately, with the files it keeps in memory."""
+    """Return the task's highest sampled memory usage, including its page cache."""
     return max(sample.memory_bytes for sample in samples)
 
 

@@ -1,4 +1,4 @@
-"""Lending: what this machine can do beyond what it has promised, and that nobody suffers by it."""
+"""Oversubscription: reports slack, detects interference, and throttles or evicts revocable tasks."""
 
 import asyncio
 from collections.abc import Sequence
@@ -25,19 +25,20 @@ from protocol.resources import parse_resources
 
 log = structlog.get_logger()
 
-SERVED_MILLI = 900  # thousandths of its cpus: who has them and wants more is served as promised
+SERVED_MILLI = 900  # A task that gets 90% of its CPU allocation does not count as starved.
+# Checkpointed status messages are compared with this text after a restart.
 RELEASED = "it has all of its cpus again"
 
 
 def choose_estimator(config: AgentConfig) -> Estimator | None:
-    """Return what the configuration names; None: only what is free or idle is lent."""
+    """Return the configured estimator, or None if oversubscription is disabled."""
     if config.slack == "fixed":
         return Fixed(parse_resources(config.slack_fixed))
     return ByUsage(round(config.slack_margin * 1000)) if config.slack == "usage" else None
 
 
 class Lending:
-    """Looks at each sweep of the statistics."""
+    """Runs the estimator and the QoS controller after each round of usage samples."""
 
     def __init__(
         self,
@@ -53,11 +54,11 @@ class Lending:
         self._probe = probe
         self._estimator = estimator
         self._governor = Governor()
-        self._held: dict[int, None] = {}  # launches that were told so
+        self._held: dict[int, None] = {}  # Launches whose throttling has been reported.
         self._resizing: dict[int, asyncio.Task[None]] = {}
 
     def look(self, sweep: Sweep) -> AgentUsage:
-        """Return what the masters are to know; hold borrowers back when others suffer."""
+        """Apply the QoS controller's corrections, and return the slack report for the master."""
         tasks = self._loop.state.tasks
         records = [tasks[launch] for launch in sweep.usages if launch in tasks]
         owners = [record for record in records if not record.description.is_revocable]
@@ -78,7 +79,7 @@ class Lending:
         return AgentUsage() if slack is None else AgentUsage(knows_slack=True, slack=slack)
 
     def stop(self) -> None:
-        """Leave everything as it is."""
+        """Cancel pending resizes. The current limits stay in place."""
         for resizing in self._resizing.values():
             resizing.cancel()
 
@@ -92,7 +93,7 @@ class Lending:
         return Trouble()
 
     def _suffering(self, record: TaskRecord, sweep: Sweep) -> str:
-        """Return what is wrong with a task: what it says of itself goes first."""
+        """Describe how a task suffers from interference, or return "". Its own latency is first."""
         task_id = record.description.task_id
         sandbox = self._paths.sandbox(record.framework_id, task_id, record.launch)
         if told := read_latency(Path(sandbox)):
@@ -101,14 +102,14 @@ class Lending:
         has = sweep.series.rates_of(record.launch).cpus_milli
         waited = waiting_milli(sweep.series.samples_of(record.launch))
         if waited > WAITING_MILLI_MAX and has * 1000 < held * SERVED_MILLI:
-            return f"it waits for cpu {waited / 10:g}% of the time, with {has / 1000:g} of its own"
+            return f"waits for CPU {waited / 10:g}% of the time and gets only {has / 1000:g} cpus"
         return ""
 
     def _obey(self, orders: Orders) -> None:
         tasks = self._loop.state.tasks
         if orders.ended:
             record = tasks[orders.ended]
-            log.warning("revocable task ended", task=record.key, reason=orders.text)
+            log.warning("revocable task evicted", task=record.key, reason=orders.text)
             kill = Kill(
                 framework_id=record.framework_id,
                 task_id=record.description.task_id,
@@ -119,18 +120,18 @@ class Lending:
             self._probe.borrower_ended()
         if orders.shares:
             share = next(iter(orders.shares.values()))
-            log.info("revocable tasks held", share_milli=share, reason=orders.text)
+            log.info("CPU share of revocable tasks changed", share_milli=share, reason=orders.text)
             self._probe.borrowers_held(share)
         for launch, share in orders.shares.items():
             self._hold(tasks[launch], share, orders.text)
 
     def _hold(self, record: TaskRecord, share: int, text: str) -> None:
-        """Let a task have this part of its cpus, and say so when that begins or ends."""
+        """Limit a task to a share of its CPUs, and report when throttling starts or stops."""
         newest = record.newest
         was_held = newest.reason is TaskReason.THROTTLED and newest.message != RELEASED
         if share < WHOLE and record.launch not in self._held:
             self._held[record.launch] = None
-            self._tell(record, f"held to {share / 10:g}% of its cpus, or less: {text}")
+            self._tell(record, f"throttled to at most {share / 10:g}% of its cpus: {text}")
         elif share == WHOLE and (record.launch in self._held or was_held):
             self._held.pop(record.launch, None)
             self._tell(record, RELEASED)
@@ -156,7 +157,7 @@ class Lending:
             await asyncio.wait({before})
         fault = await self._containerizer.resize(str(launch), amounts)
         if fault:
-            log.warning("revocable task cannot be held", launch=launch, reason=fault)
+            log.warning("cannot throttle a revocable task", launch=launch, reason=fault)
 
     def _forget(self, launch: int, resizing: "asyncio.Task[None]") -> None:
         if self._resizing.get(launch) is resizing:

@@ -1,4 +1,4 @@
-"""Pressure: whether this machine is short of memory, and which tasks wait for cpu time."""
+"""Signals of interference: host memory pressure, CPU stalls and latency reported by tasks."""
 
 import os
 import stat
@@ -9,31 +9,31 @@ from pathlib import Path
 from agent.cgroups.stats import number_after
 from protocol.messages.values import ContainerUsage
 
-LATENCY_FILE = ".latency"  # in a sandbox: its latency now, and the most it should be
+LATENCY_FILE = ".latency"  # A task writes its current and its target latency to this sandbox file.
 LATENCY_BYTES_MAX = 64
-WAITING_MILLI_MAX = 100  # thousandths of the time that a task may wait for cpu
-STALLED_MILLI_MAX = 100  # thousandths of the time that anybody may wait for memory
-AVAILABLE_MILLI_MIN = 50  # thousandths of the memory that should be available
-CRITICAL = 2  # that much worse than it may be
+WAITING_MILLI_MAX = 100  # Tolerated CPU stall time of a task, in thousandths.
+STALLED_MILLI_MAX = 100  # Tolerated memory stall time of the host, in thousandths.
+AVAILABLE_MILLI_MIN = 50  # Minimum available memory, in thousandths of the total.
+CRITICAL = 2  # A signal that is this many times worse than its threshold is critical.
 
 
 @dataclass(frozen=True, slots=True)
 class Memory:
-    """How the whole machine stands; `trouble` is empty while there is enough."""
+    """The host's memory pressure. `trouble` describes it, or is empty if there is none."""
 
     trouble: str = ""
     is_critical: bool = False
 
 
 def read_memory(root: Path = Path("/proc")) -> Memory:
-    """Return what the kernel says: how long processes wait for memory, and how much is left."""
+    """Read the host's memory pressure from PSI and /proc/meminfo."""
     stalled_milli = _average(_read(root / "pressure/memory"))
     told = _read(root / "meminfo")
     total = number_after(told.replace(b" ", b""), b"MemTotal:")
     available = number_after(told.replace(b" ", b""), b"MemAvailable:")
     left_milli = available * 1000 // total if total else 1000
     if left_milli < AVAILABLE_MILLI_MIN:
-        text = f"{left_milli / 10:g}% of the machine's memory is left"
+        text = f"only {left_milli / 10:g}% of the host's memory is available"
         return Memory(text, left_milli < AVAILABLE_MILLI_MIN // CRITICAL)
     if stalled_milli > STALLED_MILLI_MAX:
         text = f"processes wait for memory {stalled_milli / 10:g}% of the time"
@@ -42,7 +42,7 @@ def read_memory(root: Path = Path("/proc")) -> Memory:
 
 
 def waiting_milli(samples: Sequence[ContainerUsage]) -> int:
-    """Return for which part of the time a task waited for cpu between its last two samples."""
+    """Return a task's CPU stall time between its last two samples, in thousandths."""
     if len(samples) < 2:
         return 0
     before, now = samples[-2:]
@@ -51,9 +51,9 @@ def waiting_milli(samples: Sequence[ContainerUsage]) -> int:
 
 
 def read_latency(sandbox: Path) -> str:
-    """Return what is wrong with the latency that a task publishes; empty when nothing is.
+    """Return a message if a task reports a latency above its target, and otherwise "".
 
-    It writes two numbers into a file: what its latency is, and the most that it should be.
+    The task writes two numbers to `.latency` in its sandbox: the current and the target latency.
     """
     try:
         handle = os.open(sandbox / LATENCY_FILE, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK)
@@ -68,11 +68,11 @@ def read_latency(sandbox: Path) -> str:
         return ""
     finally:
         os.close(handle)
-    return f"its latency is {now:g}, not {most:g}" if now > most else ""
+    return f"its latency is {now:g}, above the target of {most:g}" if now > most else ""
 
 
 def _average(content: bytes) -> int:
-    """Return the first average of a pressure file, over 10 s, in thousandths."""
+    """Return the `avg10` value of a PSI file's first line, in thousandths."""
     whole, _, rest = content.partition(b"avg10=")[2].partition(b" ")[0].partition(b".")
     return int(whole or 0) * 10 + int(rest[:1] or 0)
 

@@ -1,31 +1,31 @@
-"""Quality of service: revocable tasks are held back, and then ended, when others suffer.
+"""The QoS controller, which throttles and then evicts revocable tasks that cause interference.
 
-Pure: what is wrong comes in, what to do goes out.
+It does no I/O: it takes observations and returns corrections.
 """
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 WHOLE = 1000
-LEAST = 50  # thousandths of its cpus that a task is left
-CALM_MIN = 3  # looks without trouble before it gets back more
-PATIENCE = 4  # looks in trouble, held back as far as it goes, before one is ended
-USING_MILLI = 10  # of a cpu; with less a borrower is in nobody's way but by its memory
+LEAST = 50  # The lowest CPU share of a throttled task, in thousandths.
+CALM_MIN = 3  # Rounds without interference before the share rises again.
+PATIENCE = 4  # Rounds of interference at the lowest share before a task is evicted.
+USING_MILLI = 10  # A task that uses fewer millicores than this is not evicted for CPU.
 
 
 @dataclass(frozen=True, slots=True)
 class Borrower:
-    """A revocable task that runs."""
+    """A running revocable task."""
 
     launch: int
     priority: int
     memory_bytes: int
-    cpus_milli: int  # that it uses, held back as it is
+    cpus_milli: int  # Current usage, under any throttling.
 
 
 @dataclass(frozen=True, slots=True)
 class Trouble:
-    """What is wrong, in words; empty: nothing. A critical one is not waited for."""
+    """Descriptions of CPU and memory interference, empty if none. Critical means evict now."""
 
     cpu: str = ""
     memory: str = ""
@@ -38,24 +38,24 @@ class Trouble:
 
 @dataclass(frozen=True, slots=True)
 class Orders:
-    """What each borrower is to have of its cpus, where that changes, and who is to end."""
+    """The changed CPU shares, and the launch to evict or 0."""
 
-    shares: Mapping[int, int] = field(default_factory=dict)  # launch → thousandths
+    shares: Mapping[int, int] = field(default_factory=dict)  # Launch → thousandths.
     ended: int = 0
     text: str = ""
 
 
 @dataclass(slots=True)
 class Governor:
-    """Holds all borrowers back alike: by half at each look in trouble, and back when it is over."""
+    """Gives all revocable tasks one CPU share: halved on interference, doubled after it ends."""
 
     share: int = WHOLE
     _calm: int = 0
     _patience: int = 0
-    _given: dict[int, int] = field(default_factory=dict)  # by launch, since this agent started
+    _given: dict[int, int] = field(default_factory=dict)  # Launch → last share applied.
 
     def look(self, borrowers: Mapping[int, Borrower], trouble: Trouble) -> Orders:
-        """Return what to do now."""
+        """Return the corrections for one round of observations."""
         self._given = {launch: self._given[launch] for launch in self._given if launch in borrowers}
         if not borrowers:
             self.share, self._calm, self._patience = WHOLE, 0, 0
@@ -83,9 +83,9 @@ class Governor:
 
 
 def _choose(borrowers: Mapping[int, Borrower], *, by_memory: bool) -> int:
-    """Return who ends first: of the lowest priority, who holds most, or else the newest.
+    """Choose the launch to evict, or return 0 if no task can be the cause.
 
-    0: none of them can be what is wrong.
+    The order is lowest priority, then highest memory usage if memory is short, then newest launch.
     """
 
     def order(each: Borrower) -> tuple[int, int, int]:

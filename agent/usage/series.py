@@ -1,4 +1,4 @@
-"""Series: the last samples of what each container used, and what follows from them."""
+"""The recent usage samples of each container, and the rates derived from them."""
 
 from collections import deque
 from collections.abc import Iterator
@@ -6,25 +6,25 @@ from dataclasses import dataclass, replace
 
 from protocol.messages.values import ContainerUsage
 
-SAMPLES_MAX = 24  # of one container: two minutes, unless set otherwise
+SAMPLES_MAX = 24  # Per container: two minutes at the default sampling interval.
 SECOND_NS = 1_000_000_000
 MILLION = 1_000_000
 
 
 @dataclass(frozen=True, slots=True)
 class Rates:
-    """What a container used per second, between its last two samples."""
+    """A container's usage per second between its last two samples."""
 
     cpus_milli: int = 0
     read_bytes: int = 0
     written_bytes: int = 0
-    throttled_millionths: int = 0  # of the periods in which it wanted to run
+    throttled_millionths: int = 0  # Share of its runnable CFS periods that were throttled.
     received_bytes: int = 0
     sent_bytes: int = 0
 
 
 class Series:
-    """Rings of samples by launch."""
+    """A ring buffer of usage samples for each launch."""
 
     def __init__(self) -> None:
         self._rings: dict[int, deque[ContainerUsage]] = {}
@@ -37,7 +37,7 @@ class Series:
         return iter(self._rings)
 
     def note(self, launch: int, usage: ContainerUsage) -> ContainerUsage:
-        """Keep a sample, with what its sandbox was last seen to hold."""
+        """Store and return a sample, completed with the sandbox's last measured size."""
         if disk_bytes := self._disk_bytes.get(launch):
             usage = replace(usage, disk_bytes=disk_bytes)
         ring = self._rings.get(launch)
@@ -47,28 +47,28 @@ class Series:
         return usage
 
     def note_disk(self, launch: int, disk_bytes: int) -> None:
-        """Keep how much is in a sandbox."""
+        """Store the measured size of a sandbox."""
         if launch in self._rings:
             self._disk_bytes[launch] = disk_bytes
 
     def keep_only(self, launches: dict[int, ContainerUsage]) -> None:
-        """Forget what does not run any more."""
+        """Drop the samples of all other launches."""
         for launch in [launch for launch in self._rings if launch not in launches]:
             del self._rings[launch]
             self._disk_bytes.pop(launch, None)
 
     def samples_of(self, launch: int) -> tuple[ContainerUsage, ...]:
-        """Return its samples, oldest first."""
+        """Return a launch's samples, oldest first."""
         return tuple(self._rings.get(launch, ()))
 
     def rates_of(self, launch: int) -> Rates:
-        """Return what it uses by the second; nothing before its second sample."""
+        """Return a launch's usage rates, which are zero until it has two samples."""
         ring = self._rings.get(launch)
         if ring is None or len(ring) < 2:
             return Rates()
         before, now = ring[-2], ring[-1]
         passed_ns = now.stamp_ns - before.stamp_ns
-        if passed_ns <= 0:  # the clock was set back
+        if passed_ns <= 0:  # The clock was set back.
             return Rates()
         periods = now.periods - before.periods
         throttled = now.throttled_periods - before.throttled_periods

@@ -1,4 +1,4 @@
-"""Statistics: what the running containers use, added up for each framework."""
+"""Samples the usage of running containers and sums it per framework and role."""
 
 import asyncio
 from collections.abc import Callable, Iterable, Mapping
@@ -22,12 +22,12 @@ from protocol.model.ids import task_key
 
 log = structlog.get_logger()
 
-Owner = tuple[str, str]  # framework id and role
+Owner = tuple[str, str]  # Framework id and role.
 
-SAMPLES_PER_TURN = 16  # each reads a few small files; the loop must not stand still meanwhile
+SAMPLES_PER_TURN = 16  # Samples per event loop iteration. Each one reads a few small files.
 SANDBOXES_PER_SWEEP = 8
-ENTRIES_MAX = 20_000  # counted of one sandbox; with more it is said to hold what these do
-USAGES_MAX = 500  # in one answer
+ENTRIES_MAX = 20_000  # Files measured per sandbox. The size of a larger sandbox is underestimated.
+USAGES_MAX = 500  # Tasks per response.
 HELD = frozenset(
     (
         *("memory_bytes", "memory_peak_bytes", "memory_rss_bytes", "memory_cache_bytes"),
@@ -39,7 +39,7 @@ GROWING = tuple(each.name for each in fields(ContainerUsage) if each.name not in
 
 @dataclass(frozen=True, slots=True)
 class Sweep:
-    """What all running containers used when they were last looked at, by launch."""
+    """The latest usage sample of every running container, keyed by launch."""
 
     usages: Mapping[int, ContainerUsage]
     series: Series
@@ -47,11 +47,10 @@ class Sweep:
 
 @dataclass(slots=True)
 class Statistics:
-    """Samples every container each `interval_s` and keeps the last samples.
+    """Samples every container each `interval_s` and keeps the recent samples.
 
-    What an ended container used in all stays in its framework's sum until a sample in which nothing
-    of the framework runs, nor has ended since the last that a master was told, so that sums over
-    time miss no end.
+    The final usage of an exited container stays in its framework's sum until the master has
+    received it and the framework has no running container. Totals over time therefore miss no exit.
     """
 
     containerizer: Containerizer
@@ -60,15 +59,16 @@ class Statistics:
     probe: AgentProbe
     interval_s: float
     paths: Paths
-    on_sweep: Callable[[Sweep], AgentUsage] = lambda sweep: AgentUsage()  # fills in what it knows
+    on_sweep: Callable[[Sweep], AgentUsage] = lambda sweep: AgentUsage()  # Adds the slack estimate.
     series: Series = field(default_factory=Series)
     ended_usages: dict[Owner, ContainerUsage] = field(default_factory=dict)
-    ended: dict[int, None] = field(default_factory=dict)  # launches in those sums
-    _told: dict[Owner, ContainerUsage] = field(default_factory=dict)  # of those, the last time
-    _unmeasured: dict[int, None] = field(default_factory=dict)  # sandboxes of this round
+    ended: dict[int, None] = field(default_factory=dict)  # Launches counted in `ended_usages`.
+    # `ended_usages` as last sent to the master.
+    _told: dict[Owner, ContainerUsage] = field(default_factory=dict)
+    _unmeasured: dict[int, None] = field(default_factory=dict)  # Sandboxes left in this round.
 
     def note_exit(self, launch: int, usage: ContainerUsage) -> None:
-        """Count what a container used that has ended; where that is not known, its last sample."""
+        """Add an exited container's final usage, or else its last sample, to its framework's sum."""
         record = self.loop.state.tasks.get(launch)
         if record is not None and launch not in self.ended:
             owner = (record.framework_id, record.role)
@@ -79,17 +79,17 @@ class Statistics:
             self.ended[launch] = None
 
     async def run(self) -> None:
-        """Sample for ever, at once for the first time: from there on the probe counts."""
+        """Sample periodically. The first sample is immediate, and is the metrics' baseline."""
         while True:
             try:
                 await self.sample()
                 await self._measure_sandboxes()
             except Exception:
-                log.exception("sampling what containers use failed")
+                log.exception("usage sampling failed")
             await asyncio.sleep(self.interval_s)
 
     async def sample(self) -> None:
-        """Sample once, and tell the master and the probe."""
+        """Take one round of samples and report it to the master and the metrics hooks."""
         state = self.loop.state
         records = [record for record in state.tasks.values() if record.is_started]
         running = [record for record in records if not record.is_ended]
@@ -114,7 +114,7 @@ class Statistics:
         self._told = dict(self.ended_usages) if is_told else {}
 
     async def _measure_sandboxes(self) -> None:
-        """Look how much some sandboxes hold: all in turn, for a disk is slow."""
+        """Measure the next few sandboxes in round-robin order, because walking them is slow."""
         if not self._unmeasured:
             self._unmeasured = dict.fromkeys(self.series)
         running = asyncio.get_running_loop()
@@ -128,9 +128,9 @@ class Statistics:
                 self.series.note_disk(launch, taken.size_bytes)
 
     def _forget_ended(self, running: Iterable[Owner]) -> None:
-        """Drop sums to which nothing was added since they were told, and nothing running adds.
+        """Drop the sums that were reported, have not changed since, and have no running container.
 
-        They begin again at 0, and who adds up must have seen them gone before.
+        Such a sum restarts at 0, so a consumer must first see a report without it.
         """
         kept = set(running)
         for owner, usage in self._told.items():
@@ -143,7 +143,7 @@ class Statistics:
 def sum_usages(
     usages: Iterable[tuple[Owner, ContainerUsage]], ended: Mapping[Owner, ContainerUsage]
 ) -> tuple[FrameworkUsage, ...]:
-    """One sum per framework and role, sorted; its stamp is that of the newest sample."""
+    """Return one sum per framework and role, sorted, with the timestamp of its newest sample."""
     by_owner: dict[Owner, list[ContainerUsage]] = {owner: [] for owner in ended}
     for owner, usage in usages:
         by_owner.setdefault(owner, []).append(usage)
@@ -156,7 +156,7 @@ def sum_usages(
 
 
 def add_usages(samples: Iterable[ContainerUsage]) -> ContainerUsage:
-    """The sum of samples, stamped with the newest."""
+    """Return the sum of the samples, with the newest timestamp."""
     samples = tuple(samples)
     sums = {
         name: sum(getattr(sample, name) for sample in samples)
@@ -167,7 +167,7 @@ def add_usages(samples: Iterable[ContainerUsage]) -> ContainerUsage:
 
 
 def answer_usage(state: State, series: Series, request: ListUsage) -> Usages:
-    """Return what tasks use, a page of them by launch, or one with its last samples."""
+    """Return a page of the tasks' usage ordered by launch, or one task's usage and samples."""
     if request.task_id:
         launch = state.live.get(task_key(request.framework_id, request.task_id), 0)
         found = [_tell(state, series, launch, has_samples=True)] if launch in series else []

@@ -1,5 +1,5 @@
-"""Networks of containers: an address behind the machine's, and ports that the machine passes on.
+"""Bridge networking for containers: private addresses behind NAT, and published host ports.
 
-Only the agent imports from here, and only once a container wants a network of its own: pyroute2,
-which nobody else imports, costs 30 MB.
+Only the agent process imports this package. It loads pyroute2, which costs 30 MB, only when the
+first container needs a network of its own.
 """

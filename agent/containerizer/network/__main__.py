@@ -1,4 +1,4 @@
-"""Remove what is left of the network of an agent that will not return, given its work directory."""
+"""Remove the bridge and nftables rules of a decommissioned agent, given its work directory."""
 
 import asyncio
 import os
@@ -9,7 +9,7 @@ from agent.containerizer.network.network import Network
 
 
 async def remove(work_dir: str) -> None:
-    """Begin as an agent without containers does, and stop at once."""
+    """Recover the network with no containers and stop it, which removes all its kernel state."""
     network = Network(f"{work_dir}/network", name_tree(work_dir))
     await network.recover({})
     await network.stop()

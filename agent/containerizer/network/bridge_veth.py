@@ -1,4 +1,4 @@
-"""Devices: the bridge of an agent, and a cable from it into the namespace of each container."""
+"""The agent's bridge, and the veth pair that connects each container's namespace to it."""
 
 import os
 import socket
@@ -14,22 +14,25 @@ from agent.containerizer.linux.namespaces import CLONE_NEWNET, check, join_names
 from agent.containerizer.network.container_interface import INSIDE, furnish
 from agent.containerizer.network.endpoints import Membership, gateway_of, name_device, name_hardware
 
-ROOT = 0x10000  # a queue discipline's handle 1:
+ROOT = 0x10000  # The qdisc handle "1:".
 BURST_BYTES_MIN = 32768
-BURST_SHARE = 100  # of a second's bytes: what passes at once after a pause
-# What waits for longer is dropped. Connections send up to 64 KiB at once: with room for less than
-# four of these they lose so much that they stay below their limit.
+BURST_SHARE = 100  # The burst size is 1/100 of one second's traffic.
+# Packets beyond the queue are dropped. TCP sends up to 64 KiB at once, and with room for fewer than
+# four such segments it loses so many that it stays below the rate limit.
 QUEUE_BYTES = 250_000
 LATENCY_MS_MIN, LATENCY_MS_MAX = 20, 200
-# Who has a network of its own cannot take a port from anybody, whatever its number and user.
+# In a private namespace no port conflicts with other tasks, so any user may bind any port and ping.
 OPENED = {"ip_unprivileged_port_start": "0", "ping_group_range": "0 2147483647"}
 
 
 class Links:
-    """The devices of one agent; for one thread, which must not change its namespace otherwise."""
+    """Manages one agent's network devices. Use it from one thread, whose namespace it switches."""
 
     def __init__(self, bridge: str) -> None:
-        """Open a socket in the network namespace of the calling thread. Raises OSError."""
+        """Open a netlink socket in the calling thread's network namespace.
+
+        Raises: OSError.
+        """
         self._bridge = bridge
         self._subnet: IPv4Network
         self._home = os.open("/proc/thread-self/ns/net", os.O_RDONLY | os.O_CLOEXEC)
@@ -37,7 +40,10 @@ class Links:
         self._index = 0
 
     def build(self, subnet: IPv4Network) -> None:
-        """Have the bridge with its address, whatever was there. Raises OSError."""
+        """Create or repair the bridge and its address.
+
+        Raises: OSError.
+        """
         self._subnet = subnet
         gateway = gateway_of(subnet)
         with suppress(FileExistsError), _told():
@@ -54,10 +60,11 @@ class Links:
             if wanted not in found:
                 self._route.addr("add", index=self._index, address=gateway, prefixlen=wanted[1])
             self._route.link("set", index=self._index, state="up")
-        write_setting(f"conf/{self._bridge}/route_localnet", "1")  # of the machine's own calls
+        # Lets the host reach published ports through 127.0.0.1.
+        write_setting(f"conf/{self._bridge}/route_localnet", "1")
 
     def connect(self, member: Membership) -> int:
-        """Return a new namespace with a cable to the bridge; it lives as long as somebody has it.
+        """Create a network namespace that is connected to the bridge, and return its descriptor.
 
         Raises: OSError.
         """
@@ -70,19 +77,19 @@ class Links:
         return namespace
 
     def attach(self, member: Membership, namespace: int) -> None:
-        """Lay the cable into a namespace that has none; one of that name elsewhere is removed.
+        """Connect a namespace with a new veth pair, replacing any device of the same name.
 
         Raises: OSError.
         """
         device = name_device(self._bridge, self._subnet, member.address)
         try:
             self._lay(device, member, namespace)
-        except FileExistsError:  # of an attempt that was cut short, or the kernel is slow
+        except FileExistsError:  # Left by an interrupted attempt, or not yet freed by the kernel.
             self.remove(device)
             self._lay(device, member, namespace)
         index = socket.if_nametoindex(device)
         with _told():
-            # Who calls a port that it published itself is answered by the way it came.
+            # Hairpin mode lets a container connect to its own published ports.
             self._route.brport("set", index=index, mode=1)
             if member.receive_bits_max:
                 _limit(self._route, index, member.receive_bits_max)
@@ -93,7 +100,7 @@ class Links:
                     _limit(route, socket.if_nametoindex(INSIDE), member.send_bits_max)
 
     def keep_only(self, wanted: Collection[str]) -> set[str]:
-        """Return which of these cables are at the bridge; all others of ours are removed.
+        """Return the `wanted` veth devices that are on the bridge, and remove the agent's others.
 
         Raises: OSError.
         """
@@ -108,14 +115,17 @@ class Links:
         return found
 
     def remove(self, device: str) -> None:
-        """Remove a device; harmless when it is not there. Raises OSError."""
+        """Remove a device if it exists.
+
+        Raises: OSError.
+        """
         with _told():
             for index in self._route.link_lookup(ifname=device):
-                with suppress(NetlinkError):  # the kernel removes it with its namespace, maybe now
+                with suppress(NetlinkError):  # The kernel may be removing it with its namespace.
                     self._route.link("del", index=index)
 
     def networks(self) -> list[IPv4Network]:
-        """Return where this machine has a route to, but for its own bridge and the default one.
+        """Return the host's routed networks, except the default route and the agent's bridge.
 
         Raises: OSError.
         """
@@ -164,7 +174,10 @@ class Links:
 
 
 def write_setting(name: str, value: str) -> None:
-    """Change an IPv4 setting of the calling thread's network namespace. Raises OSError."""
+    """Set an IPv4 sysctl in the calling thread's network namespace.
+
+    Raises: OSError.
+    """
     handle = os.open(f"/proc/sys/net/ipv4/{name}", os.O_WRONLY | os.O_CLOEXEC)
     try:
         os.write(handle, value.encode())
@@ -173,7 +186,7 @@ def write_setting(name: str, value: str) -> None:
 
 
 def _limit(route: Any, index: int, bits_max: int) -> None:
-    """Hold what leaves by a device to a rate."""
+    """Limit a device's egress rate with a token bucket filter."""
     rate = max(bits_max // 8, 1)
     burst = max(rate // BURST_SHARE, BURST_BYTES_MIN)
     latency_ms = min(max(QUEUE_BYTES * 1000 // rate, LATENCY_MS_MIN), LATENCY_MS_MAX)
@@ -182,7 +195,7 @@ def _limit(route: Any, index: int, bits_max: int) -> None:
 
 @contextmanager
 def _told() -> Iterator[None]:
-    """Let the kernel's refusals come as any other call's."""
+    """Convert NetlinkError to OSError."""
     try:
         yield
     except NetlinkError as error:

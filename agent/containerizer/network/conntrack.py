@@ -1,7 +1,7 @@
-"""Connections that the kernel keeps in mind, and where their packets go.
+"""Flushes the conntrack entries of published UDP ports.
 
-It decides that once for each. Those of UDP have no end: who keeps sending to a port would reach
-whoever had it first, or nobody, for ever.
+The kernel decides NAT once per flow, and a UDP flow never closes. Without a flush, a client that
+keeps sending would reach the port's previous container, or no container, indefinitely.
 """
 
 import errno
@@ -15,11 +15,14 @@ from pyroute2.netlink.exceptions import NetlinkError
 
 from agent.containerizer.network.endpoints import Publication
 
-FILTERS_MAX = 8  # ports asked for one by one; of more, all of UDP is looked through
+FILTERS_MAX = 8  # With more ports than this, dump all UDP entries instead of querying each port.
 
 
 def forget_connections(published: Iterable[Publication]) -> None:
-    """Have it decided anew where packets to these ports of the machine go. Raises OSError."""
+    """Delete the conntrack entries for these host ports, so that NAT is decided again.
+
+    Raises: OSError.
+    """
     ports = {port.host_port for port in published if port.protocol == "udp"}
     if not ports:
         return
@@ -29,7 +32,7 @@ def forget_connections(published: Iterable[Publication]) -> None:
             try:
                 tracker.entry("del", tuple_orig=entry.tuple_orig)
             except NetlinkError as error:
-                if error.code != errno.ENOENT:  # it has just run out
+                if error.code != errno.ENOENT:  # The entry has just expired.
                     raise
     except NetlinkError as error:
         raise OSError(error.code, f"{os.strerror(error.code)} (conntrack)") from None

@@ -1,6 +1,7 @@
-"""The container's end of its cable: address and way out, by the calls that ifconfig(8) makes.
+"""Configures the address and default route inside a container's network namespace.
 
-They take a tenth of what it takes to open a netlink socket in each namespace.
+It uses the ioctls of ifconfig(8), which take a tenth of the time of opening a netlink socket in
+each namespace.
 """
 
 import fcntl
@@ -14,13 +15,16 @@ INSIDE = "eth0"
 SET_FLAGS, SET_ADDRESS, SET_MASK, ADD_ROUTE = 0x8914, 0x8916, 0x891C, 0x890B
 UP_AND_RUNNING = 0x41
 ROUTE_IS_UP, ROUTE_BY_GATEWAY = 0x1, 0x2
-REQUEST = struct.Struct("=16s16s8x")  # struct ifreq: a name, and what it is about
+REQUEST = struct.Struct("=16s16s8x")  # struct ifreq: interface name and value
 ADDRESS = struct.Struct("=HH4s8x")  # struct sockaddr_in
-ROUTE = struct.Struct("@L16s16s16sH62x")  # struct rtentry, of which the rest is nothing
+ROUTE = struct.Struct("@L16s16s16sH62x")  # struct rtentry; the remaining fields are zero
 
 
 def furnish(address: str, subnet: IPv4Network) -> None:
-    """Bring up the devices of the calling thread's namespace. Raises OSError."""
+    """Bring up lo and eth0 and add the default route in the calling thread's namespace.
+
+    Raises: OSError.
+    """
     anywhere, up = _pack("0.0.0.0"), struct.pack("=H14x", UP_AND_RUNNING)  # noqa: S104
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as link:
         for device, call, value in (

@@ -1,14 +1,14 @@
-"""Who is in an agent's network: addresses, published ports and limits, as plain data."""
+"""Data types for the endpoints of an agent's network, and the choice of addresses and names."""
 
 from collections.abc import Collection, Iterable
 from ipaddress import IPv4Address, IPv4Network
 from typing import NamedTuple
 
-BRIDGE_PREFIX = "qrt"  # of the network devices of all agents
+BRIDGE_PREFIX = "qrt"  # The prefix of all agents' network devices.
 
 
 class Publication(NamedTuple):
-    """A port of the machine that is passed on to one of a container."""
+    """A host port that is forwarded to a container port."""
 
     protocol: str  # tcp or udp
     host_port: int
@@ -16,9 +16,10 @@ class Publication(NamedTuple):
 
 
 class Membership(NamedTuple):
-    """What one container has of the network; limits are bits a second on the wire, 0: none.
+    """One container's address, ports and rate limits (bits per second on the wire, 0 for none).
 
-    Containers with the same `shared` name have one address and one namespace together.
+    Containers with the same `shared` name share one address and one namespace. The field names are
+    stored in member.json.
     """
 
     container: str
@@ -30,9 +31,9 @@ class Membership(NamedTuple):
 
 
 def choose_address(subnet: IPv4Network, taken: Collection[str], after: str) -> str | None:
-    """Return a free address, the next after the last one given, so that none returns soon.
+    """Return the next free address after `after`, or None if the subnet is full.
 
-    The first is the machine's own. None: all are taken.
+    Addresses rotate so that none is reused soon. The first address belongs to the host.
     """
     first, last = int(subnet.network_address) + 2, int(subnet.broadcast_address) - 1
     start = int(IPv4Address(after)) + 1 if after else first
@@ -48,7 +49,7 @@ def choose_address(subnet: IPv4Network, taken: Collection[str], after: str) -> s
 def choose_subnet(
     pool: IPv4Network, prefix: int, taken: Iterable[IPv4Network]
 ) -> IPv4Network | None:
-    """Return the first part of the pool that overlaps with nothing; None: there is none."""
+    """Return the first subnet of `pool` that overlaps none in `taken`, or None."""
     taken = tuple(taken)
     for subnet in pool.subnets(new_prefix=max(prefix, pool.prefixlen)):
         if not any(subnet.overlaps(other) for other in taken):
@@ -57,16 +58,16 @@ def choose_subnet(
 
 
 def gateway_of(subnet: IPv4Network) -> str:
-    """Return the machine's own address in it."""
+    """Return the host's address in the subnet."""
     return str(subnet.network_address + 1)
 
 
 def name_device(bridge: str, subnet: IPv4Network, address: str) -> str:
-    """Return the name of the machine's end of a member's cable."""
+    """Return the name of the host's end of a container's veth pair."""
     number = int(IPv4Address(address)) - int(subnet.network_address)
     return f"{bridge}-{number:x}"
 
 
 def name_hardware(address: str) -> str:
-    """Return a hardware address that follows from the other: what neighbours know stays true."""
+    """Derive a MAC address from an IP address, so that ARP caches stay valid after reuse."""
     return ":".join(f"{byte:02x}" for byte in b"\x02\x51" + IPv4Address(address).packed)

@@ -1,12 +1,13 @@
-"""The files by which a container with a network of its own knows names: hosts, resolv.conf."""
+"""Writes /etc/hosts and /etc/resolv.conf for a container with its own network."""
 
 import os
 from collections.abc import Sequence
 from ipaddress import ip_address
 
-RESOLVERS = ("/etc/resolv.conf", "/run/systemd/resolve/resolv.conf")  # the second: behind a stub
+# The second file lists the upstream servers of systemd-resolved's stub resolver.
+RESOLVERS = ("/etc/resolv.conf", "/run/systemd/resolve/resolv.conf")
 
-Bind = tuple[str, str]  # the file, and where the container sees it
+Bind = tuple[str, str]  # The host path and the container path.
 
 
 def write_files(
@@ -14,7 +15,7 @@ def write_files(
     names: Sequence[tuple[str, str]],
     nameservers: Sequence[str],
 ) -> tuple[Bind, ...]:
-    """Write what a container is to find in /etc; `names` are pairs of address and name.
+    """Write the files and return their bind mounts. `names` holds (address, host name) pairs.
 
     Raises: OSError.
     """
@@ -29,9 +30,9 @@ def write_files(
 
 
 def find_resolvers(nameservers: Sequence[str], paths: Sequence[str] = RESOLVERS) -> str:
-    """Return a resolv.conf with these servers, or else with the machine's that can be reached.
+    """Return a resolv.conf with `nameservers`, or else with the host's servers.
 
-    Servers on a loopback address are the machine's alone.
+    The host's loopback servers are left out, because a container cannot reach them.
     """
     found = ""
     for path in paths:

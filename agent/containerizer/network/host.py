@@ -1,6 +1,6 @@
-"""What the agents of one machine share: who chooses a subnet now, and whether packets are routed.
+"""Network state that all agents on a host share: the subnet lock and IP forwarding.
 
-All of it is per network namespace, and so are the agents that meet.
+Both belong to a network namespace, so only agents in the same namespace coordinate.
 """
 
 import os
@@ -13,7 +13,7 @@ from agent.containerizer.network.bridge_veth import write_setting
 from agent.containerizer.network.endpoints import BRIDGE_PREFIX
 from agent.containerizer.network.nftables import RouterRules
 
-MUTEX = "\0quorate-network"  # an abstract address: it goes with its holder, however that ends
+MUTEX = "\0quorate-network"  # An abstract socket address, released when its holder exits.
 MUTEX_TRIES_MAX = 500
 MUTEX_PAUSE_S = 0.02
 FORWARDING = "/proc/sys/net/ipv4/ip_forward"
@@ -21,7 +21,10 @@ FORWARDING = "/proc/sys/net/ipv4/ip_forward"
 
 @contextmanager
 def one_at_a_time() -> Iterator[None]:
-    """Hold off the other agents of this machine. Raises TimeoutError."""
+    """Hold the host-wide network lock within the context.
+
+    Raises: TimeoutError.
+    """
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as holder:
         for _ in range(MUTEX_TRIES_MAX):
             try:
@@ -30,15 +33,16 @@ def one_at_a_time() -> Iterator[None]:
             except OSError:
                 time.sleep(MUTEX_PAUSE_S)
         else:
-            raise TimeoutError("another agent has been changing the machine's network for long")
+            raise TimeoutError("timed out waiting for another agent to release the network lock")
         yield
 
 
 def begin_forwarding(*, is_ours: bool = False) -> bool:
-    """Have packets of containers routed; the machine becomes nobody else's router by that.
+    """Enable IP forwarding. If it was off, restrict it to the traffic of containers.
 
-    Returns whether it is for agents alone that it routes; `is_ours`: it was so before. Raises
-    OSError.
+    Return whether forwarding is enabled only for agents. `is_ours` is the previous result.
+
+    Raises: OSError.
     """
     rules = RouterRules()
     try:
@@ -54,7 +58,10 @@ def begin_forwarding(*, is_ours: bool = False) -> bool:
 
 
 def end_forwarding() -> None:
-    """Undo `begin_forwarding` when no agent has a bridge any more. Raises OSError."""
+    """Undo `begin_forwarding` if no agent has a bridge any more.
+
+    Raises: OSError.
+    """
     names = [name for _, name in socket.if_nameindex()]
     if any(name.startswith(BRIDGE_PREFIX) and "-" not in name for name in names):
         return

@@ -1,4 +1,4 @@
-"""The kernel's part of one agent's network: its bridge, cables and rules; for one thread."""
+"""The kernel state of one agent's network: bridge, veth pairs and nftables rules."""
 
 import errno
 import os
@@ -16,20 +16,23 @@ from agent.containerizer.network.endpoints import (
 from agent.containerizer.network.host import begin_forwarding, end_forwarding, one_at_a_time
 from agent.containerizer.network.nftables import Rules
 
-POOL = IPv4Network("10.213.0.0/16")  # of which agents without a subnet of their own take parts
-POOL_PREFIX = 22  # 1,021 containers on each of 64 agents of one machine
+POOL = IPv4Network("10.213.0.0/16")  # Agents without a configured subnet choose from this pool.
+POOL_PREFIX = 22  # 1,021 containers for each of 64 agents on one host.
 
 
 class Kernel:
-    """Makes what is there match what is wanted, however much of it is there already."""
+    """Reconciles the kernel's state with the desired endpoints. Use it from a single thread."""
 
     def __init__(self, tree: str, wanted: str, kept: str, *, must_keep: bool) -> None:
-        """Build the bridge; `tree` is what this agent's things are called after.
+        """Create the bridge. `tree` is the agent's unique name, used in device and table names.
 
-        The subnet is the wanted one, or the one kept from before, or a free one; with
-        `must_keep` the one from before in any case. Raises OSError.
+        The subnet is `wanted`, else the previous subnet `kept`, else a free one. `must_keep` forces
+        the previous subnet.
+
+        Raises: OSError.
         """
-        bridge = f"{BRIDGE_PREFIX}{tree[:7]}"  # a cable's name has 15 characters in all
+        # A veth name, with its suffix, may have 15 characters.
+        bridge = f"{BRIDGE_PREFIX}{tree[:7]}"
         self._links = Links(bridge)
         try:
             with one_at_a_time():
@@ -44,9 +47,11 @@ class Kernel:
             raise
 
     def match(self, members: Iterable[Membership], namespaces: dict[str, int]) -> None:
-        """Have rules and cables for these members and no others.
+        """Make the rules and veth pairs match exactly these endpoints.
 
-        Who lost its cable gets one into its namespace, if that is given. Raises OSError.
+        A missing veth pair is recreated if the container's namespace is in `namespaces`.
+
+        Raises: OSError.
         """
         members = tuple(members)
         self._rules.build(members)
@@ -57,18 +62,23 @@ class Kernel:
             namespace = namespaces.get(member.container)
             if device not in found and namespace is not None:
                 self._links.attach(member, namespace)
-                found.add(device)  # those who share it have it now
+                found.add(device)  # Containers that share the namespace share the device.
 
     def is_whole(self) -> bool:
-        """Whether rules and routing are as they were; firewalls that start clear them away.
+        """Repair IP forwarding and return whether the agent's nftables table still exists.
 
-        Routing is mended at once. Raises OSError.
+        A firewall that starts or reloads may flush all rules.
+
+        Raises: OSError.
         """
         self._routes_for_us = begin_forwarding(is_ours=self._routes_for_us)
         return self._rules.exists()
 
     def connect(self, member: Membership) -> int:
-        """Return a new namespace in which the member has its address and ports. Raises OSError."""
+        """Create a namespace with the endpoint's address and ports, and return its descriptor.
+
+        Raises: OSError.
+        """
         namespace = self._links.connect(member)
         try:
             self.publish(member)
@@ -78,12 +88,15 @@ class Kernel:
         return namespace
 
     def publish(self, member: Membership) -> None:
-        """Pass on the ports of a member whose namespace is connected already. Raises OSError."""
+        """Forward the ports of an endpoint whose namespace is already connected.
+
+        Raises: OSError.
+        """
         self._rules.publish(member)
         forget_connections(member.published)
 
     def disconnect(self, member: Membership) -> None:
-        """Pass nothing on to a member any more; its cable goes with its last process.
+        """Stop forwarding an endpoint's ports. The kernel removes its veth with its namespace.
 
         Raises: OSError.
         """
@@ -91,7 +104,10 @@ class Kernel:
         forget_connections(member.published)
 
     def remove(self) -> None:
-        """Leave nothing of this agent's network. Raises OSError."""
+        """Remove all of this agent's devices and rules.
+
+        Raises: OSError.
+        """
         self._rules.remove()
         with one_at_a_time():
             self._links.keep_only(())
@@ -112,13 +128,13 @@ def _settle_subnet(
         subnet = IPv4Network(wanted)
         for other in taken:
             if subnet.overlaps(other):
-                text = f"this machine has a route to {other}, which is in the way of {subnet}"
+                text = f"this host has a route to {other}, which overlaps {subnet}"
                 raise OSError(errno.EADDRINUSE, text)
         return subnet
     if kept and not any(IPv4Network(kept).overlaps(other) for other in taken):
         return IPv4Network(kept)
     free = choose_subnet(POOL, POOL_PREFIX, taken)
     if free is None:
-        text = f"nothing is left of {POOL}: set network_subnet to a free one"
+        text = f"no free subnet in {POOL}: set network_subnet"
         raise OSError(errno.EADDRNOTAVAIL, text)
     return free

@@ -1,7 +1,7 @@
-"""The network of one agent's containers: who is in it is on disk, the kernel is made to match.
+"""One agent's container network. Endpoints are stored on disk, and the kernel is made to match.
 
-<work_dir>/network/subnet           the addresses that this agent gives
-<work_dir>/network/<container>/     its membership, written before anything is made; its /etc/hosts
+<work_dir>/network/subnet           the agent's subnet <work_dir>/network/<container>/
+member.json, written before any kernel change; /etc files
 """
 
 from __future__ import annotations
@@ -42,9 +42,9 @@ log = structlog.get_logger()
 
 @dataclass(frozen=True, slots=True)
 class Wish:
-    """What a container wants of the network; limits are bits a second, 0: none.
+    """A container's network configuration. Rate limits are in bits per second, 0 for none.
 
-    `shared`: a name for the network that it has together with others, or nothing.
+    Containers with the same non-empty `shared` name share one network namespace.
     """
 
     hostname: str
@@ -56,7 +56,7 @@ class Wish:
 
 @dataclass(frozen=True, slots=True)
 class Joined:
-    """A container's place: its namespace, which the caller closes, and files for its /etc."""
+    """A container's namespace descriptor, which the caller closes, its address and /etc files."""
 
     namespace: int
     address: str
@@ -64,33 +64,35 @@ class Joined:
 
 
 class Network:
-    """Gives containers an address each and takes it back; touches nothing before the first.
+    """Allocates and frees container addresses. The host is not changed until the first `join`.
 
-    All that speaks with the kernel runs in one thread: it enters namespaces, and its library
-    leaks with each thread that uses it.
+    All kernel calls run in one thread, because they switch namespaces and because pyroute2 leaks
+    resources for each thread that uses it.
     """
 
     def __init__(
         self, directory: str, tree: str, subnet: str = "", nameservers: Sequence[str] = ()
     ) -> None:
-        """Take a directory that may not exist yet; `tree` tells this agent's things from others'.
+        """`directory` need not exist yet. `tree` is the agent's unique name on this host.
 
-        `subnet` empty: a free one.
+        If `subnet` is empty, a free one is chosen.
         """
         self._directory = directory
         self._tree = tree
         self._wanted = subnet
         self._nameservers = tuple(nameservers)
         self._members: dict[str, Membership] = {}
-        self._namespaces: dict[str, int] = {}  # that several share, open until the last has left
-        self._last = ""  # address given
+        # Shared namespaces, open until their last container leaves.
+        self._namespaces: dict[str, int] = {}
+        self._last = ""  # The last allocated address.
         self._kernel: Kernel | None = None
         self._thread = ThreadPoolExecutor(1, "network")
 
     async def recover(self, containers: Mapping[str, int]) -> None:
-        """Have the network of these containers as it was, and of no others.
+        """Restore the endpoints of these containers and remove all others.
 
-        `containers` maps them to the pid of a process inside, 0 for those that do not run yet.
+        `containers` maps each name to the pid of a process inside, or to 0 if it has not started.
+
         Raises: OSError.
         """
         for name in _list(self._directory):
@@ -105,29 +107,29 @@ class Network:
             await self._run(self._rebuild, {n: containers[n] for n in self._members})
 
     async def join(self, container: str, wish: Wish) -> Joined:
-        """Return a namespace of its own for a container, connected as it wishes.
+        """Connect a container to the network as `config` specifies, and return its namespace.
 
         Raises: OSError.
         """
         return await self._run(self._join, container, wish)
 
     async def leave(self, container: str) -> None:
-        """Free what a container had; harmless when it had nothing."""
+        """Free a container's address and ports, if it has any."""
         if container in self._members:
             await self._run(self._leave, container)
 
     async def tend(self) -> None:
-        """Mend for ever what others do to the network without meaning it."""
+        """Periodically restore the rules if another program has flushed them."""
         while True:
             await asyncio.sleep(TEND_S)
             if self._kernel is not None:
                 try:
                     await self._run(self._mend)
                 except OSError as error:
-                    log.error("the network of containers cannot be mended", reason=str(error))
+                    log.error("cannot repair the container network", reason=str(error))
 
     async def stop(self) -> None:
-        """Let go; without members nothing is left of the network."""
+        """Close the network. If it has no endpoints, also remove its bridge and rules."""
         if self._kernel is not None:
             await self._run(self._close)
         self._thread.shutdown(wait=False)
@@ -135,10 +137,10 @@ class Network:
     async def _run(self, work: Callable[..., R], *arguments: object) -> R:
         return await asyncio.get_running_loop().run_in_executor(self._thread, work, *arguments)
 
-    # In the thread
+    # The methods below run in the network thread.
 
     def _open(self, namespaces: dict[str, int] | None = None) -> Kernel:
-        """Return the kernel's part, made at the first use to match who is in the network."""
+        """Return the kernel state. The first call creates it for the current endpoints."""
         if self._kernel is None:
             from agent.containerizer.network.kernel import Kernel
 
@@ -155,20 +157,20 @@ class Network:
                 kernel.close()
                 raise
             self._kernel = kernel
-            log.info("containers have a network", subnet=chosen)
+            log.info("container network ready", subnet=chosen)
         return self._kernel
 
     def _mend(self) -> None:
         if self._kernel is not None and not self._kernel.is_whole():
             self._kernel.match(self._members.values(), {})
-            log.warning("somebody removed the rules of containers' networks; they are back")
+            log.warning("restored the container network's nftables rules, which were removed")
 
     def _rebuild(self, pids: Mapping[str, int]) -> None:
         namespaces: dict[str, int] = {}
         try:
             for container, pid in pids.items():
                 if pid:
-                    with contextlib.suppress(OSError):  # it has just ended
+                    with contextlib.suppress(OSError):  # The container has just exited.
                         namespaces[container] = os.open(f"/proc/{pid}/ns/net", os.O_RDONLY)
             self._open(namespaces)
             for container, namespace in namespaces.items():
@@ -199,7 +201,7 @@ class Network:
             self._namespaces[shared] = os.dup(namespace)
 
     def _admit(self, subnet: IPv4Network, container: str, wish: Wish) -> Membership:
-        """Give an address, or the same again to who has one; durable before it is used."""
+        """Allocate an address, or reuse the container's or its group's, and store the endpoint."""
         address = None
         for other in self._members.values():
             if other.container == container or (wish.shared and other.shared == wish.shared):
@@ -246,7 +248,10 @@ class Network:
 
 
 def _read_member(directory: str) -> Membership | None:
-    """Return the record; None when there is none, or a power cut tore it: then nobody lives."""
+    """Read an endpoint. Return None if it is missing or torn by a power failure.
+
+    No container survives a power failure, so a torn record is not needed.
+    """
     try:
         fields = json.loads(_read(f"{directory}/{MEMBER}"))
     except ValueError:
@@ -264,7 +269,7 @@ def _read(path: str) -> str:
 
 
 def _write(path: str, content: str) -> None:
-    """Write a file that is there as a whole or not at all."""
+    """Write a file atomically."""
     with open(f"{path}.tmp", "w", encoding="utf-8") as file:
         file.write(content)
     os.rename(f"{path}.tmp", path)

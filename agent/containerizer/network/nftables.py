@@ -1,6 +1,6 @@
-"""The packet filter's part: one nftables table per agent, which nobody else writes.
+"""NAT and filter rules for containers, in one private nftables table per agent.
 
-Ports are elements of a map, so that publishing one takes the same time however many there are.
+Published ports are elements of a map, so publishing one takes constant time.
 """
 
 import os
@@ -24,47 +24,56 @@ REQUEST, ACKNOWLEDGE, CREATE, APPEND = 0x1, 0x4, 0x400, 0x800
 ACCEPT, DROP = 1, 0
 EQUAL, UNEQUAL = 0, 1
 IPV4 = 2
-# nft's own numbers of its types, so that `nft list ruleset` shows the map as people know it
+# nft's type ids, so that `nft list ruleset` prints the map readably.
 PROTOCOL_AND_SERVICE, ADDRESS_AND_SERVICE = 12 << 6 | 13, 7 << 6 | 13
 PROTOCOLS = {"tcp": socket.IPPROTO_TCP, "udp": socket.IPPROTO_UDP}
 META_IN, META_OUT, META_PROTOCOL = 6, 7, 16
 CT_STATE, CT_STATUS = 0, 2
 ESTABLISHED_OR_RELATED, TRANSLATED = 0x6, 0x20
-# The library takes this number, 3, for a set of flags: its first two make the same.
+# NFT_FIB_RESULT_ADDRTYPE is 3. pyroute2 treats the field as flags, and these two encode as 3.
 FIB_TYPE = frozenset({"NFT_FIB_RESULT_UNSPEC", "NFT_FIB_RESULT_OIF"})
 FIB_DESTINATION, LOCAL = 2, 2
-WORD, SECOND_WORD = 8, 9  # registers of 4 bytes; 1 is one of 16
+WORD, SECOND_WORD = 8, 9  # 4-byte registers. Register 1 has 16 bytes.
 NAME_BYTES = 16
-ELEMENTS_MAX = 500  # of one message: lengths in it have 16 bits
+ELEMENTS_MAX = 500  # Per message, because netlink attribute lengths have 16 bits.
 
 Expression = dict[str, Any]
 Message = Any
 
 
 class Chain(NamedTuple):
-    """Where packets pass by, in which order among all chains there, and what becomes of them."""
+    """A base chain: its type, netfilter hook, priority and rules."""
 
     name: str
     kind: str
-    hook: int  # 0 as they come, 2 as they are routed, 3 our own, 4 as they leave
+    hook: int  # 0 prerouting, 2 forward, 3 output, 4 postrouting
     priority: int
     rules: Sequence[Sequence[Expression]]
 
 
 class Table:
-    """A table that is ours; each call is one transaction."""
+    """An nftables table that the agent owns. Each call is one transaction."""
 
     def __init__(self, name: str) -> None:
-        """Open a socket in the network namespace of the calling thread. Raises OSError."""
+        """Open a netlink socket in the calling thread's network namespace.
+
+        Raises: OSError.
+        """
         self._name = name
         self._socket = nft.NFTSocket()
 
     def remove(self) -> None:
-        """Remove the table; harmless when there is none. Raises OSError."""
+        """Remove the table if it exists.
+
+        Raises: OSError.
+        """
         self._transact(self._cleared()[:2])
 
     def exists(self) -> bool:
-        """Whether somebody built it, and nobody removed it. Raises OSError."""
+        """Return whether the table exists.
+
+        Raises: OSError.
+        """
         found = self._socket.request_get(nft.nft_table_msg(), nft.NFT_MSG_GETTABLE)
         return any(table.get("name") == self._name for table in found)
 
@@ -72,7 +81,7 @@ class Table:
         self._socket.close()
 
     def _cleared(self) -> list[Message]:
-        """Return what makes an empty table of any or none: made, so that it can be deleted."""
+        """Return messages that leave an empty table. The first one lets the delete succeed."""
         kinds = (nft.NFT_MSG_NEWTABLE, nft.NFT_MSG_DELTABLE, nft.NFT_MSG_NEWTABLE)
         return [_make(nft.nft_table_msg, kind, name=self._name) for kind in kinds]
 
@@ -104,18 +113,21 @@ class Table:
         batch = [_bracket(BATCH_BEGIN), *messages, _bracket(BATCH_END)]
         try:
             self._socket.nlm_request_batch(batch)
-        except NetlinkError as error:  # the kernel took none of it
+        except NetlinkError as error:  # The kernel rolled back the whole batch.
             raise OSError(error.code, f"{os.strerror(error.code)} (nftables)") from None
 
 
 class RouterRules(Table):
-    """Keeps a machine that routes for containers from routing for anybody else."""
+    """Limits forwarding to container traffic on a host where the agent enabled forwarding."""
 
     def __init__(self) -> None:
         super().__init__("quorate-forward")
 
     def build(self) -> None:
-        """Have the rules, whatever was there. Raises OSError."""
+        """Replace the table with the forwarding rules.
+
+        Raises: OSError.
+        """
         rules = (
             [*_begun(META_IN, BRIDGE_PREFIX), *verdict(ACCEPT)],
             [*_begun(META_OUT, BRIDGE_PREFIX), *verdict(ACCEPT)],
@@ -133,7 +145,10 @@ class Rules(Table):
         self._subnet = subnet
 
     def build(self, members: Iterable[Membership]) -> None:
-        """Have exactly the rules for these members, whatever was there. Raises OSError."""
+        """Replace the table with the rules for exactly these endpoints.
+
+        Raises: OSError.
+        """
         ports = _make(
             nft.nft_set_msg,
             nft.NFT_MSG_NEWSET,
@@ -153,23 +168,31 @@ class Rules(Table):
         self._transact(messages)
 
     def publish(self, member: Membership) -> None:
-        """Pass a member's ports on to it. Raises OSError, also when they are another's."""
+        """Forward an endpoint's ports.
+
+        Raises: OSError, including when a port is forwarded to another endpoint.
+        """
         self._transact(self._elements(nft.NFT_MSG_NEWSETELEM, [member]))
 
     def withdraw(self, member: Membership) -> None:
-        """Pass them on no more; harmless when they are not passed on. Raises OSError."""
-        added = self._elements(nft.NFT_MSG_NEWSETELEM, [member])  # so that they can be deleted
+        """Stop forwarding an endpoint's ports, if they are forwarded.
+
+        Raises: OSError.
+        """
+        # Add them first, so that the delete succeeds.
+        added = self._elements(nft.NFT_MSG_NEWSETELEM, [member])
         self._transact([*added, *self._elements(nft.NFT_MSG_DELSETELEM, [member])])
 
     def _chains(self) -> tuple[Chain, ...]:
         ours, subnet, loopback = self._bridge, self._subnet, IPv4Network("127.0.0.0/8")
         passed_on = [*_of_type(LOCAL), *_translation()]
-        # Only with this may the bridge take answers for the machine's own loopback addresses.
+        # route_localnet would otherwise expose the host's loopback addresses to containers.
         guard = [[*_named(META_IN, ours), *_to(loopback), *verdict(DROP)]]
         leaving = [
             [*_from(subnet), *_named(META_OUT, ours, UNEQUAL), *masq()],
             [*_from(loopback), *_named(META_OUT, ours), *masq()],
-            # A member that calls a published port gets its answer by the way it asked.
+            # Hairpin NAT: replies to a container that used a published port return through the
+            # host.
             [*_from(subnet), *_named(META_OUT, ours), *_tracked(CT_STATUS, TRANSLATED), *masq()],
         ]
         forward = [
@@ -177,7 +200,7 @@ class Rules(Table):
             [*_named(META_IN, ours), *verdict(ACCEPT)],
             [*_tracked(CT_STATUS, TRANSLATED), *verdict(ACCEPT)],
             [*_tracked(CT_STATE, ESTABLISHED_OR_RELATED), *verdict(ACCEPT)],
-            verdict(DROP),  # what nobody published
+            verdict(DROP),  # Unpublished ports.
         ]
         return (
             Chain("guard", "filter", 0, -300, guard),
@@ -188,7 +211,7 @@ class Rules(Table):
         )
 
     def _elements(self, kind: int, members: Iterable[Membership]) -> list[Message]:
-        """Return messages about all ports of the members."""
+        """Return the messages that add or delete all ports of the endpoints."""
         elements = []
         for member in members:
             for port in member.published:
@@ -209,7 +232,7 @@ class Rules(Table):
 
 
 def _make(form: Any, kind: int, **attributes: object) -> Message:
-    """Return a message that makes or deletes something."""
+    """Return a netlink message that creates or deletes an object."""
     message = form()
     message["attrs"] = [(form.name2nla(name), value) for name, value in attributes.items()]
     message["header"]["type"] = SUBSYSTEM | kind
@@ -236,7 +259,7 @@ def _compare(content: bytes, operator: int = EQUAL) -> Expression:
 
 
 def _translation() -> list[Expression]:
-    """Send to the address and port that the map has for this protocol and port, if any."""
+    """Return expressions that DNAT a packet to the map's target for its protocol and port."""
     return [
         genex("meta", {"DREG": WORD, "KEY": META_PROTOCOL}),
         genex("payload", {"DREG": SECOND_WORD, "BASE": 2, "OFFSET": 2, "LEN": 2}),
@@ -248,7 +271,7 @@ def _translation() -> list[Expression]:
 
 
 def _of_type(kind: int) -> list[Expression]:
-    """Match destinations by what they are to this machine."""
+    """Match packets by the route type of their destination, such as local."""
     find = genex("fib", {"DREG": 1, "RESULT": FIB_TYPE, "FLAGS": FIB_DESTINATION})
     return [find, _compare(struct.pack("=I", kind))]
 
@@ -280,7 +303,7 @@ def _within(subnet: IPv4Network, offset: int) -> list[Expression]:
 
 
 def _tracked(key: int, bits: int) -> list[Expression]:
-    """Match connections that have one of these bits."""
+    """Match connections whose conntrack state or status has one of `bits`."""
     mask = _value(struct.pack("=I", bits))
     return [
         genex("ct", {"DREG": 1, "KEY": key}),

@@ -1,0 +1,1 @@
+"""Safe extraction of untrusted archives in an unprivileged worker process."""

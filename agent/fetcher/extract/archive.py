@@ -1,4 +1,4 @@
-"""Archives: unpacking what a stranger packed, without leaving the directory or filling the disk."""
+"""Extracts untrusted tar and zip archives without escaping the target or filling the disk."""
 
 import contextlib
 import io
@@ -15,28 +15,30 @@ from agent.fetcher.disk_budget import Bounds
 from agent.fetcher.extract.tar import CHUNK_BYTES, BadArchive, open_tar, refuse_unreadable
 from agent.paths import open_parent, split_inside
 
-MEMBERS_MAX = 100_000  # more is a bomb, or belongs on a shared disk
-RATIO_MAX = 200  # of what comes out to what was packed; programs and texts stay below 20
-RATIO_FREE_BYTES = 64 << 20  # so much may come out of the smallest archive
+MEMBERS_MAX = 100_000  # An archive with more members is a bomb, or belongs on shared storage.
+RATIO_MAX = 200  # Maximum compression ratio. Programs and text stay below 20.
+RATIO_FREE_BYTES = 64 << 20  # The ratio limit applies only above this extracted size.
 TAR_ENDINGS = (".tar", ".tar.gz", ".tgz", ".tar.bz2", ".tbz2", ".tar.xz", ".txz", ".tar.zst")
-ENTRY_BYTES_MIN = 46  # of a member in a zip file's directory
-DIRECTORY_BYTES_MAX = 32 << 20  # of all of them, which are read at once
+ENTRY_BYTES_MIN = 46  # The smallest entry in a zip file's central directory.
+DIRECTORY_BYTES_MAX = 32 << 20  # The whole central directory is read into memory.
 ENTRY_MAGIC = b"PK\1\2"
 
 Owner = tuple[int, int] | None
 
 
 class _Zip(io.BufferedReader):
-    """A zip file whose directory is small enough to be read at once, as zipfile does."""
+    """A zip file reader that limits the central directory, which `zipfile` reads in one call."""
 
     def read(self, size: int | None = -1, /) -> bytes:
         if size is None or size <= MEMBERS_MAX * ENTRY_BYTES_MIN:
-            return super().read(size)  # of a member, or a directory without too many
+            return super().read(size)  # Member data, or a directory too small to exceed the limit.
         if size > DIRECTORY_BYTES_MAX:
-            raise BadArchive(f"a directory of {size} bytes; at most {DIRECTORY_BYTES_MAX}")
+            raise BadArchive(
+                f"the zip directory has {size} bytes; the limit is {DIRECTORY_BYTES_MAX}"
+            )
         directory = super().read(size)
         if directory.count(ENTRY_MAGIC) > MEMBERS_MAX:
-            raise BadArchive(f"it holds more than {MEMBERS_MAX} members")
+            raise BadArchive(f"the archive has more than {MEMBERS_MAX} members")
         return directory
 
 
@@ -58,24 +60,25 @@ class _Member:
 
 
 def is_zip(name: str) -> bool:
-    """Whether a file of this name would be unpacked as a zip file."""
+    """Return whether a file name denotes a zip archive."""
     return name.lower().endswith(".zip")
 
 
 def is_archive(name: str) -> bool:
-    """Whether a file of this name would be unpacked."""
+    """Return whether a file name denotes a supported archive."""
     return name.lower().endswith(TAR_ENDINGS) or is_zip(name)
 
 
 def unpack(
     path: str | int, directory: str, bounds: Bounds, owner: Owner = None, *, is_zipped: bool = False
 ) -> None:
-    """Unpack a tar or zip file, by its path or open, into a directory, for `owner` if given.
+    """Extract a tar or zip file, given as a path or a descriptor. Files belong to `owner`.
 
-    Refuses absolute names, "..", devices, more than the bounds allow, and what is packed so
-    tightly that it can only be meant to fill disks. Symbolic links may lead anywhere, as those that
-    tasks make: only tasks follow them, in their own root.
-    Raises: BadArchive, OSError, and what ends it by `bounds`.
+    Absolute names, "..", device nodes, content beyond `bounds` and compression bombs are rejected.
+    Symlinks may have any target, like those that a task creates, because only the task follows them
+    and does so inside its own root.
+
+    Raises: BadArchive, OSError, and any exception of `bounds.check`.
     """
     members = _zip_members if is_zipped else _tar_members
     root = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW)
@@ -85,12 +88,12 @@ def unpack(
         with refuse_unreadable():
             for count, member in enumerate(members(path)):
                 if count >= MEMBERS_MAX:
-                    raise BadArchive(f"it holds more than {MEMBERS_MAX} members")
+                    raise BadArchive(f"the archive has more than {MEMBERS_MAX} members")
                 unpacked += member.size_bytes
                 if unpacked > bounds.bytes_max:
-                    raise BadArchive(f"it unpacks to more than {bounds.bytes_max} bytes")
+                    raise BadArchive(f"the archive unpacks to more than {bounds.bytes_max} bytes")
                 if unpacked > ratio_bytes_max:
-                    raise BadArchive(f"it unpacks to more than {RATIO_MAX} times its size")
+                    raise BadArchive(f"the archive unpacks to more than {RATIO_MAX} times its size")
                 bounds.check()
                 _take_room(member, bounds)
                 _place(root, member, owner, bounds.check)
@@ -118,7 +121,7 @@ def _tar_members(path: str | int) -> Iterator[_Member]:
         for entry in archive:
             kind = kinds.get(entry.type)
             if kind is None:
-                raise BadArchive(f"{entry.name!r} is neither a file nor a directory nor a link")
+                raise BadArchive(f"{entry.name!r} is not a file, directory or link")
 
             def opened(entry: tarfile.TarInfo = entry) -> IO[bytes]:
                 content = archive.extractfile(entry)
@@ -136,8 +139,8 @@ def _zip_members(path: str | int) -> Iterator[_Member]:
             if entry.flag_bits & 1:
                 raise BadArchive(f"{entry.filename!r} is encrypted")
             if entry.compress_type not in (zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED):
-                # zipfile unpacks these without any bound.
-                raise BadArchive(f"{entry.filename!r} is packed otherwise than by deflate")
+                # `zipfile` decompresses the other methods without a memory limit.
+                raise BadArchive(f"{entry.filename!r} uses a compression other than deflate")
 
             def opened(entry: zipfile.ZipInfo = entry) -> IO[bytes]:
                 return archive.open(entry)
@@ -149,14 +152,14 @@ def _zip_members(path: str | int) -> Iterator[_Member]:
                     target = os.fsdecode(content.read(4096))
                 yield _Member(entry.filename, _Kind.SYMBOLIC_LINK, mode, 0, target, opened)
             elif mode and stat.S_IFMT(mode) not in (0, stat.S_IFREG):
-                raise BadArchive(f"{entry.filename!r} is neither a file nor a directory nor a link")
+                raise BadArchive(f"{entry.filename!r} is not a file, directory or link")
             else:
                 size = entry.file_size
                 yield _Member(entry.filename, _Kind.FILE, mode or 0o644, size, "", opened)
 
 
 def _place(root: int, member: _Member, owner: Owner, check: Callable[[], None]) -> None:
-    """Make one member below `root`, following no link on the way."""
+    """Create one member below `root` without following symlinks."""
     if member.kind is _Kind.DIRECTORY and member.name.strip("/") in ("", "."):
         return
     try:
@@ -184,7 +187,7 @@ def _place(root: int, member: _Member, owner: Owner, check: Callable[[], None]) 
 
 
 def _clear(parent: int, name: str) -> None:
-    """Let a later member replace an earlier one, never write through it."""
+    """Remove an earlier member of the same name, so that nothing is written through it."""
     with contextlib.suppress(FileNotFoundError):
         os.unlink(name, dir_fd=parent)
 
@@ -210,14 +213,14 @@ def _write_file(
             out.write(chunk)
             left -= len(chunk)
         if left:
-            raise BadArchive(f"{member.name!r} is cut short")
+            raise BadArchive(f"{member.name!r} is truncated")
         if owner is not None:
             os.fchown(out.fileno(), *owner)
-        os.fchmod(out.fileno(), member.mode & 0o755 | 0o600)  # never set-uid
+        os.fchmod(out.fileno(), member.mode & 0o755 | 0o600)  # Never setuid or setgid.
 
 
 def _link(root: int, parent: int, parts: tuple[str, ...], member: _Member) -> None:
-    """Give a member that is there a second name, also when it is a symbolic link."""
+    """Create a hard link to an earlier member, which may itself be a symlink."""
     try:
         target = split_inside(member.target)
         source = open_parent(root, target)

@@ -1,4 +1,4 @@
-"""Unpacking: archives of strangers, taken apart by a process that can do nothing else."""
+"""Runs the extraction of an untrusted archive in an unprivileged worker process."""
 
 import errno
 import json
@@ -15,12 +15,12 @@ from agent.fetcher.extract.tar import BadArchive
 from agent.fetcher.transfer import Transfer
 
 COMMAND = (sys.executable, "-P", "-m", "agent.fetcher.extract.worker")
-LOOK_MS = 50  # between two looks whether it shall go on, and there is room
+LOOK_MS = 50  # Interval between checks for cancellation and free disk space.
 ANSWER_BYTES_MAX = 4096
 
 
 class Kind(StrEnum):
-    """What is wanted of an archive: its files, a layer of an image, or a listing of images."""
+    """The worker's operation: extract an archive or an image layer, or find an image index."""
 
     TAR = "tar"
     ZIP = "zip"
@@ -29,20 +29,20 @@ class Kind(StrEnum):
 
 
 class Answer(msgspec.Struct, frozen=True):
-    """What became of it."""
+    """The worker's result."""
 
     found: str = ""
     taken_bytes: int = 0
     fault: str = ""
-    errno: int = 0  # of a fault that is none of the archive
+    errno: int = 0  # Nonzero for a system error, and 0 if the archive is invalid.
 
 
 def unpack_apart(
     kind: Kind, archive: str, directory: str, transfer: Transfer, owner: Owner = None
 ) -> str:
-    """Unpack an archive into a directory; return which listing it has, if that was asked for.
+    """Extract an archive into a directory. For `Kind.LISTING`, return the index file's name.
 
-    Raises: BadArchive, OSError, Unwanted, NoRoom.
+    Raises: BadArchive, OSError, FetchCancelled, DiskFull.
     """
     order = {
         "kind": kind,
@@ -61,7 +61,7 @@ def unpack_apart(
         finally:
             process.kill()
     if answer.errno in (errno.ENOSPC, errno.EDQUOT):
-        transfer.check()  # who keeps the disk from being full may know more, and make room
+        transfer.check()  # Prefer DiskFull, which makes the provisioner free space and retry.
     if answer.errno:
         raise OSError(answer.errno, answer.fault)
     if answer.fault:
@@ -73,7 +73,8 @@ def unpack_apart(
 def _ask(process: subprocess.Popen[bytes], order: str, transfer: Transfer) -> Answer:
     assert process.stdin is not None
     assert process.stdout is not None
-    os.write(process.stdin.fileno(), f"{order}\n".encode())  # it stays open: who reads ends with us
+    # Stdin stays open. The worker exits at EOF, so it does not outlive the agent.
+    os.write(process.stdin.fileno(), f"{order}\n".encode())
     answered = select.poll()
     answered.register(process.stdout, select.POLLIN)
     while not answered.poll(LOOK_MS):
@@ -82,4 +83,4 @@ def _ask(process: subprocess.Popen[bytes], order: str, transfer: Transfer) -> An
     try:
         return msgspec.json.decode(said, type=Answer)
     except msgspec.DecodeError:
-        return Answer(fault=f"who unpacked it ended with {process.wait()}")
+        return Answer(fault=f"the extraction worker exited with status {process.wait()}")

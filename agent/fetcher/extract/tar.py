@@ -1,4 +1,4 @@
-"""Tar files of strangers, packed or not: opened so that nothing in them fills the memory."""
+"""Opens untrusted tar files, compressed or not, with bounded memory usage."""
 
 import contextlib
 import io
@@ -31,7 +31,7 @@ TAR_EXTENSIONS = frozenset(
 EXTENSION_BYTES_MAX = 1 << 20
 XZ_MAGIC = b"\xfd7zXZ\0"
 ZSTD_MAGIC = b"\x28\xb5\x2f\xfd"
-XZ_MEMORY_MAX = 128 << 20  # the strongest preset needs 65 MiB; a header may ask for 4 GiB
+XZ_MEMORY_MAX = 128 << 20  # The strongest preset needs 65 MiB, but a header may request 4 GiB.
 
 UNREADABLE = (
     tarfile.TarError,
@@ -41,43 +41,45 @@ UNREADABLE = (
     ZstdError,
     EOFError,
     NotImplementedError,
-    ValueError,  # numbers and names that are none, for all that is made of them
+    ValueError,  # Invalid numbers and names in headers.
     OverflowError,
     RecursionError,
 )
 
 
 class BadArchive(QuorateError):
-    """The archive breaks a rule; the text says which member and why."""
+    """An archive is invalid or violates a limit. The message gives the member and the reason."""
 
 
 class _Header(tarfile.TarInfo):
-    """A member's header; those that tarfile would read into memory whole must be small.
+    """A tar header that limits the extensions that `tarfile` reads into memory.
 
-    A few compressed kilobytes can hold a name, or a map of holes, of gigabytes.
+    A few compressed kilobytes can encode a name or a sparse map of several gigabytes.
     """
 
     @classmethod
     def frombuf(cls, buf: bytes | bytearray, encoding: str, errors: str) -> Self:
         header = super().frombuf(buf, encoding, errors)
         if header.type in TAR_EXTENSIONS and header.size > EXTENSION_BYTES_MAX:
-            raise BadArchive(f"a header of {header.size} bytes; at most {EXTENSION_BYTES_MAX}")
+            raise BadArchive(
+                f"a header has {header.size} bytes; the limit is {EXTENSION_BYTES_MAX}"
+            )
         if header.type == tarfile.GNUTYPE_SPARSE:
-            raise BadArchive(f"{header.name!r} has holes; pack it without --sparse")
+            raise BadArchive(f"{header.name!r} is a sparse file; pack it without --sparse")
         return header
 
     def _proc_gnusparse_10(self, *args: object) -> None:
-        raise BadArchive(f"{self.name!r} has holes; pack it without --sparse")
+        raise BadArchive(f"{self.name!r} is a sparse file; pack it without --sparse")
 
 
 class _Tar(tarfile.TarFile):
-    """Opens what it can open within bounds; xz comes to it unpacked."""
+    """A TarFile that opens only plain, gzip and bzip2 data. `_Xz` decompresses xz beforehand."""
 
     OPEN_METH = MappingProxyType({"tar": "taropen", "gz": "gzopen", "bz2": "bz2open"})
 
 
 class _Xz(io.RawIOBase):
-    """The content of an xz file, read with a bound on what its dictionary may take."""
+    """Decompresses an xz file with a limit on the dictionary's memory."""
 
     def __init__(self, packed: IO[bytes]) -> None:
         super().__init__()
@@ -93,14 +95,14 @@ class _Xz(io.RawIOBase):
             chunk = b""
             if self._unpacker.eof:
                 chunk = self._unpacker.unused_data.lstrip(b"\0")
-                self._unpacker = _new_unpacker()  # streams may follow each other
+                self._unpacker = _new_unpacker()  # A file may have several streams.
                 chunk = chunk or self._packed.read(CHUNK_BYTES).lstrip(b"\0")
                 if not chunk:
                     return 0
             elif self._unpacker.needs_input:
                 chunk = self._packed.read(CHUNK_BYTES)
                 if not chunk:
-                    raise EOFError("it is cut short")
+                    raise EOFError("the file is truncated")
             content = self._unpacker.decompress(chunk, len(buffer))
         buffer[: len(content)] = content
         return len(content)
@@ -108,28 +110,28 @@ class _Xz(io.RawIOBase):
 
 @contextlib.contextmanager
 def refuse_unreadable() -> Iterator[None]:
-    """Raises: BadArchive for what is no archive, or a damaged one."""
+    """Convert the errors of parsing an invalid archive to BadArchive."""
     try:
         yield
     except UNREADABLE as error:
         text = " ".join(str(error).split()) or type(error).__name__
-        raise BadArchive(f"it cannot be read: {text}") from error
+        raise BadArchive(f"the archive cannot be read: {text}") from error
 
 
 def open_tar(packed: io.BufferedReader) -> tarfile.TarFile:
-    """A tar file, packed or not, whose headers cannot fill the memory; see `refuse_unreadable`."""
+    """Open a tar file with bounded memory usage. Call this within `refuse_unreadable`."""
     begin = packed.peek(len(XZ_MAGIC))
     if not begin:
-        raise tarfile.ReadError("it is empty")
+        raise tarfile.ReadError("the file is empty")
     if begin.startswith(XZ_MAGIC):
         content: Any = io.BufferedReader(_Xz(packed), CHUNK_BYTES)
     elif begin.startswith(ZSTD_MAGIC):
-        content = ZstdFile(packed)  # which by itself takes no more than 128 MiB
+        content = ZstdFile(packed)  # zstd limits its window to 128 MiB by default.
     else:
         try:
             return _Tar.open(fileobj=packed, mode="r:*", tarinfo=_Header)
-        except tarfile.ReadError:  # whose text has a line for each way that was tried
-            raise tarfile.ReadError("it is no tar file, packed or not") from None
+        except tarfile.ReadError:  # Its message has one line per attempted format.
+            raise tarfile.ReadError("not a plain or compressed tar file") from None
     return _Tar.open(fileobj=content, mode="r|", tarinfo=_Header)
 
 

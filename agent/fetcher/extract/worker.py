@@ -1,11 +1,11 @@
-"""Unpacker: the program that unpacks what strangers packed; unpacking.py runs it.
+"""The worker process that extracts an untrusted archive. `extract.client` starts it.
 
-An order comes first: which archive, where to, for whom. Then it keeps nothing but that place, and
-no rights but to make files there. It answers with a line of JSON: what it found, or what is wrong.
+It reads one line of JSON with the archive, the target directory and the owner. It then confines
+itself to creating files in that directory, and writes its result or error as JSON to stdout.
 """
 
 import bz2
-import encodings.cp437  # of names in zip files
+import encodings.cp437  # For file names in zip archives.
 import gzip
 import json
 import os
@@ -21,16 +21,18 @@ from agent.fetcher.extract.tar import BadArchive
 from agent.images.layers import unpack_layer
 from agent.images.listing import find_listing
 
-LOADED = (bz2, gzip, encodings.cp437)  # which others load when it is too late
-LIMITS = ((resource.RLIMIT_DATA, 1 << 30),)  # ten times what the longest zip file takes
-TEXT_CHARS_MAX = 300  # an answer is written at once, and some take twelve bytes
-# CHOWN, DAC_OVERRIDE, FOWNER. Layers keep set-group bits of directories (FSETID), have links to
-# what is open (DAC_READ_SEARCH), and marks for overlayfs (SYS_ADMIN, whose calls are filtered).
+LOADED = (bz2, gzip, encodings.cp437)  # Lazy imports would fail after the chroot.
+LIMITS = ((resource.RLIMIT_DATA, 1 << 30),)  # Ten times the need of the largest zip directory.
+# The response must fit into one atomic pipe write, and JSON may need 12 bytes per character.
+TEXT_CHARS_MAX = 300
+# CAP_CHOWN, CAP_DAC_OVERRIDE and CAP_FOWNER. Layers also need CAP_FSETID for setgid directories,
+# CAP_DAC_READ_SEARCH to link open files, and CAP_SYS_ADMIN for overlayfs xattrs. Seccomp blocks the
+# system calls that CAP_SYS_ADMIN would allow.
 OF_FILES, OF_LAYERS = (0, 1, 3), (0, 1, 2, 3, 4, 21)
 
 
 def main() -> None:
-    """Do what the first line of the input says."""
+    """Run the request on the first line of stdin."""
     order = json.loads(sys.stdin.readline())
     allowance = Allowance(*order["allowance"])
     capabilities = OF_LAYERS if order["kind"] == "layer" else OF_FILES
@@ -44,7 +46,7 @@ def main() -> None:
     except BadArchive as error:
         answer = {"fault": str(error)[:TEXT_CHARS_MAX]}
     except MemoryError:
-        answer = {"fault": "it takes too much memory to unpack"}
+        answer = {"fault": "the archive needs too much memory to unpack"}
     except OSError as error:
         text = error.strerror or str(error)
         answer = {"fault": text[:TEXT_CHARS_MAX], "errno": error.errno or 0}
@@ -52,7 +54,7 @@ def main() -> None:
 
 
 def _unpack(packed: int, order: dict[str, Any], bounds: FixedBounds) -> str:
-    """Return which listing of images was found, if that was asked for."""
+    """Run the request. Return the index file's name for a listing, and otherwise ""."""
     if order["kind"] in ("tar", "zip"):
         owner = order["owner"] and tuple(order["owner"])
         unpack(packed, ".", bounds, owner, is_zipped=order["kind"] == "zip")
