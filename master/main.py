@@ -15,7 +15,7 @@ from protocol.model.ids import FrameworkId
 from protocol.model.quantities import amounts_of
 from rlog.server.command import member_command
 from rlog.snapshots.fork import ForkingDumper
-from rlog.storage.writer import BRIEF_S, Pen
+from rlog.storage.writer import INLINE_WRITE_S_MAX, LogWriter
 
 COMMAND = "quorate master"
 
@@ -30,7 +30,9 @@ def build(config: MasterConfig, registry: CollectorRegistry) -> Master:
     """Return a master that reports its metrics to `registry`, if metrics are enabled."""
     metrics = MasterMetrics(registry, lambda: read_totals(master), lambda id_: name_of(master, id_))
     hooks = metrics if config.metrics else None  # counting slows every request
-    master = Master(config, time.time_ns, random.Random(), hooks, ForkingDumper(), Pen(BRIEF_S))
+    master = Master(
+        config, time.time_ns, random.Random(), hooks, ForkingDumper(), LogWriter(INLINE_WRITE_S_MAX)
+    )
     return master
 
 

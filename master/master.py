@@ -1,4 +1,4 @@
-"""One master, assembled: its log, its loop, its server and who is let in at which door."""
+"""Assembles a master from its log, apply loop, server and per-role message handlers."""
 
 import importlib.metadata
 import random
@@ -30,13 +30,13 @@ from rlog.replicated_log import ReplicatedLog
 from rlog.server.kv_handlers import SpaceReceiver
 from rlog.server.serving import ServedMember
 from rlog.snapshots.dump import Dumper
-from rlog.storage.writer import Pen
+from rlog.storage.writer import LogWriter
 
 VERSION = importlib.metadata.version("quorate")
 
 
 class Master(ServedMember[State]):
-    """A member of the log that serves agents, frameworks and operators while it leads."""
+    """A member of the replicated log. While it leads, it serves agents, frameworks and operators."""
 
     def __init__(
         self,
@@ -45,11 +45,12 @@ class Master(ServedMember[State]):
         rng: random.Random,
         probe: MasterProbe | None = None,
         dumper: Dumper | None = None,
-        pen: Pen | None = None,
+        pen: LogWriter | None = None,
     ) -> None:
-        """`dumper` writes snapshots down; without one it is done inline. `pen` writes the journal.
+        """Build the master. The optional arguments replace the metrics hooks, the snapshot writer
+        (by default snapshots are written inline) and the log writer.
 
-        Raises CredentialsError when the credentials cannot be used.
+        Raises: CredentialsError if the credentials cannot be used.
         """
         probe = probe or SilentMasterProbe()
         self._config = config
@@ -100,7 +101,7 @@ class Master(ServedMember[State]):
     def _answers(
         self, settings: Settings, clock_ns: Callable[[], int], registrar: Registrar
     ) -> Answers:
-        """Return how operators' questions are answered that are about more than the state."""
+        """Return the callbacks for operator queries that need more than the state."""
         return Answers(
             look=self._look,
             as_of=lambda: AsOf(self._log.name, self._log.applied, self.state.now_ns),
@@ -116,7 +117,7 @@ class Master(ServedMember[State]):
         view: Callable[[State], Sequence[Any]],
         done: Callable[[Sequence[Any] | QuorateError], None],
     ) -> None:
-        """Answer with what is committed as far as this master knows; a leader proves it."""
+        """Run a query on this master's committed state. A leader confirms its leadership first."""
         settled = self._loop.settle()
         if settled is None:
             self._loop.query(view, done)

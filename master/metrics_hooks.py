@@ -1,36 +1,36 @@
-"""What a master reports of itself; observability listens, silence is the default."""
+"""Hooks through which a master reports metrics. `observability` implements them."""
 
 from typing import Protocol
 
 from protocol.messages.agent import FrameworkUsage
 from protocol.model.ids import AgentId
-from rlog.metrics_hooks import LogProbe, LoopProbe, SilentLogProbe, SilentLoopProbe
+from rlog.metrics_hooks import LogHooks, LoopHooks, NullLogHooks, NullLoopHooks
 
 
-class MasterProbe(LoopProbe, LogProbe, Protocol):
-    """Hears what the shell of a master does, besides what its loop and its log do."""
+class MasterProbe(LoopHooks, LogHooks, Protocol):
+    """Receives metrics from the master's RPC layer, apply loop and log."""
 
     def received(self, message: str) -> None:
-        """A message of this kind came over an agent's, a framework's or an operator's link."""
+        """Count a message of this type from an agent, a framework or an operator."""
 
     def sent(self, message: str, items: int) -> None:
-        """A message of this kind left, with so many offers, statuses, launches, … in it."""
+        """Count a sent message of this type and its items (offers, statuses, launches and so on)."""
 
     def offers(self, outcome: str, count: int) -> None:
-        """So many offers were `made`, `accepted`, `declined` or `rescinded`."""
+        """Count offers by outcome: `made`, `accepted`, `declined` or `rescinded`."""
 
     def links(self, agents: int, frameworks: int) -> None:
-        """So many agents and frameworks speak to this master now."""
+        """Record the number of connected agents and frameworks."""
 
     def usage(self, agent: AgentId, frameworks: tuple[FrameworkUsage, ...]) -> None:
-        """An agent measured what the containers of each framework use."""
+        """Record the per-framework resource usage that an agent reported."""
 
     def agent_lost(self, agent: AgentId) -> None:
-        """The link of an agent is gone: what it uses is unknown."""
+        """Discard the usage of an agent that has disconnected."""
 
 
-class SilentMasterProbe(SilentLoopProbe, SilentLogProbe):
-    """Hears nothing."""
+class SilentMasterProbe(NullLoopHooks, NullLogHooks):
+    """The default hooks, which discard everything."""
 
     def received(self, message: str) -> None:
         return

@@ -1,1 +1,1 @@
-"""A replicated, durable log of opaque bytes, and the loop over it."""
+"""A durable, replicated log of opaque payloads, and the loop that applies it to a state."""

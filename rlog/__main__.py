@@ -1,4 +1,4 @@
-"""Starts a member of a log by itself as `python -m rlog`."""
+"""Run a member of a standalone log: `python -m rlog`."""
 
 from rlog.standalone.main import main
 

@@ -1,4 +1,4 @@
-"""What a replicated log needs to know before it starts."""
+"""The settings of one member of a replicated log."""
 
 import secrets
 from dataclasses import dataclass, field
@@ -8,44 +8,63 @@ from rlog.core.versions import FIRST
 ELECTION_TIMEOUT_S = 0.5
 
 
-def draw_id() -> str:
-    """Return an id that no other cluster has."""
+def generate_cluster_id() -> str:
+    """Return a random cluster id."""
     return secrets.token_hex(8)
 
 
 @dataclass(frozen=True, slots=True)
 class LogConfig:
-    """One member of one log; names are the addresses under which members reach each other."""
+    """The settings of one member. A member's name is the address at which its peers reach it."""
 
+    # This member's name: the address, as host:port, at which its peers reach it.
     name: str
-    voters: tuple[str, ...]  # that found the log together; none: this member joins one
+    # The initial voters, which bootstrap the log together. Empty if this member joins a cluster.
+    voters: tuple[str, ...]
+    # The directory that holds this member's data file.
     directory: str
+    # The cluster's name. A data directory that belongs to another cluster is refused.
     cluster: str = ""
-    election_timeout_s: float = ELECTION_TIMEOUT_S  # silence before an election; up to twice that
-    patience_max: int = 1  # of these timeouts, after leaders were replaced that only were slow
-    window_max: int = 64  # appends in flight: enough to hide a round trip and an fsync
-    payload_bytes_max: int = 896 << 10  # with what surrounds it, one frame of at most 1 MiB
-    batch_bytes: int = 256 << 10  # entries per message, beyond the first
-    snapshot_entries: int = (
-        20_000  # from one to the next; more of a big state: rlog.snapshots.policy
-    )
-    snapshot_bytes: int = 64 << 20  # the same by size
-    keep_entries: int = 5_000  # left in front of a snapshot, for followers a little behind
-    join: tuple[str, ...] = ()  # with no voters: members by whom this one may be added
-    version: int = FIRST  # of what the log holds: the newest that this member understands
-    noun: str = "master"  # what operators call a member
-    proposed_id: str = field(default_factory=draw_id)  # of the cluster, if this member founds it
+    # Seconds without contact from the leader before a follower starts an election. The actual wait
+    # is random, up to twice this value. The leader sends five heartbeats per timeout.
+    election_timeout_s: float = ELECTION_TIMEOUT_S
+    # The largest factor by which the election timeout grows after a leader was replaced only
+    # because it was slow. 1 disables this backoff.
+    patience_max: int = 1
+    # The maximum number of appends in flight. The default hides a round trip and an fsync.
+    window_max: int = 64
+    # The maximum size of one payload in bytes. With its headers it must fit in a 1 MiB frame.
+    payload_bytes_max: int = 896 << 10
+    # The maximum bytes of entries in one replication message. A larger entry is sent by itself.
+    batch_bytes: int = 256 << 10
+    # The number of entries between two snapshots. It is multiplied by one for each 64 MiB of state,
+    # at most by ten.
+    snapshot_entries: int = 20_000
+    # The bytes of entries after which a snapshot is taken, whatever their number. It is scaled up
+    # for a large state, and down to as little as a quarter for a small one.
+    snapshot_bytes: int = 64 << 20
+    # The number of entries kept before the latest snapshot, so that a follower that is slightly
+    # behind can catch up without a snapshot transfer.
+    keep_entries: int = 5_000
+    # Members of the existing cluster to which this member will be added. Used if `voters` is empty.
+    join: tuple[str, ...] = ()
+    # The highest version of the log's content that this member supports.
+    version: int = FIRST
+    # The word for a member in log lines, such as "master".
+    noun: str = "master"
+    # The id that the cluster gets if this member bootstraps it. The default is random.
+    proposed_id: str = field(default_factory=generate_cluster_id)
 
     def __post_init__(self) -> None:
         if len(set(self.voters)) != len(self.voters) or not (self.voters or self.join):
             raise ValueError(f"voters must be named once each, not {','.join(self.voters)!r}")
         for name in (self.name, *self.voters, *self.join):
             if not name or set(name) & set(",;\n"):
-                raise ValueError("a member's name is its address, host:port")
+                raise ValueError(f"invalid member name {name!r}: use its address, host:port")
         if self.election_timeout_s <= 0:
             raise ValueError("election_timeout_s must be positive")
 
     @property
     def heartbeat_s(self) -> float:
-        """How often a leader says that it leads."""
+        """The interval between the leader's heartbeats."""
         return self.election_timeout_s / 5

@@ -1,4 +1,4 @@
-"""The log as its users see it: append bytes, get them back committed, know who leads."""
+"""The log's interface: append payloads, receive them once committed, and track leadership."""
 
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
@@ -10,7 +10,7 @@ from protocol.support.records import record
 
 @record
 class Committed:
-    """A payload that a majority holds on disk; it can never be taken back."""
+    """A payload that a quorum has on disk. It is never rolled back."""
 
     index: int
     term: int
@@ -19,21 +19,21 @@ class Committed:
 
 @dataclass(frozen=True, slots=True)
 class LogHealth:
-    """How one member's log is, for operators."""
+    """Storage statistics of one member, for operators."""
 
-    last: int  # index of the last entry, on disk or not
+    last: int  # The index of the last entry, on disk or not.
     snapshot_index: int
     snapshot_bytes: int
-    fsync_ns: int  # how long the newest write to disk took
-    used_bytes: int  # of the file
-    free_bytes: int  # on its disk
+    fsync_ns: int  # The duration of the last disk write.
+    used_bytes: int  # The used size of the data file.
+    free_bytes: int  # The free space on its disk.
 
 
 @dataclass(frozen=True, slots=True)
 class Capture:
-    """A reader's state as of all entries up to `index`, about to be written down.
+    """A reader's state as of entry `index`, ready to be serialized.
 
-    `dump` is called at once, or in a forked child: never after the reader was told more.
+    The log calls `dump` at once or in a forked child, so the state does not change before the call.
     """
 
     index: int
@@ -41,40 +41,40 @@ class Capture:
 
 
 class LogReader(Protocol):
-    """What a log drives: the owner of the state that is folded from it.
+    """The consumer of a log, which owns the state built from its entries.
 
-    Called synchronously from the log's turn. A call that raises stops the log.
+    The log calls these methods synchronously in the event loop. An exception stops the log.
     """
 
     def restore(self, snapshot: bytes | None, index: int) -> None:
-        """Forget everything and start from this snapshot of `index` (None: empty, index 0)."""
+        """Replace the state with the snapshot at `index`. None and 0 mean the empty state."""
 
     def committed(self, entries: Sequence[Committed]) -> None:
-        """Take payloads in order, each index once after the last `restore`.
+        """Apply payloads in order. Each index is delivered once after the last `restore`.
 
-        Indexes may skip: the log keeps entries of its own between payloads. None at all are
-        given when `window_free` grew without a commit.
+        Indexes may have gaps, because the log has internal entries between payloads. An empty
+        sequence signals that `window_free` grew without a commit.
         """
 
     def snapshot(self) -> Capture | None:
-        """Return the state to be written down as it is now; None: it can not be trusted.
+        """Capture the current state for a snapshot, or return None if it cannot be trusted.
 
-        A leader's state runs ahead of what is committed, and `index` says how far: the log keeps
-        what was written only if those very entries are committed. An index below `applied`
-        means `applied`.
+        A leader's state runs ahead of the commit index, and `Capture.index` says how far. The log
+        keeps the snapshot only if exactly those entries commit. An index below `applied` is treated
+        as `applied`.
         """
 
     def lead(self, term: int) -> None:
-        """Begin to lead: every earlier entry was given to `committed`; `append` works now."""
+        """Start leading. All earlier entries have been delivered, and `append` now works."""
 
     def follow(self, leader: str) -> None:
-        """Cease to lead, or learn of another leader (empty: none known).
+        """Stop leading, or learn of a new leader. An empty name means that it is unknown.
 
-        Payloads appended and not committed yet may vanish, or may still be committed.
+        Payloads that were appended but not committed may be lost or may still commit.
         """
 
     def broken(self, error: Broken) -> None:
-        """The log cannot go on (disk full or lost, content damaged): the process must stop."""
+        """Stop the process, because the log's disk is full, has failed or holds damaged data."""
 
 
 class Log(Protocol):
@@ -82,52 +82,52 @@ class Log(Protocol):
 
     @property
     def name(self) -> str:
-        """This member, as the others know it."""
+        """This member's name."""
 
     @property
     def term(self) -> int:
-        """The newest term seen; grows only."""
+        """The highest term seen. It never decreases."""
 
     @property
     def is_leader(self) -> bool:
-        """Whether `append` works: between `LogReader.lead` and `LogReader.follow`."""
+        """Whether `append` works, as it does between `LogReader.lead` and `LogReader.follow`."""
 
     @property
     def leader(self) -> str:
-        """Name of the leader as far as known, empty otherwise."""
+        """The leader's name, or an empty string if it is unknown."""
 
     @property
     def committed(self) -> int:
-        """Highest index known to be on a majority's disks."""
+        """The highest index that is known to be committed."""
 
     @property
     def applied(self) -> int:
-        """Highest index the reader has seen (or that was the log's own)."""
+        """The highest index that was delivered to the reader or skipped as an internal entry."""
 
     @property
     def window_free(self) -> int:
-        """How many more appends are welcome now."""
+        """The number of appends that fit in the window."""
 
     def append(self, payload: bytes) -> int:
-        """Return the index that holds `payload` once committed.
+        """Append a payload and return the index that it will have if it commits.
 
-        Raises: NotLeader; Overloaded when `window_free` is 0; TooLarge.
+        Raises: NotLeader; Overloaded if `window_free` is 0; TooLarge.
         """
 
-    def read_barrier(self, then: Callable[[bool], None]) -> None:
-        """Call `then(True)` once a read of everything applied is proven linearizable.
+    def read_barrier(self, callback: Callable[[bool], None]) -> None:
+        """Call `callback(True)` once a read of the applied state is linearizable.
 
-        `then(False)`: leadership was lost meanwhile, or never held.
+        The argument is False if this member is not the leader or loses leadership first.
         """
 
     def replay(self) -> tuple[bytes | None, int, Iterable[Committed]]:
-        """Return the newest snapshot (None: empty), its index, and all after it up to `applied`.
+        """Return the latest snapshot (or None), its index, and later payloads up to `applied`.
 
-        For a reader that must fold again what it was given. Callable from within `follow`.
+        A reader uses this to rebuild its state. It may call it from within `follow`.
         """
 
     async def start(self, reader: LogReader) -> None:
-        """Open the store, restore `reader`, and begin to take part."""
+        """Open the store, restore `reader`, and join the cluster."""
 
     async def stop(self) -> None:
-        """Hand leadership over if held, write what is pending, and close."""
+        """Transfer leadership if this member leads, write pending changes, and close."""

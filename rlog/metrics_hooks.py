@@ -1,38 +1,38 @@
-"""What the log and its loop report of themselves; observability listens, silence is the default."""
+"""Hooks through which the log and the apply loop report metrics. The defaults do nothing."""
 
 from typing import Protocol
 
 
-class LoopProbe(Protocol):
-    """Hears what a loop does."""
+class LoopHooks(Protocol):
+    """Receives the metrics of an apply loop."""
 
     def batch(self, commands: int, events: int) -> None:
-        """A turn decided so many commands into so many logged events."""
+        """Record the number of commands in one batch and of the events that they logged."""
 
     def queued(self, commands: int) -> None:
-        """So many commands wait after a turn."""
+        """Record the number of commands that are still queued after a batch."""
 
     def committed(self, latency_s: float) -> None:
-        """A batch of ours was committed so long after it was appended."""
+        """Record the time from a batch's append to its commit."""
 
     def refused(self, reason: str) -> None:
-        """The machine refused a command."""
+        """Count a command that the state machine refused."""
 
     def overloaded(self) -> None:
-        """A command was turned away because too many wait."""
+        """Count a command that was rejected because the queue is full."""
 
     def faulted(self, stage: str) -> None:
-        """Our own code raised in `decide`, `apply`, `encode`, `perform`, `answer` or `view`."""
+        """Count an exception in `decide`, `apply`, `encode`, `perform`, `answer` or `view`."""
 
     def refolded(self, elapsed_s: float) -> None:
-        """The state was folded again from the log."""
+        """Record that the state was rebuilt from the log, and how long that took."""
 
     def serving(self, term: int) -> None:
-        """Leadership was taken over; 0: it was lost."""
+        """Record the term in which this member began to lead, or 0 if it stopped leading."""
 
 
-class SilentLoopProbe:
-    """Hears nothing."""
+class NullLoopHooks:
+    """Discards the metrics of an apply loop."""
 
     def batch(self, commands: int, events: int) -> None:
         return
@@ -59,24 +59,24 @@ class SilentLoopProbe:
         return
 
 
-class LogProbe(Protocol):
-    """Hears what a replicated log does."""
+class LogHooks(Protocol):
+    """Receives the metrics of a log."""
 
     def fsynced(self, latency_s: float, entries: int) -> None:
-        """So many entries, or none beside a vote, reached the disk in one write."""
+        """Record one disk write. `entries` may be 0, for example when only a vote is written."""
 
     def leader_changed(self, leader: str, term: int) -> None:
-        """Another member leads, or nobody known (empty)."""
+        """Record a change of leader or term. An empty name means that the leader is unknown."""
 
     def snapshot_taken(self, index: int, size_bytes: int) -> None:
-        """A snapshot of our own state is on disk."""
+        """Record that a local snapshot is on disk."""
 
     def snapshot_installed(self, index: int, size_bytes: int) -> None:
-        """A leader's snapshot replaced our state, and is on disk."""
+        """Record that a leader's snapshot is installed and on disk."""
 
 
-class SilentLogProbe:
-    """Hears nothing."""
+class NullLogHooks:
+    """Discards the metrics of a log."""
 
     def fsynced(self, latency_s: float, entries: int) -> None:
         return

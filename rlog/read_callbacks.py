@@ -1,4 +1,4 @@
-"""What became of reads that wait for proof, told to a few at a time."""
+"""Run the callbacks of completed read barriers a few at a time, so heartbeats are not delayed."""
 
 import asyncio
 from collections import deque
@@ -6,33 +6,33 @@ from collections.abc import Iterable
 
 import structlog
 
-from rlog.raft.read_index import Then
+from rlog.raft.read_index import ReadCallback
 
-READS_PER_TURN = 8  # the dearest take three milliseconds each
+READS_PER_TURN = 8  # Per event-loop iteration. The most expensive reads take 3 ms each.
 
 log = structlog.get_logger()
 
 
-class Proofs:
-    """Owns the answers that are due: heartbeats and everybody else have their turn in between."""
+class ReadCallbackQueue:
+    """The queue of read callbacks that are due."""
 
     def __init__(self) -> None:
-        self._due: deque[tuple[Then, bool]] = deque()
-        self._is_going_on = False
+        self._due: deque[tuple[ReadCallback, bool]] = deque()
+        self._is_scheduled = False
 
-    def tell(self, more: Iterable[tuple[Then, bool]] = ()) -> None:
-        """Give some answers now, after those that were due before, and the others soon."""
+    def run(self, more: Iterable[tuple[ReadCallback, bool]] = ()) -> None:
+        """Queue more callbacks, run the first few, and schedule the rest for later iterations."""
         self._due += more
         for _ in range(min(READS_PER_TURN, len(self._due))):
-            then, is_proven = self._due.popleft()
+            callback, is_confirmed = self._due.popleft()
             try:
-                then(is_proven)
+                callback(is_confirmed)
             except Exception:
-                log.exception("a callback of a read failed")
-        if self._due and not self._is_going_on:
-            self._is_going_on = True
-            asyncio.get_running_loop().call_soon(self._go_on)
+                log.exception("a read callback failed")
+        if self._due and not self._is_scheduled:
+            self._is_scheduled = True
+            asyncio.get_running_loop().call_soon(self._continue)
 
-    def _go_on(self) -> None:
-        self._is_going_on = False
-        self.tell()
+    def _continue(self) -> None:
+        self._is_scheduled = False
+        self.run()

@@ -1,4 +1,4 @@
-"""The turns of a member: what it does first because others wait, what later, and what aside."""
+"""Schedule a replica's work: replication and disk writes first, background work later."""
 
 import asyncio
 from abc import abstractmethod
@@ -9,129 +9,133 @@ import structlog
 from protocol.errors import Broken, Diverged, StorageLost
 from rlog.admin.membership_log import Notices
 from rlog.admin.replica_view import MemberView
-from rlog.metrics_hooks import LogProbe
-from rlog.raft.base import Role
-from rlog.read_callbacks import Proofs
-from rlog.storage.log_buffer import Job
-from rlog.storage.writer import Pen
+from rlog.metrics_hooks import LogHooks
+from rlog.raft.syncobj_adapter import Role
+from rlog.read_callbacks import ReadCallbackQueue
+from rlog.storage.log_buffer import WriteJob
+from rlog.storage.writer import LogWriter
 
-SPARE_S = 0.005  # what nobody waits for is done so long after it came up, with all that came since
+SPARE_S = 0.005  # Background work is delayed by this much and then done in one batch.
 
 log = structlog.get_logger()
 
 
-class TurningMember(MemberView):
-    """A member whose consensus, journal and reader have their turns.
+class SteppingReplica(MemberView):
+    """Drives the Raft member, its store and its reader in steps.
 
-    Whatever happens asks for a turn; a turn does all that is due and starts one write of the
-    journal if none is under way. Its end asks for the next turn.
+    Every event requests a step. A step does all pending work and starts a disk write if none is
+    running. The completion of that write requests the next step.
     """
 
-    def __init__(self, notices: Notices, probe: LogProbe, pen: Pen) -> None:
+    def __init__(self, notices: Notices, hooks: LogHooks, writer: LogWriter) -> None:
         super().__init__()
         self.notices = notices
-        self._probe = probe
-        self._pen = pen
-        self._proofs = Proofs()
-        self._is_turn_due = self._is_tick_due = False
-        self._spare: asyncio.TimerHandle | None = None
-        self._is_folding = False  # though nobody waits for it
-        self._told_leader = ("", 0)
-        self._untold: list[tuple[float, int]] = []  # writes: how long each took, how many entries
+        self._hooks = hooks
+        self._writer = writer
+        self._read_callbacks = ReadCallbackQueue()
+        self._is_step_due = self._is_tick_due = False
+        self._background_timer: asyncio.TimerHandle | None = None
+        self._is_applying = False  # Apply committed entries even though no request waits for them.
+        self._reported_leader = ("", 0)
+        # The duration and entry count of each write that has not been reported yet.
+        self._unreported_writes: list[tuple[float, int]] = []
 
     @abstractmethod
     def abandon(self) -> None:
-        """Let go of everything."""
+        """Close the store without writing pending changes."""
 
     @abstractmethod
     def _break(self, error: Broken) -> None:
-        """Take part no more."""
+        """Stop participating after a storage or reader error."""
 
     def kick(self) -> None:
-        """Take a turn soon."""
-        if not self._is_turn_due:
-            self._is_turn_due = True
-            asyncio.get_running_loop().call_soon(self._turn)
+        """Schedule a step for the next event-loop iteration."""
+        if not self._is_step_due:
+            self._is_step_due = True
+            asyncio.get_running_loop().call_soon(self._step)
 
-    def _turn(self) -> None:
-        self._is_turn_due = False
+    def _step(self) -> None:
+        self._is_step_due = False
         if self.is_open:
-            self._do(self._take_turn)
+            self._run_guarded(self._run_step)
 
-    def _take_turn(self) -> None:
+    def _run_step(self) -> None:
         if self._is_tick_due:
             self._is_tick_due = False
             self._raft.tick()
-        if self._is_waited_for and self._pen.is_brief:
+        if self._needs_local_write and self._writer.is_fast:
             self._write()
-        self._raft.speak()
+        self._raft.send_and_commit()
         is_written = self._write()
-        if self._is_folding or not self._raft.is_calm():
-            self._raft.drive()
-            self._is_folding = self._raft.is_behind
-        if self._is_folding or (is_written and not self._raft.is_at_rest):
+        if self._is_applying or not self._raft.is_steady_follower():
+            self._raft.update_reader()
+            self._is_applying = self._raft.is_behind
+        if self._is_applying or (is_written and not self._raft.is_idle):
             self.kick()
 
-    def _do(self, step: Callable[[], None]) -> None:
-        """Take a step of the consensus; whatever goes wrong in it ends our part."""
+    def _run_guarded(self, step: Callable[[], None]) -> None:
+        """Run Raft code, then the read callbacks. An exception in the Raft code stops the log."""
         try:
             step()
         except Broken as error:
             self._break(error)
         except Exception as error:
-            log.exception("a turn of the log failed")
-            self._break(Diverged(f"a turn of the log failed: {error!r}"))
+            log.exception("a Raft step failed")
+            self._break(Diverged(f"a Raft step failed: {error!r}"))
         else:
-            if self._spare is None and self._raft.committed != self._told_committed:
-                self._spare = asyncio.get_running_loop().call_later(SPARE_S, self._use_spare_time)
-        self._proofs.tell(self._raft.take_answers())
+            if self._background_timer is None and self._raft.committed != self._told_committed:
+                self._background_timer = asyncio.get_running_loop().call_later(
+                    SPARE_S, self._do_background_work
+                )
+        self._read_callbacks.run(self._raft.take_read_results())
         self.on_turn()
 
-    def _use_spare_time(self) -> None:
-        """Fold what others have committed, and tell what is new."""
-        self._is_folding = True
-        self._turn()
+    def _do_background_work(self) -> None:
+        """Apply committed entries, and update metrics, log lines and subscribers."""
+        self._is_applying = True
+        self._step()
         self._report()
-        self._spare = None
+        self._background_timer = None
 
     def _report(self) -> None:
         if not self.is_open:
             return
-        untold, self._untold = self._untold, []
-        for took_s, entries in untold:
-            self._probe.fsynced(took_s, entries)
+        writes, self._unreported_writes = self._unreported_writes, []
+        for took_s, entries in writes:
+            self._hooks.fsynced(took_s, entries)
         self.notices.look(self._raft)
         self._tell_committed()
         leader = (self._raft.leader, self._raft.term)
-        if leader != self._told_leader:
-            self._told_leader = leader
-            self._probe.leader_changed(*leader)
+        if leader != self._reported_leader:
+            self._reported_leader = leader
+            self._hooks.leader_changed(*leader)
 
-    # The disk
+    # Disk writes
 
     @property
-    def _is_waited_for(self) -> bool:
-        """Whether nothing can be said before it is on our disk.
+    def _needs_local_write(self) -> bool:
+        """Whether progress depends on the local disk.
 
-        A leader goes on sending while its own is slow: the others are enough to commit.
+        A leader with peers keeps replicating while its disk is slow, because the followers can
+        commit without it.
         """
         return self._raft.role != Role.LEADER or not self._raft.peers
 
     def _write(self) -> bool:
-        """Write all that is not on disk, unless that is under way; True: it is there already."""
+        """Write pending changes unless a write is running. Return True if they are now on disk."""
         store = self._store
-        if self._pen.is_busy or store is None or not store.is_dirty:
+        if self._writer.is_busy or store is None or not store.is_dirty:
             return False
         job = store.take()
-        if not self._is_waited_for or not self._pen.write_in_place(store, job):
-            self._pen.begin(store, job, self._written)
+        if not self._needs_local_write or not self._writer.write_inline(store, job):
+            self._writer.begin(store, job, self._written)
             return False
-        self._note_written(job)
+        self._record_write(job)
         if store.is_dirty:
             self.kick()
         return True
 
-    def _written(self, job: Job, error: BaseException | None) -> None:
+    def _written(self, job: WriteJob, error: BaseException | None) -> None:
         if self._store is None:
             return
         if self._is_broken:
@@ -139,14 +143,14 @@ class TurningMember(MemberView):
         elif error is not None:
             self._break(error if isinstance(error, Broken) else StorageLost(repr(error)))
         else:
-            self._note_written(job)
-            if self._store.is_dirty or not self._raft.is_at_rest:
-                self._turn()
+            self._record_write(job)
+            if self._store.is_dirty or not self._raft.is_idle:
+                self._step()
 
-    def _note_written(self, job: Job) -> None:
-        self._untold.append((self._pen.took_s, len(job.entries)))
-        snapshot = self._raft.written(job)
+    def _record_write(self, job: WriteJob) -> None:
+        self._unreported_writes.append((self._writer.took_s, len(job.entries)))
+        snapshot = self._raft.on_written(job)
         if snapshot is not None:
             is_ours = not job.is_install
-            tell = self._probe.snapshot_taken if is_ours else self._probe.snapshot_installed
-            tell(snapshot.index, snapshot.size)
+            report = self._hooks.snapshot_taken if is_ours else self._hooks.snapshot_installed
+            report(snapshot.index, snapshot.size)

@@ -1,4 +1,4 @@
-"""One member of a replicated log at work: raft, store and links, a turn of the loop at a time."""
+"""A running member of a replicated log, assembled from Raft, the store and the transport."""
 
 import asyncio
 import random
@@ -13,59 +13,59 @@ from rlog.admin.membership_log import Notices
 from rlog.config import LogConfig
 from rlog.log import Committed, LogReader
 from rlog.messages import Appended, RaftMessage
-from rlog.metrics_hooks import LogProbe, SilentLogProbe
-from rlog.raft.base import Role
+from rlog.metrics_hooks import LogHooks, NullLogHooks
 from rlog.raft.membership import Configuration
 from rlog.raft.node import Raft
-from rlog.replica_step import TurningMember
+from rlog.raft.syncobj_adapter import Role
+from rlog.replica_step import SteppingReplica
 from rlog.snapshots.dump import Dumper, InlineDumper
-from rlog.snapshots.snapshotter import SnapshotTaking
-from rlog.storage.data_dir import RoomWatch
+from rlog.snapshots.snapshotter import Snapshotter
+from rlog.storage.data_dir import DiskSpacePoller
 from rlog.storage.lmdb_store import Store
-from rlog.storage.writer import Pen
+from rlog.storage.writer import LogWriter
 from rlog.transport import Transport
 
-HAND_OVER_S = 0.01  # between looks whether a follower can take over
+TRANSFER_POLL_S = 0.01  # The interval between checks whether a follower can take over.
 
 log = structlog.get_logger()
 
 
-class ReplicatedLog(TurningMember):
-    """A `Log` over several masters; `receiver` takes their links on this master's server."""
+class ReplicatedLog(SteppingReplica):
+    """A `Log` replicated with Raft. The daemon's server passes peer connections to `receiver`."""
 
     def __init__(
         self,
         config: LogConfig,
         identity: LinkIdentity,
         rng: random.Random,
-        probe: LogProbe | None = None,
+        hooks: LogHooks | None = None,
         dumper: Dumper | None = None,
-        pen: Pen | None = None,
+        writer: LogWriter | None = None,
     ) -> None:
-        """`dumper` writes the reader's state down; without one it is done inline."""
-        super().__init__(Notices(config), probe or SilentLogProbe(), pen or Pen())
+        """`dumper` serializes the reader's state. The default does so inline."""
+        super().__init__(Notices(config), hooks or NullLogHooks(), writer or LogWriter())
         self._config = config
         self._dumper = dumper or InlineDumper()
         self._rng = rng
         self._transport = Transport(config, identity, self, rng)
-        self._room = RoomWatch(config.directory, self._resume)
+        self._space_poller = DiskSpacePoller(config.directory, self._resume)
         self._reader: LogReader
         self._ticking: asyncio.TimerHandle | None = None
         self._is_stopping = False
 
     @property
     def receiver(self) -> Receiver:
-        """What the server hands links of role REPLICA to."""
+        """The handler for incoming connections with the role REPLICA."""
         return self._transport.incoming
 
     @property
     def admit(self) -> Admit:
-        """Whom the server lets in as a replica."""
+        """The admission check for incoming connections with the role REPLICA."""
         return self._transport.incoming.admit
 
     @property
     def name(self) -> str:
-        """This member, as the others know it."""
+        """This member's name, which is its address."""
         return self._config.name
 
     @property
@@ -75,23 +75,23 @@ class ReplicatedLog(TurningMember):
 
     @property
     def configuration(self) -> Configuration:
-        """Who belongs now."""
+        """The configuration in force, or the configured voters while the log is closed."""
         if not self.is_open:
             return Configuration(0, self._config.voters)
         return self._raft.configuration
 
     @property
     def reachable(self) -> frozenset[str]:
-        """The other members to which a link is open."""
+        """The peers to which a connection is open."""
         return self._transport.reachable
 
     @property
     def window_free(self) -> int:
-        """How many more appends are welcome now."""
+        """The number of appends that fit in the window."""
         return self._raft.window_free if self.is_leader else 0
 
     def append(self, payload: bytes) -> int:
-        """Return the index that holds `payload` once committed.
+        """Append a payload and return the index that it will have if it commits.
 
         Raises: NotLeader, Overloaded, TooLarge.
         """
@@ -101,27 +101,27 @@ class ReplicatedLog(TurningMember):
         self.kick()
         return index
 
-    def read_barrier(self, then: Callable[[bool], None]) -> None:
-        """Call `then(True)` once a read of everything applied is proven linearizable."""
+    def read_barrier(self, callback: Callable[[bool], None]) -> None:
+        """Call `callback(True)` once a read of the applied state is linearizable."""
         if not self.is_leader:
-            asyncio.get_running_loop().call_soon(then, False)
+            asyncio.get_running_loop().call_soon(callback, False)
             return
-        self._raft.read_barrier(then)
+        self._raft.read_barrier(callback)
         self.kick()
 
     def replay(self) -> tuple[bytes | None, int, Iterable[Committed]]:
-        """Return the newest snapshot, its index, and all payloads after it up to `applied`."""
+        """Return the latest snapshot, its index, and the later payloads up to `applied`."""
         return self._raft.replay()
 
     async def start(self, reader: LogReader) -> None:
-        """Open the store, restore `reader`, and begin to take part.
+        """Open the store, restore `reader`, and join the cluster.
 
-        Raises: Broken with a text for the operator.
+        Raises: Broken, with a message for the operator.
         """
         self._reader = reader
         store = Store(self._config.directory, self._config.name, self._config.cluster)
         try:
-            self._take_part(store)
+            self._start_raft(store)
         except Exception:
             await self._transport.stop()
             self._store = None
@@ -129,62 +129,62 @@ class ReplicatedLog(TurningMember):
             raise
         self._tick()
 
-    def _take_part(self, store: Store) -> None:
+    def _start_raft(self, store: Store) -> None:
         config, loop = self._config, asyncio.get_running_loop()
-        voters = store.found(tuple(sorted(config.voters)))
+        voters = store.init_voters(tuple(sorted(config.voters)))
         self._raft = Raft(config, store, voters, self._transport, clock_s=loop.time, rng=self._rng)
         self._raft.reader = self._reader
         self.notices.begin(self._raft)
-        self._raft.taking = SnapshotTaking(store, self._dumper, self.kick, loop.time)
+        self._raft.snapshotter = Snapshotter(store, self._dumper, self.kick, loop.time)
         self._raft.restore()
         self._store = store
         if self.configuration.voters == (self.name,):
             self._raft.campaign()
 
     async def stop(self) -> None:
-        """Hand leadership over if held, write what is pending, and close."""
+        """Transfer leadership if this member leads, write pending changes, and close."""
         if self.is_open:
             self._is_stopping = True
-            await self._hand_over()
-        self._room.cancel()
+            await self._transfer_leadership()
+        self._space_poller.cancel()
         await self._transport.stop()
         if self._ticking is not None:
-            self._ticking.cancel()  # or a single voter would elect itself again
+            self._ticking.cancel()  # Otherwise a sole voter would elect itself again.
         if self._store is not None:
             self._raft.step_down()
-            self._store.note_committed()
-            self._turn()
-        await self._pen.rest()
+            self._store.persist_committed()
+            self._step()
+        await self._writer.wait_idle()
         self.abandon()
 
     def abandon(self) -> None:
-        """Let go of everything without a word or a write, as a killed process does.
+        """Close the store without sending or writing anything, as if the process were killed.
 
-        No write may be under way in a thread; in simulation there are no threads.
+        The writer thread must be idle. Simulations have no threads.
         """
         store, self._store = self._store, None
         if self._ticking is not None:
             self._ticking.cancel()
         if store is not None:
-            self._raft.taking.abandon()
-            self._pen.close()
+            self._raft.snapshotter.abandon()
+            self._writer.close()
             store.close()
 
-    # What the links tell
+    # Transport events
 
     def connected(self, name: str) -> None:
-        """Note that messages to `name` arrive from now on."""
+        """Record a new connection to `name`."""
         if self.is_open:
             self._raft.connected(name)
             self.kick()
 
     def disconnected(self, name: str) -> None:
-        """Note that messages to `name` do not arrive."""
+        """Record that the connection to `name` has ended."""
         if self.is_open:
             self._raft.disconnected(name)
 
     def receive(self, name: str, message: RaftMessage) -> None:
-        """Take a message of a member."""
+        """Handle a message from another member."""
         if not self.is_open:
             return
         try:
@@ -192,34 +192,36 @@ class ReplicatedLog(TurningMember):
         except Broken as error:
             self._break(error)
         else:
-            if self._raft.has_news and self.is_leader:
-                self._do(self._raft.tell)  # this answer was missing, and somebody waits for it
-            if not (isinstance(message, Appended) and self._raft.is_at_rest):
+            if self._raft.has_results and self.is_leader:
+                # This response completed a quorum, and clients are waiting.
+                self._run_guarded(self._raft.apply_committed)
+            if not (isinstance(message, Appended) and self._raft.is_idle):
                 self.kick()
 
-    # Time
+    # Timers
 
     def _tick(self) -> None:
-        """Let what has arrived be read before anybody is judged silent.
+        """Defer the timeout check by one event-loop iteration, so that sockets are read first.
 
-        A process that stood still finds its timers due before its sockets are read.
+        After a pause, the process would otherwise time out peers whose messages have already
+        arrived.
         """
-        self._ticking = asyncio.get_running_loop().call_later(0, self._judge)
+        self._ticking = asyncio.get_running_loop().call_later(0, self._check_timeouts)
 
-    def _judge(self) -> None:
+    def _check_timeouts(self) -> None:
         self._is_tick_due = True
-        if self._store is not None and self._pen.is_resting:
-            self._store.note_committed()
-        self._turn()
+        if self._store is not None and self._writer.is_idle:
+            self._store.persist_committed()
+        self._step()
         self._report()
         if self.is_open:
             loop = asyncio.get_running_loop()
             self._ticking = loop.call_later(self._config.heartbeat_s / 2, self._tick)
 
-    # The disk
+    # Disk failures
 
     def _break(self, error: Broken) -> None:
-        """Promise nothing more: what waits for the disk never leaves, nobody is answered."""
+        """Stop for good, or suspend if the disk is full. Unsent messages are discarded."""
         if self._is_broken:
             return
         if isinstance(error, DiskFull) and not self._is_stopping:
@@ -228,58 +230,58 @@ class ReplicatedLog(TurningMember):
         self._is_broken = True
         if isinstance(error, CorruptLog):
             error = type(error)(f"{self._config.directory}: {error}")
-        log.error("the log cannot go on", reason=str(error))
+        log.error("the log has failed and stops", reason=str(error))
         self._raft.step_down()
-        if not self._pen.is_busy:
+        if not self._writer.is_busy:
             self.abandon()
         self._reader.broken(error)
 
     def _suspend(self, error: DiskFull) -> None:
-        """Be no member until there is room: what waits for the disk never leaves."""
-        log.error("the disk is full, this member takes no part", reason=str(error))
+        """Stop participating until the disk has space. Unsent messages are discarded."""
+        log.error("the disk is full; this member is suspended", reason=str(error))
         self._raft.step_down()
-        self._proofs.tell(self._raft.take_answers())
+        self._read_callbacks.run(self._raft.take_read_results())
         self._reader.follow("")
         self._report()
         self._left = self.health()
         self.abandon()
-        self.trouble = f"its disk is full, it takes no part until there is room: {error}"
-        self._room.begin()
+        self.trouble = f"its disk is full; it is suspended until space is freed: {error}"
+        self._space_poller.begin()
 
     def _resume(self) -> None:
-        """Begin again with what is on disk, as after a crash; memory is trusted in nothing."""
+        """Restart from the disk as after a crash, without using any state in memory."""
         config = self._config
         try:
             store = Store(config.directory, config.name, config.cluster)
             try:
-                store.prove_room()
-                self._take_part(store)
+                store.check_writable()
+                self._start_raft(store)
             except BaseException:
                 self._store = None
                 store.close()
                 raise
         except DiskFull:
-            self._room.begin()
+            self._space_poller.begin()
         except Broken as error:
             self._break(error)
         except Exception as error:
-            self._break(Diverged(f"the log cannot be opened again: {error!r}"))
+            self._break(Diverged(f"the log cannot be reopened: {error!r}"))
         else:
             self.trouble = ""
-            log.info("the disk has room, this member takes part again", index=store.last)
+            log.info("the disk has free space; this member resumes", index=store.last)
             for name in sorted(self.reachable):
                 self._raft.connected(name)
             self._tick()
 
-    # Orderly stop
+    # Shutdown
 
-    async def _hand_over(self) -> None:
-        """Let a follower that has everything lead at once, rather than after a timeout."""
+    async def _transfer_leadership(self) -> None:
+        """Transfer leadership to a caught-up follower, to spare the cluster an election timeout."""
         loop = asyncio.get_running_loop()
         until_s = loop.time() + self._config.election_timeout_s
         is_asked = False
         while self.is_open and self._raft.role == Role.LEADER and self._raft.peers:
-            is_asked = is_asked or self._raft.hand_over()
+            is_asked = is_asked or self._raft.transfer_leadership()
             if loop.time() > until_s:
                 return
-            await asyncio.sleep(HAND_OVER_S)
+            await asyncio.sleep(TRANSFER_POLL_S)

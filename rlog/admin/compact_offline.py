@@ -8,16 +8,16 @@ import shutil
 
 from protocol.errors import Broken
 from rlog.admin.recovery import membership_of
-from rlog.snapshots.dump import WholeDump
+from rlog.snapshots.dump import InMemoryDump
 from rlog.storage.data_dir import LogDirectory
-from rlog.storage.integrity.verify import examine
+from rlog.storage.integrity.verify import verify_directory
 from rlog.storage.lmdb_store import Store
-from rlog.storage.readonly import Outline
+from rlog.storage.readonly import LogSummary
 from rlog.storage.rows import Snapshot
-from rlog.storage.tables import look_into
+from rlog.storage.tables import open_tables
 
 
-def compact(directory: str, outline: Outline, content: bytes) -> int:
+def compact(directory: str, outline: LogSummary, content: bytes) -> int:
     """Let `content`, the state at the last committed entry, be the snapshot; drop what it covers.
 
     Returns how many entries were dropped. Raises: Broken when the directory is in use, or is not
@@ -42,7 +42,7 @@ def compact(directory: str, outline: Outline, content: bytes) -> int:
 
 
 def _put_snapshot(store: Store, index: int, content: bytes) -> None:
-    term, whole = store.term_at(index), WholeDump(content)
+    term, whole = store.term_at(index), InMemoryDump(content)
     assert term is not None
     known = membership_of(store).at(index)
     snapshot = Snapshot(
@@ -50,12 +50,12 @@ def _put_snapshot(store: Store, index: int, content: bytes) -> None:
         term=term,
         configuration_index=known.index,
         voters=known.voters,
-        size=whole.outline.size,
-        crc=whole.outline.crc,
+        size=whole.metadata.size,
+        crc=whole.metadata.crc,
         learners=known.learners,
-        cluster_id=store.standing.cluster_id,
+        cluster_id=store.member_state.cluster_id,
     )
-    store.put_snapshot(snapshot, whole.outline, whole)
+    store.put_snapshot(snapshot, whole.metadata, whole)
     store.write_all()
 
 
@@ -70,7 +70,7 @@ def rewrite(directory: str) -> None:
     shutil.rmtree(small, ignore_errors=True)
     try:
         os.mkdir(small, mode=0o700)
-        with look_into(directory) as (tables, txn):
+        with open_tables(directory) as (tables, txn):
             tables.copy_to(small)
             owner = tables.identity(txn)
         assert owner is not None
@@ -78,10 +78,10 @@ def rewrite(directory: str) -> None:
         try:
             # LMDB numbers the transactions of a copy anew, and each header tells of one.
             for _ in range(2):
-                store.prove_room()
+                store.check_writable()
         finally:
             store.close()
-        examine(small)
+        verify_directory(small)
         guard.take_over(small)
     finally:
         shutil.rmtree(small, ignore_errors=True)
@@ -91,13 +91,13 @@ def rewrite(directory: str) -> None:
 def _settle(directory: str) -> None:
     """Leave nothing beside the pages that LMDB copies."""
     LogDirectory(directory).release()  # or it is in use
-    with look_into(directory) as (tables, txn):
-        owner, noted = tables.identity(txn), tables.noted
+    with open_tables(directory) as (tables, txn):
+        owner, noted = tables.identity(txn), tables.logged
     if not noted:
         return
     assert owner is not None
     store = Store(directory, owner.name, owner.cluster)
     try:
-        store.settle()
+        store.checkpoint()
     finally:
         store.close()

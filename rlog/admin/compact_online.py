@@ -52,20 +52,20 @@ class Clearing:
     async def _clear(self) -> Cleared:
         """Raises: Unavailable, TimedOut."""
         raft, loop = self._open(), asyncio.get_running_loop()
-        before, until_s = raft.journal.first, loop.time() + PATIENCE_S
-        index = raft.clear()
+        before, until_s = raft.storage.first, loop.time() + PATIENCE_S
+        index = raft.compact_all()
         self._log.kick()
-        while raft.journal.base_index < index or raft.journal.is_flushing:
+        while raft.storage.base_index < index or raft.storage.is_flushing:
             if loop.time() > until_s:
                 raise TimedOut(f"no snapshot of entry {index} is on disk after {PATIENCE_S:g} s")
             await asyncio.sleep(POLL_S)
             raft = self._open()
-        journal, health = raft.journal, self._log.health()
+        storage, health = raft.storage, self._log.health()
         return Cleared(
-            index=journal.snapshot.index,
-            size_bytes=journal.snapshot.size,
-            dropped=journal.first - before,
-            kept=journal.last - journal.base_index,
+            index=storage.snapshot.index,
+            size_bytes=storage.snapshot.size,
+            dropped=storage.first - before,
+            kept=storage.last - storage.base_index,
             used_bytes=0 if health is None else health.used_bytes,
         )
 

@@ -5,9 +5,9 @@ from collections.abc import Callable
 
 from protocol.errors import NotLeader, Overloaded, QuorateError, TimedOut
 from rlog.config import LogConfig
-from rlog.raft.base import Role
-from rlog.raft.conf_change import ChangeRefused, MemberView
+from rlog.raft.conf_change import ChangeRefused, MemberStatus
 from rlog.raft.node import Raft
+from rlog.raft.syncobj_adapter import Role
 from rlog.replicated_log import ReplicatedLog
 
 POLL_S = 0.01  # between looks whether a change is final
@@ -32,10 +32,10 @@ class Roster:
         self._patience_s = PATIENCE * config.election_timeout_s
         self._tasks: set[asyncio.Task[None]] = set()
 
-    def view(self) -> tuple[MemberView, ...]:
+    def view(self) -> tuple[MemberStatus, ...]:
         """Return what this member knows of all while it leads, nothing otherwise."""
         raft = self._log.raft
-        return () if raft is None else raft.view_members()
+        return () if raft is None else raft.member_statuses()
 
     def begin(self, verb: str, name: str, done: Callable[[Outcome], None]) -> None:
         """Have `done` called once a change is final (None), or with why it is not made."""
@@ -79,7 +79,7 @@ class Roster:
             self._check_term(term)
             self._check_time(until_s, f"to {verb} {name} is not committed yet; look at the masters")
             await asyncio.sleep(POLL_S)
-        if raft.journal.term_at(index) not in (None, term):
+        if raft.storage.term_at(index) not in (None, term):
             raise NotLeader(self._log.leader)  # another leader's entry took its place
 
     async def transfer(self, name: str) -> None:
@@ -90,14 +90,14 @@ class Roster:
             return
         loop, term = asyncio.get_running_loop(), raft.term
         until_s = loop.time() + self._patience_s
-        raft.is_yielding = True
+        raft.is_transferring = True
         try:
             while self._log.is_open and raft.role == Role.LEADER and raft.term == term:
-                raft.hand_over(name)
+                raft.transfer_leadership(name)
                 self._check_time(until_s, f"{name} did not take over; is it overloaded?")
                 await asyncio.sleep(POLL_S)
         finally:
-            raft.is_yielding = False
+            raft.is_transferring = False
             self._log.kick()
         while raft.leader != name:
             self._check_time(until_s, f"{name} does not lead yet; look at the masters")

@@ -6,7 +6,7 @@ from collections.abc import Callable
 import structlog
 
 from rlog.config import LogConfig
-from rlog.raft.cluster_id import is_founded
+from rlog.raft.cluster_id import is_bootstrapped
 from rlog.raft.membership import Configuration
 from rlog.raft.node import Raft
 
@@ -41,7 +41,7 @@ class Notices:
                 f"one: quorate masters add {raft.name}",
                 join=",".join(config.join),
             )
-        elif raft.is_amnesiac and known.voters != (raft.name,):  # who is alone founds it at once
+        elif raft.is_recovering and known.voters != (raft.name,):  # who is alone founds it at once
             log.warning(
                 f"the data directory is empty, restored or not filled yet: this {self._noun} "
                 f"counts for nothing until all voters run and found the {self._whole}, or its "
@@ -66,20 +66,20 @@ class Notices:
         if not self._is_whole and _is_whole(raft):
             self._is_whole = True
             log.info(f"this {self._noun} counts: its log is whole", cluster_id=raft.cluster_id)
-        elif self._is_whole and raft.is_amnesiac:
+        elif self._is_whole and raft.is_recovering:
             self._is_whole = False
             log.error(
                 "the data directory is an older copy, without all that was acknowledged: this "
                 f"{self._noun} counts for nothing until its leader has filled it"
             )
         self._look_how_many_are_left(raft)
-        if raft.objection is not None and raft.objection not in self._objections:
-            self._objections.add(raft.objection)
+        if raft.bootstrap_conflict is not None and raft.bootstrap_conflict not in self._objections:
+            self._objections.add(raft.bootstrap_conflict)
             log.error(
-                f"{raft.objection[0]} was told of other voters, and two lists found no "
+                f"{raft.bootstrap_conflict[0]} was told of other voters, and two lists found no "
                 f"{self._whole}; start the one that is wrong with the right --peers and an empty "
                 "directory",
-                theirs=",".join(raft.objection[1]),
+                theirs=",".join(raft.bootstrap_conflict[1]),
                 ours=",".join(raft.configuration.voters),
             )
         if raft.is_removed and not self._is_removed:
@@ -119,4 +119,4 @@ def _heed_not() -> None:
 
 
 def _is_whole(raft: Raft) -> bool:
-    return is_founded(raft.cluster_id) and not raft.is_amnesiac
+    return is_bootstrapped(raft.cluster_id) and not raft.is_recovering

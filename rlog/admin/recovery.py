@@ -4,20 +4,20 @@ from dataclasses import dataclass
 
 from protocol.errors import Broken
 from rlog.admin.restore_term import ELECTIONS_MAX, term_after
-from rlog.config import draw_id
+from rlog.config import generate_cluster_id
 from rlog.messages import Entry
 from rlog.raft.membership import (
     CONFIGURATION,
     Configuration,
     Membership,
+    bootstrap_command,
     configuration_command,
-    founding_command,
     kind_of,
 )
 from rlog.storage.data_dir import LogDirectory
 from rlog.storage.lmdb_store import Store
-from rlog.storage.rows import UNSEEN, Standing
-from rlog.storage.tables import look_into, require_log
+from rlog.storage.rows import RECOVERY_PENDING, MemberState
+from rlog.storage.tables import open_tables, require_log
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,11 +61,11 @@ def recover(directory: str, now_ns: int) -> Holding:
         before = _hold(store, name, cluster)
         if not before.last:
             raise Broken(f"{directory} holds no entries: there is nothing to recover")
-        cluster_id = draw_id()
+        cluster_id = generate_cluster_id()
         store.set_term(term_after(before.term, now_ns), "")
-        for command in (founding_command(cluster_id), configuration_command([name])):
+        for command in (bootstrap_command(cluster_id), configuration_command([name])):
             store.add(Entry(store.last + 1, store.term, command))
-        store.set_standing(Standing(cluster_id))
+        store.set_member_state(MemberState(cluster_id))
         store.set_committed(store.last)
         store.write_all()
         return _hold(store, name, cluster)
@@ -76,7 +76,7 @@ def recover(directory: str, now_ns: int) -> Holding:
 def _identify(directory: str) -> tuple[str, str]:
     require_log(directory)
     LogDirectory(directory).release()
-    with look_into(directory) as (tables, txn):
+    with open_tables(directory) as (tables, txn):
         identity = tables.identity(txn)
     if identity is None:
         raise Broken(f"{directory} holds no log: it was never started")
@@ -84,11 +84,13 @@ def _identify(directory: str) -> tuple[str, str]:
 
 
 def _hold(store: Store, name: str, cluster: str) -> Holding:
-    standing, last_term = store.standing, store.term_at(store.last)
+    standing, last_term = store.member_state, store.term_at(store.last)
     assert last_term is not None
     # Where its end was lost a log goes on in a far later term. Who is not there yet is being filled
     # or was restored itself and has not begun.
-    is_partial = store.term - last_term > ELECTIONS_MAX and standing.amnesia_until != UNSEEN
+    is_partial = (
+        store.term - last_term > ELECTIONS_MAX and standing.recovery_index != RECOVERY_PENDING
+    )
     return Holding(
         name=name,
         cluster=cluster,
@@ -99,7 +101,7 @@ def _hold(store: Store, name: str, cluster: str) -> Holding:
         committed=store.committed,
         snapshot=store.snapshot.index,
         configuration=membership_of(store).newest,
-        is_amnesiac=bool(standing.amnesia_term) or not store.last or is_partial,
+        is_amnesiac=bool(standing.recovery_term) or not store.last or is_partial,
     )
 
 
@@ -107,7 +109,7 @@ def membership_of(store: Store) -> Membership:
     """Return all configurations that a store holds."""
     snapshot = store.snapshot
     known = Configuration(snapshot.configuration_index, snapshot.voters, snapshot.learners)
-    membership = Membership(known if snapshot.index else Configuration(0, store.found(())))
+    membership = Membership(known if snapshot.index else Configuration(0, store.init_voters(())))
     index = max(store.first, snapshot.index + 1)
     while index <= store.last:
         entries = store.range(index, store.last + 1)

@@ -8,7 +8,7 @@ from rlog.messages import Entry
 from rlog.raft.node import Raft
 from rlog.storage.lmdb_store import Store
 from rlog.storage.rows import Snapshot
-from rlog.storage.writer import Pen
+from rlog.storage.writer import LogWriter
 from rlog.transport import Transport
 
 
@@ -19,7 +19,7 @@ class MemberView:
     _raft: Raft
     _transport: Transport
     _is_broken = False
-    _pen: Pen
+    _writer: LogWriter
     _told_committed = 0
 
     trouble = ""  # why it takes no part, though its process runs
@@ -67,7 +67,7 @@ class MemberView:
     @property
     def is_snapshotting(self) -> bool:
         """Whether a snapshot of our own is being taken."""
-        return self.is_open and self._raft.taking.is_under_way
+        return self.is_open and self._raft.snapshotter.is_in_progress
 
     @property
     def is_removed(self) -> bool:
@@ -107,7 +107,7 @@ class MemberView:
             last=store.last,
             snapshot_index=store.snapshot.index,
             snapshot_bytes=store.snapshot.size,
-            fsync_ns=round(self._pen.took_s * 1e9),
+            fsync_ns=round(self._writer.took_s * 1e9),
             used_bytes=store.used_bytes,
             free_bytes=store.free_bytes,
         )

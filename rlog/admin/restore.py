@@ -12,11 +12,11 @@ from protocol.errors import Broken, Malformed
 from rlog.admin.backup import Header, check_backup, read_backup
 from rlog.admin.restore_term import term_after
 from rlog.messages import Entry
-from rlog.raft.cluster_id import begin_id
-from rlog.raft.membership import CONFIGURATION, FOUNDING, kind_of, noop_command
-from rlog.snapshots.dump import WholeDump
+from rlog.raft.cluster_id import make_id_prefix
+from rlog.raft.membership import BOOTSTRAP, CONFIGURATION, kind_of, noop_command
+from rlog.snapshots.dump import InMemoryDump
 from rlog.storage.lmdb_store import Store
-from rlog.storage.rows import UNSEEN, Snapshot, Standing
+from rlog.storage.rows import RECOVERY_PENDING, MemberState, Snapshot
 from rlog.storage.snapshot_chunks import CHUNKS_MAX
 
 
@@ -45,7 +45,7 @@ def restore(
     try:
         # Nobody can tell whether this is done for the first time, so the member begins as one that
         # may have promised something since.
-        store.set_standing(Standing(id_of(header, voters), amnesia_until=UNSEEN))
+        store.set_member_state(MemberState(id_of(header, voters), recovery_index=RECOVERY_PENDING))
         store.set_term(term_after(header.term, max(now_ns, header.stamp_ns)), "")
         _fill(store, path, voters, on_entry)
     except BaseException:
@@ -66,13 +66,13 @@ def restore(
 def id_of(header: Header, voters: tuple[str, ...]) -> str:
     """Return the id of the cluster that these found with a backup, each of them for itself."""
     content = msgspec.msgpack.encode((header, sorted(voters)))
-    return begin_id(hashlib.sha256(content).hexdigest()[:16])
+    return make_id_prefix(hashlib.sha256(content).hexdigest()[:16])
 
 
 def _fill(
     store: Store, path: str, voters: tuple[str, ...], on_entry: Callable[[int], None]
 ) -> None:
-    voters = store.found(tuple(sorted(voters)))
+    voters = store.init_voters(tuple(sorted(voters)))
     content = bytearray()
     header: Header | None = None
     with open(path, "rb") as file:
@@ -97,20 +97,20 @@ def _install(store: Store, snapshot: Snapshot, content: bytearray, voters: tuple
     if zlib.crc32(content) != snapshot.crc:
         raise Malformed("the backup changed while it was read")
     restored = Snapshot(snapshot.index, snapshot.term, 0, voters, snapshot.size, snapshot.crc)
-    whole, number = WholeDump(bytes(content)), 0
+    whole, number = InMemoryDump(bytes(content)), 0
     while chunks := whole.take(CHUNKS_MAX):
         for chunk in chunks:
             store.spool(snapshot.index, number, chunk)
             number += 1
         store.write_all()
-    store.install(restored, whole.outline.checksums)
+    store.install(restored, whole.metadata.checksums)
     store.write_all()
 
 
 def _add(store: Store, entries: list[Entry]) -> None:
     for entry in entries:
         # Who belonged to the cluster that was copied says nothing of this one.
-        is_of_old = kind_of(entry.command) in (CONFIGURATION, FOUNDING)
+        is_of_old = kind_of(entry.command) in (CONFIGURATION, BOOTSTRAP)
         command = noop_command() if is_of_old else entry.command
         store.add(Entry(entry.index, entry.term, command))
     store.set_committed(store.last)

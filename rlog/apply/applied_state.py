@@ -8,7 +8,7 @@ from protocol.errors import Diverged
 from protocol.support.records import record
 from rlog.core.state_machine import E, Machine, S
 from rlog.log import Committed, Log
-from rlog.snapshots.gc_freeze import uncollected
+from rlog.snapshots.gc_freeze import gc_paused
 
 
 @record
@@ -82,7 +82,7 @@ class Fold(Generic[S, E]):
         """Fold again from the log's own snapshot and entries, then what is still in flight."""
         snapshot, index, entries = log.replay()
         committed, flights = self.committed, tuple(self._flights)
-        with uncollected(len(snapshot or b"")):
+        with gc_paused(len(snapshot or b"")):
             self.restore(snapshot, index)
         for entry in entries:
             if index < entry.index <= committed:

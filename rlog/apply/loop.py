@@ -18,7 +18,7 @@ from rlog.apply.outbox import Answer, Outbox
 from rlog.apply.ticker import Ticker
 from rlog.core.state_machine import C, E, F, Machine, R, S
 from rlog.log import Capture, Committed, Log
-from rlog.metrics_hooks import LoopProbe, SilentLoopProbe
+from rlog.metrics_hooks import LoopHooks, NullLoopHooks
 
 TEXT_CHARS_MAX = 500  # of a command that failed, in the daemon's own log
 
@@ -37,7 +37,7 @@ class Decided(Generic[E, F]):
 class Decider(Generic[S, C, E, F, R]):
     """Asks a machine, and bears with its faults: they are answered and counted."""
 
-    def __init__(self, machine: Machine[S, C, E, F, R], probe: LoopProbe) -> None:
+    def __init__(self, machine: Machine[S, C, E, F, R], probe: LoopHooks) -> None:
         self._machine = machine
         self._probe = probe
 
@@ -110,13 +110,13 @@ class Loop(Generic[S, C, E, F, R]):
         replicated: Log,
         perform: Callable[[F], None],
         clock_ns: Callable[[], int],
-        probe: LoopProbe | None = None,
+        probe: LoopHooks | None = None,
         *,
         limits: LoopLimits | None = None,
     ) -> None:
         self._machine = machine
         self._log = replicated
-        self._probe = probe or SilentLoopProbe()
+        self._probe = probe or NullLoopHooks()
         self._limits = limits or LoopLimits()
         self._stamps = StampClock(clock_ns)
         self._ticker = Ticker(self._stamps, self._limits, self._tick)

@@ -10,7 +10,7 @@ from protocol.errors import QuorateError
 from protocol.support.records import record
 from rlog.apply.command_queue import Done
 from rlog.core.state_machine import F
-from rlog.metrics_hooks import LoopProbe
+from rlog.metrics_hooks import LoopHooks
 
 log = structlog.get_logger()
 
@@ -32,7 +32,7 @@ class Outbox(Generic[F]):
     entry of ours, which would not be committed if there were one.
     """
 
-    def __init__(self, perform: Callable[[F], None], probe: LoopProbe) -> None:
+    def __init__(self, perform: Callable[[F], None], probe: LoopHooks) -> None:
         self._perform = perform
         self._probe = probe
         self._answers: deque[tuple[int, int, Answer[F]]] = deque()

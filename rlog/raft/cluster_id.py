@@ -1,26 +1,27 @@
-"""Ids of clusters: which of them a log belongs to, and whether two may be the same.
+"""Cluster ids, which keep the members of different clusters apart.
 
-An id is drawn at the founding. Restored members have the beginning of one, made from their backup;
-who founds their cluster goes on from it. So each life of a backup is a cluster of its own, and a
-member that was restored once more belongs to all that began as it does.
+An id is generated at bootstrap. Members that were restored from a backup start with an id prefix
+derived from that backup, and their first leader completes it. Each restore therefore creates a
+distinct cluster, and a member that is restored again is compatible with every cluster whose id has
+its prefix.
 """
 
-UNFINISHED = "+"  # the end of an id to which the founding adds
+PREFIX_MARK = "+"  # Marks an id prefix, which the bootstrap completes.
 
 
-def begin_id(digest: str) -> str:
-    """Return the id of a cluster that is restored and not founded yet."""
-    return f"{digest}{UNFINISHED}"
+def make_id_prefix(digest: str) -> str:
+    """Return the id prefix of a restored cluster that has not been bootstrapped yet."""
+    return f"{digest}{PREFIX_MARK}"
 
 
-def is_founded(cluster_id: str) -> bool:
-    """Whether this is the id of a cluster that has committed something as such."""
-    return bool(cluster_id) and not cluster_id.endswith(UNFINISHED)
+def is_bootstrapped(cluster_id: str) -> bool:
+    """Whether the id is complete, which means that its cluster has committed an entry."""
+    return bool(cluster_id) and not cluster_id.endswith(PREFIX_MARK)
 
 
 def is_other(ours: str, theirs: str) -> bool:
-    """Whether two ids cannot be of one cluster; who has none yet may come to any."""
+    """Whether two ids must belong to different clusters. An empty id matches every cluster."""
     if ours == theirs:
         return False
-    begun, whole = sorted((ours, theirs), key=len)
-    return is_founded(begun) or not whole.startswith(begun)
+    shorter, longer = sorted((ours, theirs), key=len)
+    return is_bootstrapped(shorter) or not longer.startswith(shorter)

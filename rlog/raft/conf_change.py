@@ -1,25 +1,25 @@
-"""How the members change: one voter at a time, guarded against losing the majority."""
+"""Membership changes: one voter at a time, and never at the cost of the quorum."""
 
 from dataclasses import dataclass
 
 from protocol.errors import NotLeader, Overloaded
-from rlog.raft.base import Role
-from rlog.raft.leader import Leader
+from rlog.raft.leader import RaftLeader
 from rlog.raft.membership import (
     MEMBERS_MAX,
-    PATIENCE,
+    REMOVAL_TIMEOUTS,
     Configuration,
-    Departure,
+    PendingRemoval,
     configuration_command,
 )
+from rlog.raft.syncobj_adapter import Role
 
-LAG_MAX = 64  # entries: a learner this close holds everything by the time it is a voter
+LAG_MAX = 64  # Entries. A learner this close has caught up by the time its promotion commits.
 
 
-class ChangeRefused(Exception):  # noqa: N818  # it is named for what happened
-    """A change of the members that would do harm; the text says what to do instead.
+class ChangeRefused(Exception):  # noqa: N818  # named after the outcome
+    """A membership change is unsafe. The message says how to proceed.
 
-    `reason` is REFUSED, or LAGGING or SILENT for what may pass with time.
+    `reason` is REFUSED, or LAGGING or SILENT for a condition that may clear up by itself.
     """
 
     def __init__(self, text: str, reason: str = "REFUSED") -> None:
@@ -28,68 +28,70 @@ class ChangeRefused(Exception):  # noqa: N818  # it is named for what happened
 
 
 @dataclass(frozen=True, slots=True)
-class MemberView:
-    """One member as the leader sees it."""
+class MemberStatus:
+    """The leader's view of one member."""
 
     name: str
     is_voter: bool
-    is_answering: bool  # and its answers count
-    is_amnesiac: bool  # it is being filled, after the loss of its disk or as a newcomer
-    lag: int  # entries that it does not hold for certain
+    is_answering: bool  # It responds, and its responses count towards the quorum.
+    is_recovering: bool  # It is new or lost its disk, and is still catching up.
+    lag: int  # The number of entries that it has not acknowledged.
 
 
-class _SyncObj(Leader):
-    """A leader that changes who belongs; each verb returns the index that makes it final.
+class RaftConfChange(RaftLeader):
+    """Adds membership changes to the leader.
 
-    All raise NotLeader; Overloaded while another change is under way, and ChangeRefused.
-    A change that is made already is final at the index of its configuration.
+    `add_learner`, `promote` and `remove` return the index whose commit makes the change final. If
+    the change has already been made, they return the index of the current configuration.
+
+    Raises: NotLeader; Overloaded while another change is in progress; ChangeRefused.
     """
 
     def add_learner(self, name: str) -> int:
-        """Send a newcomer everything; it counts for nothing yet."""
-        known = self._settled()
+        """Add a learner, which receives the log but does not vote."""
+        known = self._changeable_configuration()
         if name in known.members:
             return known.index
         if name == self.name:
-            raise Overloaded(f"{name} was removed while it led, and hands over first")
+            raise Overloaded(f"{name} was removed while leading; retry after it has stepped down")
         if len(known.members) >= MEMBERS_MAX:
             raise ChangeRefused(f"there are {MEMBERS_MAX} members already; remove one first")
-        self._departures.pop(name, None)
+        self._removals.pop(name, None)
         return self._change(known.voters, (*known.learners, name))
 
     def promote(self, name: str) -> int:
-        """Make a learner a voter once it holds nearly all, and answers."""
-        known = self._settled()
+        """Make a learner a voter, provided that it responds and has nearly caught up."""
+        known = self._changeable_configuration()
         if name in known.voters:
             return known.index
         if name not in known.learners:
-            raise ChangeRefused(f"{name} is no learner; add it first")
-        heard = self._progress[name].trusted
-        if not self._is_talking(name) or (heard.match and name not in self._answering_now()):
-            text = f"{name} does not answer; is it running, and can it reach the leader?"
+            raise ChangeRefused(f"{name} is not a learner; add it first")
+        trusted = self._progress[name].trusted
+        if not self._is_connected(name) or (trusted.match and name not in self._active_members()):
+            text = f"{name} does not respond; check that it is running and can reach the leader"
             raise ChangeRefused(text, "SILENT")
-        lag = self.journal.last - heard.match
-        if not heard.match or lag > LAG_MAX:
+        lag = self.storage.last - trusted.match
+        if not trusted.match or lag > LAG_MAX:
             text = f"{name} is {lag} entries behind; promote it when it has caught up"
             raise ChangeRefused(text, "LAGGING")
-        # Those who answer were a majority before, so they are one with the newcomer, who answers.
+        # The active voters were a quorum, and they remain one with the responsive new voter.
         rest = tuple(n for n in known.learners if n != name)
         return self._change((*known.voters, name), rest)
 
     def remove(self, name: str) -> int:
-        """Let a member go once it knows; a leader that goes hands over when that is final."""
+        """Remove a member. A leader that removes itself transfers leadership after the commit."""
         index, known = self.check_removal(name), self.configuration
         if name not in known.members:
             return index
         voters = tuple(n for n in known.voters if n != name)
         if name != self.name:
-            until_s = self._clock_s() + PATIENCE * self.config.election_timeout_s
-            self._departures[name] = Departure(self.journal.last + 1, until_s)
+            until_s = self._clock_s() + REMOVAL_TIMEOUTS * self.config.election_timeout_s
+            self._removals[name] = PendingRemoval(self.storage.last + 1, until_s)
         return self._change(voters, tuple(n for n in known.learners if n != name))
 
     def check_removal(self, name: str) -> int:
-        """Refuse to let a member go without whom the others could decide nothing."""
-        known = self._settled()
+        """Refuse a removal that would leave the remaining voters without a quorum."""
+        known = self._changeable_configuration()
         if known.voters == (name,):
             raise ChangeRefused(f"{name} is the last voter; promote another one first")
         if name in known.voters:
@@ -97,69 +99,66 @@ class _SyncObj(Leader):
         return known.index
 
     def check_successor(self, name: str) -> None:
-        """Refuse a successor that could not lead now."""
-        known = self._settled()
+        """Refuse a leadership transfer to a member that cannot lead now."""
+        known = self._changeable_configuration()
         if name not in known.voters:
-            raise ChangeRefused(f"{name} is no voter; name one of {', '.join(known.voters)}")
-        if name not in self._answering_now():
-            raise ChangeRefused(f"{name} does not answer; name one that does")
+            raise ChangeRefused(f"{name} is not a voter; name one of {', '.join(known.voters)}")
+        if name not in self._active_members():
+            raise ChangeRefused(f"{name} does not respond; name a voter that does")
 
-    def view_members(self) -> tuple[MemberView, ...]:
-        """Return what this leader knows of each member; nothing when it leads no more."""
-        if self.__raftState != Role.LEADER:
+    def member_statuses(self) -> tuple[MemberStatus, ...]:
+        """Return the status of each member, or an empty tuple if this member does not lead."""
+        if self.role != Role.LEADER:
             return ()
-        known, answering = self.configuration, self._answering_now()
+        known, active = self.configuration, self._active_members()
         views = []
         for name in known.members:
             is_me = name == self.name
             progress = None if is_me else self._progress[name]
             views.append(
-                MemberView(
+                MemberStatus(
                     name,
                     name in known.voters,
-                    name in answering,
-                    progress is not None and progress.is_amnesiac,
-                    self.journal.last - progress.match if progress is not None else 0,
+                    name in active,
+                    progress is not None and progress.is_recovering,
+                    self.storage.last - progress.match if progress is not None else 0,
                 )
             )
         return tuple(views)
 
-    # Leaves
+    # Helpers
 
-    def _settled(self) -> Configuration:
-        """Return the configuration that may be changed now."""
-        if self.__raftState != Role.LEADER:
+    def _changeable_configuration(self) -> Configuration:
+        """Return the current configuration, or raise if it may not be changed now."""
+        if self.role != Role.LEADER:
             raise NotLeader(self.leader)
-        if not self._is_commit_known or self.__raftCommitIndex < self.configuration.index:
-            raise Overloaded("another change of the members is under way")
+        if not self._is_commit_known or self.committed < self.configuration.index:
+            raise Overloaded("another membership change is in progress")
         return self.configuration
 
     def _change(self, voters: tuple[str, ...], learners: tuple[str, ...]) -> int:
-        # Majorities of the two configurations meet, or two leaders could be elected.
+        # Quorums of the old and new configuration must overlap, or two leaders could be elected.
         assert len(set(voters) ^ set(self.configuration.voters)) <= 1
         return self._append(configuration_command(voters, learners))
 
     def _check_majority(self, voters: tuple[str, ...]) -> None:
-        """Refuse to leave voters of whom those who answer now would be no majority.
+        """Refuse a set of voters in which the responsive members would not form a quorum.
 
-        A leader believes in everybody when it begins, and for a while in who has lost its disk;
-        here only those count that have answered it, and are not being filled.
+        `_active_members` also includes members that a new leader has not heard from yet and, for a
+        short time, members that lost their disk. Neither kind counts here.
         """
         after, known = Configuration(0, voters), self._progress
-        answering = [
+        active = [
             name
-            for name in self._answering_now()
-            if name == self.name or (known[name].trusted.sequence and not known[name].is_amnesiac)
+            for name in self._active_members()
+            if name == self.name or (known[name].trusted.sequence and not known[name].is_recovering)
         ]
-        if not after.is_quorum(answering):
-            silent = ", ".join(name for name in voters if name not in answering)
+        if not after.is_quorum(active):
+            unresponsive = ", ".join(name for name in voters if name not in active)
             raise ChangeRefused(
-                f"that would leave {len(voters)} voters of whom {silent} do not answer, and no "
-                "majority; start those first, or remove them"
+                f"the remaining {len(voters)} voters would have no quorum because {unresponsive} "
+                "did not respond; start or remove those members first"
             )
 
-    def _is_talking(self, name: str) -> bool:
-        return name in self._linked
-
-
-Changer = _SyncObj
+    def _is_connected(self, name: str) -> bool:
+        return name in self._connected

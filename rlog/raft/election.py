@@ -1,229 +1,237 @@
-"""How a member comes to lead: pre-vote, votes collected by voter and durable before they count."""
+"""Leader election with pre-vote. Each voter counts once, and only after its vote is on disk."""
 
 from rlog.messages import RequestVote, TimeoutNow, Vote
-from rlog.raft.base import Member, Role
-from rlog.raft.cluster_id import is_founded
+from rlog.raft.base import RaftBase
+from rlog.raft.cluster_id import is_bootstrapped
+from rlog.raft.syncobj_adapter import Role
 
-# Heartbeats that a leader whose link was lost may still miss, and as many again by chance: it says
-# more within one if only the link was lost, and members that noticed at once do not stand at once.
+# After losing its connection to the leader, a follower campaigns within this many heartbeat
+# intervals. The minimum gives a live leader time to reconnect, and the random spread keeps the
+# followers from campaigning at the same moment.
 MISSED_MIN = 1.5
 MISSED_MAX = 2 * MISSED_MIN
 
 
-class _SyncObj(Member):
-    """A member that can stand for election and vote."""
+class RaftElection(RaftBase):
+    """Adds campaigning and voting to a member."""
 
     _votes: frozenset[str] = frozenset()
-    _amnesiac_votes: frozenset[str] = frozenset()  # of those that may have promised otherwise
-    _pre_term = 0  # the term asked for in a pre-vote under way, 0: none
-    objection: tuple[str, tuple[str, ...]] | None = None  # who was told of which other founders
+    # Votes of recovering members, which may have forgotten an earlier vote.
+    _recovering_votes: frozenset[str] = frozenset()
+    _pre_term = 0  # The term requested in the running pre-vote, or 0.
+    # A candidate whose list of initial voters differs from this member's, and that list.
+    bootstrap_conflict: tuple[str, tuple[str, ...]] | None = None
 
     def disconnected(self, name: str) -> None:
-        """Note that messages to `name` do not arrive; a leader that is gone is not waited for."""
+        """Record the end of a connection. If it led to the leader, campaign early."""
         super().disconnected(name)
-        if self.__raftState == Role.FOLLOWER and name == self.leader:
-            self._heard_s = float("-inf")  # until it says more: another may be elected
+        if self.role == Role.FOLLOWER and name == self.leader:
+            self._leader_contact_s = float(
+                "-inf"
+            )  # Allow votes until the leader makes contact again.
             missed = MISSED_MIN * (1 + self._rng.random())
             soon_s = self._clock_s() + missed * self.config.heartbeat_s
-            self.__raftElectionDeadline = min(self.__raftElectionDeadline, soon_s)
+            self._election_deadline_s = min(self._election_deadline_s, soon_s)
 
     def campaign(self, *, is_forced: bool = False) -> None:
-        """Ask whether an election could be won, without disturbing a leader that is well."""
-        self._put_off_election()
-        if not self._may_stand():
-            self._sit_out()
+        """Start a pre-vote, which does not disturb a healthy leader. `is_forced` skips it."""
+        self._reset_election_timer()
+        if not self._may_campaign():
+            self._skip_election()
             return
         if is_forced:
-            self._stand(is_forced=True)
+            self._become_candidate(is_forced=True)
             return
-        self._become_follower(self.__raftCurrentTerm)
-        self._pre_term = self.__raftCurrentTerm + 1
-        self._votes = self._amnesiac_votes = frozenset()
+        self._become_follower(self.term)
+        self._pre_term = self.term + 1
+        self._votes = self._recovering_votes = frozenset()
         self._request_votes(self._pre_term, is_pre_vote=True)
-        self._count(self._grant_of(self._pre_term, is_pre_vote=True), self.name)
+        self._count_vote(self._make_vote(self._pre_term, is_pre_vote=True), self.name)
 
-    def _may_stand(self) -> bool:
-        """Whether we may be needed to lead: also who goes is, until that is committed.
+    def _may_campaign(self) -> bool:
+        """Whether this member is a voter, or was one and its removal is not committed yet.
 
-        Its log may be longer than all others' by its own removal, so that nobody else can win.
+        The removal entry may make its log the longest, in which case no other member can win.
         """
-        is_going = self.name in self._membership.at(self.__raftCommitIndex).voters
-        return (self.is_voter or is_going) and not self.is_removed
+        is_leaving = self.name in self._membership.at(self.committed).voters
+        return (self.is_voter or is_leaving) and not self.is_removed
 
-    def _sit_out(self) -> None:
-        """Follow nobody: no leader is heard, and votes are not ours to ask for."""
-        self._become_follower(self.__raftCurrentTerm)
+    def _skip_election(self) -> None:
+        """Forget the unresponsive leader without campaigning, and detect this member's removal."""
+        self._become_follower(self.term)
         members = self.committed_members
-        if members and self.name not in members and not self.is_amnesiac:
-            self.is_removed = True  # while it is filled a member passes through times without it
+        if members and self.name not in members and not self.is_recovering:
+            # A recovering member is exempt because it replays configurations from before it joined.
+            self.is_removed = True
 
-    def _stand(self, *, is_forced: bool) -> None:
-        self._become_follower(self.__raftCurrentTerm)
+    def _become_candidate(self, *, is_forced: bool) -> None:
+        self._become_follower(self.term)
         self._pre_term = 0
-        self._votes = self._amnesiac_votes = frozenset()
-        self._heard_s = float("-inf")  # the office is vacant: the next try is not far
-        self._put_off_election()
-        self.__setState(Role.CANDIDATE)
-        self.__setCurrentTerm(self.__raftCurrentTerm + 1, self.name)
+        self._votes = self._recovering_votes = frozenset()
+        self._leader_contact_s = float("-inf")  # There is no leader to protect from disruption.
+        self._reset_election_timer()
+        self.role = Role.CANDIDATE
+        self._set_term(self.term + 1, self.name)
         if is_forced:
-            self._handed_over_term = self.__raftCurrentTerm
-        self._request_votes(self.__raftCurrentTerm, is_forced=is_forced)
-        # Our own vote comes back to us when it is on disk, and counts from then on.
-        self._hold(self.name, self._grant_of(self.__raftCurrentTerm))
+            self._transfer_term = self.term
+        self._request_votes(self.term, is_forced=is_forced)
+        # The candidate's own vote is delivered to it, and counts, once it is on disk.
+        self._send_when_durable(self.name, self._make_vote(self.term))
 
-    def _grant_of(self, term: int, *, is_pre_vote: bool = False, is_granted: bool = True) -> Vote:
-        return Vote(term, is_pre_vote, is_granted, self.is_amnesiac)
+    def _make_vote(self, term: int, *, is_pre_vote: bool = False, is_granted: bool = True) -> Vote:
+        return Vote(term, is_pre_vote, is_granted, is_amnesiac=self.is_recovering)
 
     def _request_votes(
         self, term: int, *, is_pre_vote: bool = False, is_forced: bool = False
     ) -> None:
-        last = self.journal.last
-        last_term = self.journal.term_at(last)
+        last = self.storage.last
+        last_term = self.storage.term_at(last)
         assert last_term is not None
         request = RequestVote(
-            term, is_pre_vote, is_forced, last, last_term, self.cluster_id, self._founders
+            term, is_pre_vote, is_forced, last, last_term, self.cluster_id, self._initial_voters
         )
         for name in self.configuration.voters:
             if name != self.name:
-                self._hold(name, request)
+                self._send_when_durable(name, request)
 
     @property
-    def _founders(self) -> tuple[str, ...]:
-        """Who founds the cluster as we were told; none: it is founded."""
-        is_known = self.configuration.index or is_founded(self.cluster_id)
+    def _initial_voters(self) -> tuple[str, ...]:
+        """The configured initial voters, or an empty tuple after bootstrap."""
+        is_known = self.configuration.index or is_bootstrapped(self.cluster_id)
         return () if is_known else self.configuration.voters
 
     def _on_request_vote(self, name: str, request: RequestVote) -> None:
-        if self._is_of_the_past(name, request):
-            self._hold(name, self._removal_of(request))
+        if self._is_removed_candidate(name, request):
+            self._send_when_durable(name, self._make_removal_notice(request))
             return
-        if name not in self.configuration.voters and request.term <= self.__raftCurrentTerm:
+        if name not in self.configuration.voters and request.term <= self.term:
             return
-        if not request.is_forced and self._hears_leader():
+        if not request.is_forced and self._has_live_leader():
             if request.is_pre_vote:
-                self._hold(name, Vote(self.__raftCurrentTerm, is_pre_vote=True))
+                self._send_when_durable(name, Vote(self.term, is_pre_vote=True))
             return
-        if self._founders and request.founders and request.founders != self._founders:
-            self.objection = (name, request.founders)
-            return  # majorities of two lists need not meet
+        if self._initial_voters and request.founders and request.founders != self._initial_voters:
+            self.bootstrap_conflict = (name, request.founders)
+            return  # Quorums of two different lists may not overlap.
         if request.is_pre_vote:
-            is_granted = request.term > self.__raftCurrentTerm and self._is_fit(request)
-            term = request.term if is_granted else self.__raftCurrentTerm
-            self._hold(name, self._grant_of(term, is_pre_vote=True, is_granted=is_granted))
+            is_granted = request.term > self.term and self._is_eligible(request)
+            term = request.term if is_granted else self.term
+            self._send_when_durable(
+                name, self._make_vote(term, is_pre_vote=True, is_granted=is_granted)
+            )
             return
-        if request.term > self.__raftCurrentTerm:
+        if request.term > self.term:
             self._become_follower(request.term)
         if request.is_forced:
-            self._handed_over_term = max(self._handed_over_term, request.term)
-        is_granted = self._grant(name, request)
-        self._hold(name, self._grant_of(self.__raftCurrentTerm, is_granted=is_granted))
+            self._transfer_term = max(self._transfer_term, request.term)
+        is_granted = self._grant_vote(name, request)
+        self._send_when_durable(name, self._make_vote(self.term, is_granted=is_granted))
 
-    def _is_of_the_past(self, name: str, request: RequestVote) -> bool:
-        """Whether the candidate belongs no more, and cannot know it.
+    def _is_removed_candidate(self, name: str, request: RequestVote) -> bool:
+        """Whether the candidate was removed and lacks the entries that would tell it so.
 
-        It lacks something that is committed, so it could not be elected anyway; should it belong
-        again by then, a leader that we have not heard of will send it the log.
+        Such a candidate lacks a committed entry, so it cannot win anyway. If it has since been
+        added again, the leader will send it the log.
         """
-        if not is_founded(self.cluster_id) or self.is_amnesiac:
-            return False  # our log may be of long ago
+        if not is_bootstrapped(self.cluster_id) or self.is_recovering:
+            return False  # This member's log may be far out of date.
         if name in (*self.configuration.members, *self.committed_members):
             return False
-        term, index = self._known_to_last()
+        term, index = self._last_committed()
         return (request.last_term, request.last_index) < (term, index)
 
-    def _removal_of(self, request: RequestVote) -> Vote:
-        term, index = self._known_to_last()
-        return Vote(
-            self.__raftCurrentTerm, request.is_pre_vote, removed_at=index, removed_term=term
-        )
+    def _make_removal_notice(self, request: RequestVote) -> Vote:
+        term, index = self._last_committed()
+        return Vote(self.term, request.is_pre_vote, removed_at=index, removed_term=term)
 
-    def _known_to_last(self) -> tuple[int, int]:
-        """Return term and index of the newest entry that is known to be committed."""
-        index = self.__raftCommitIndex
-        term = self.journal.term_at(index)
+    def _last_committed(self) -> tuple[int, int]:
+        """Return the term and index of the last entry that is known to be committed."""
+        index = self.committed
+        term = self.storage.term_at(index)
         assert term is not None
         return term, index
 
     def _learn_removal(self, vote: Vote) -> None:
-        """Ask for no more votes, unless our log goes on beyond what the voter knows."""
-        last = self.journal.last
-        ours = (self.journal.term_at(last) or 0, last)
-        if ours < (vote.removed_term, vote.removed_at) and not self._hears_leader():
-            self._become_follower(self.__raftCurrentTerm)
+        """Stop campaigning, unless this member's log extends beyond the voter's commit index."""
+        last = self.storage.last
+        ours = (self.storage.term_at(last) or 0, last)
+        if ours < (vote.removed_term, vote.removed_at) and not self._has_live_leader():
+            self._become_follower(self.term)
             self._pre_term = 0
             self.is_removed = True
 
-    def _grant(self, name: str, request: RequestVote) -> bool:
-        """Give this term's one vote, or say that it was given to the same member before."""
-        if request.term < self.__raftCurrentTerm or not self._is_fit(request):
+    def _grant_vote(self, name: str, request: RequestVote) -> bool:
+        """Cast this term's only vote, or repeat it for the same candidate."""
+        if request.term < self.term or not self._is_eligible(request):
             return False
-        if self.__votedForNodeId is None:
-            self.__setCurrentTerm(request.term, name)
-        if self.__votedForNodeId != name:
+        if not self.voted_for:
+            self._set_term(request.term, name)
+        if self.voted_for != name:
             return False
-        self._put_off_election()
+        self._reset_election_timer()
         return True
 
-    def _hears_leader(self) -> bool:
-        """Whether there is a leader that an election would only disturb."""
-        silence_s = self._clock_s() - self._heard_s
-        return self.__raftState == Role.LEADER or silence_s < self._waits_s
+    def _has_live_leader(self) -> bool:
+        """Whether there is a live leader that an election would only disrupt."""
+        silence_s = self._clock_s() - self._leader_contact_s
+        return self.role == Role.LEADER or silence_s < self._leader_lease_s
 
-    def _is_fit(self, request: RequestVote) -> bool:
-        """Whether a candidate lacks nothing that we know of.
+    def _is_eligible(self, request: RequestVote) -> bool:
+        """Whether a candidate's log is recent enough to receive this member's vote.
 
-        Who knows that the cluster was founded, though not what was decided there, helps nobody to
-        found it a second time.
+        A recovering member that knows the cluster id never helps to bootstrap the cluster again.
         """
-        is_witness = self.is_amnesiac and is_founded(self.cluster_id)
-        is_founding = not is_founded(request.cluster_id)
-        return self._is_up_to_date(request) and not (is_witness and is_founding)
+        is_witness = self.is_recovering and is_bootstrapped(self.cluster_id)
+        is_bootstrap = not is_bootstrapped(request.cluster_id)
+        return self._is_up_to_date(request) and not (is_witness and is_bootstrap)
+
+    def _become_leader(self) -> None:
+        """Take over after a won election. `RaftLeader` implements this."""
+        raise NotImplementedError
 
     def _is_up_to_date(self, request: RequestVote) -> bool:
-        last = self.journal.last
-        return (request.last_term, request.last_index) >= (self.journal.term_at(last), last)
+        last = self.storage.last
+        return (request.last_term, request.last_index) >= (self.storage.term_at(last), last)
 
-    def _count(self, vote: Vote, voter: str) -> None:
-        """Collect a vote; each voter counts once.
+    def _count_vote(self, vote: Vote, voter: str) -> None:
+        """Count a vote, at most once per voter.
 
-        Learners are asked for none, and theirs count only with one that knows them as voters: a
-        promoted member may not have heard of that yet.
+        A vote counts if the candidate's configuration lists its sender as a voter. The sender
+        itself may not have learned of its promotion yet.
         """
         if vote.removed_at:
             self._learn_removal(vote)
         if not vote.is_granted or voter not in self.configuration.voters:
             return
         if vote.is_pre_vote:
-            is_asked = vote.term == self._pre_term == self.__raftCurrentTerm + 1
+            is_asked = vote.term == self._pre_term == self.term + 1
             if is_asked and self._is_won_with(vote, voter):
-                self._stand(is_forced=False)
+                self._become_candidate(is_forced=False)
             return
-        is_asked = self.__raftState == Role.CANDIDATE and vote.term == self.__raftCurrentTerm
+        is_asked = self.role == Role.CANDIDATE and vote.term == self.term
         if is_asked and self._is_won_with(vote, voter):
-            self.__onBecomeLeader()
+            self._become_leader()
 
     def _is_won_with(self, vote: Vote, voter: str) -> bool:
-        """Whether this vote completes what an election needs.
+        """Add a vote and return whether the election is won.
 
-        A majority of those that remember their promises. Before the founding of the cluster is
-        known to be committed everybody will do too: then nobody holds more than the candidate. In a
-        restored cluster who has not seen it needs everybody: it may be filled only in part.
+        A candidate needs a quorum of members that are not recovering. Before the bootstrap is known
+        to be committed, a unanimous vote also wins, because then no member holds more than the
+        candidate. In a restored cluster, a candidate without the bootstrap entry needs a unanimous
+        vote, because it may hold only a part of the backup.
         """
         if vote.is_amnesiac:
-            self._amnesiac_votes |= {voter}
+            self._recovering_votes |= {voter}
         else:
             self._votes |= {voter}
         configuration = self.configuration
-        is_founding = not is_founded(self.cluster_id) and not configuration.index
-        if is_founding and configuration.is_everybody(self._votes | self._amnesiac_votes):
+        is_bootstrap = not is_bootstrapped(self.cluster_id) and not configuration.index
+        if is_bootstrap and configuration.is_unanimous(self._votes | self._recovering_votes):
             return True
-        is_partial = is_founding and bool(self.cluster_id) and not self._foundings
+        is_partial = is_bootstrap and bool(self.cluster_id) and not self._bootstrap_ids
         return not is_partial and configuration.is_quorum(self._votes)
 
     def _on_timeout_now(self, name: str, message: TimeoutNow) -> None:
-        """Take over at once: the leader stops and says that our log is as long as its own."""
-        if message.term == self.__raftCurrentTerm and name == self.leader:
+        """Campaign at once: the leader is transferring leadership to this caught-up member."""
+        if message.term == self.term and name == self.leader:
             self.campaign(is_forced=True)
-
-
-Elector = _SyncObj

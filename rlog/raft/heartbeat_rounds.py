@@ -1,32 +1,33 @@
-"""When a leader said something last that a follower has answered."""
+"""Start times of heartbeat rounds, from which a leader dates the responses of followers."""
 
 from collections import deque
 
-MARKS_MAX = 64  # beats: more than the most patient follower waits
+SAMPLES_MAX = 64  # Spans more time than the longest election timeout with backoff.
 
 
-class Rounds:
-    """Remembers when rounds of heartbeats began; reads make many more than time does."""
+class HeartbeatRounds:
+    """Samples the start times of rounds, since reads start far more rounds than the timer does."""
 
-    def __init__(self, beat_s: float) -> None:
-        """`beat_s`: from one mark to the next at least."""
-        self._beat_s = beat_s
-        self._marks: deque[tuple[int, float]] = deque(maxlen=MARKS_MAX)
+    def __init__(self, interval_s: float) -> None:
+        """`interval_s` is the minimum time between two samples."""
+        self._interval_s = interval_s
+        self._samples: deque[tuple[int, float]] = deque(maxlen=SAMPLES_MAX)
 
     def begin(self, sequence: int, now_s: float) -> None:
-        """Note that a round begins."""
-        if not self._marks or now_s - self._marks[-1][1] >= self._beat_s:
-            self._marks.append((sequence, now_s))
+        """Record the start of a round."""
+        if not self._samples or now_s - self._samples[-1][1] >= self._interval_s:
+            self._samples.append((sequence, now_s))
 
-    def heard_s(self, sequence: int, now_s: float) -> float:
-        """Return when who answers this round has heard us for certain, at the latest.
+    def contact_s(self, sequence: int, now_s: float) -> float:
+        """Return the time to assume for the last contact with a follower that answers a round.
 
-        An answer may have been on its way for long. While we say nothing new it counts as of now:
-        a leader that stood still must not believe that everybody else did.
+        A response may have been delayed, so it is dated to the start of the next sampled round. If
+        there is no later round, it counts as current: a leader that was paused must not conclude
+        that its followers were.
         """
-        heard_s = now_s
-        for begun, began_s in reversed(self._marks):
+        contact_s = now_s
+        for begun, began_s in reversed(self._samples):
             if begun <= sequence:
                 break
-            heard_s = began_s
-        return heard_s
+            contact_s = began_s
+        return contact_s

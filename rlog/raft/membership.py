@@ -1,92 +1,92 @@
-"""Who belongs and who votes: whole configurations as log entries, in force from their append."""
+"""Entry kinds and configurations. A configuration takes effect as soon as it is appended."""
 
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 
-PAYLOAD, NOOP, CONFIGURATION, FOUNDING = 0, 1, 2, 3  # first byte of every command
-MEMBERS_MAX = 15  # voters and learners: every one costs the leader a copy of everything
+PAYLOAD, NOOP, CONFIGURATION, BOOTSTRAP = 0, 1, 2, 3  # The first byte of every command.
+MEMBERS_MAX = 15  # Voters and learners together. The leader sends each of them the whole log.
 
 
 def kind_of(command: bytes) -> int:
-    """Return what a log entry is."""
+    """Return the kind of a log entry."""
     return command[0]
 
 
 def is_known(command: bytes) -> bool:
-    """Whether this version knows what a log entry is."""
-    return bool(command) and command[0] <= FOUNDING
+    """Whether this version knows the kind of a log entry."""
+    return bool(command) and command[0] <= BOOTSTRAP
 
 
 def payload_command(payload: bytes) -> bytes:
-    """Return the command that carries a reader's payload."""
+    """Return the command that carries an application payload."""
     return b"\x00" + payload
 
 
 def noop_command() -> bytes:
-    """Return the command by which a leader commits what its predecessors left."""
+    """Return the no-op with which a new leader commits the entries of earlier terms."""
     return bytes((NOOP,))
 
 
 def configuration_command(voters: Iterable[str], learners: Iterable[str] = ()) -> bytes:
-    """Return the command that makes these the members; without learners as it always was."""
+    """Return the command that sets the members, as `voters` or `voters;learners`."""
     names = ",".join(sorted(voters))
     learning = ",".join(sorted(learners))
     return bytes((CONFIGURATION,)) + (f"{names};{learning}" if learning else names).encode()
 
 
-def founding_command(cluster_id: str) -> bytes:
-    """Return the command that gives the cluster its id."""
-    return bytes((FOUNDING,)) + cluster_id.encode()
+def bootstrap_command(cluster_id: str) -> bytes:
+    """Return the command that assigns the cluster id."""
+    return bytes((BOOTSTRAP,)) + cluster_id.encode()
 
 
 def names_of(text: str) -> tuple[str, ...]:
-    """Return the names of a list that may be empty."""
+    """Split a comma-separated list of names, which may be empty."""
     return tuple(filter(None, text.split(",")))
 
 
 def members_of(command: bytes) -> tuple[tuple[str, ...], tuple[str, ...]]:
-    """Return whom a configuration's command makes voters, and whom learners."""
+    """Return the voters and the learners of a configuration command."""
     voters, _, learners = command[1:].decode().partition(";")
     return names_of(voters), names_of(learners)
 
 
 @dataclass(frozen=True, slots=True)
 class Configuration:
-    """The members from a log index on (0: as founded)."""
+    """The members from a log index on. Index 0 stands for the initial voters."""
 
     index: int
     voters: tuple[str, ...]
-    learners: tuple[str, ...] = ()  # are sent everything, and count for nothing
+    learners: tuple[str, ...] = ()  # Learners receive the log but do not vote.
 
     @property
     def members(self) -> tuple[str, ...]:
-        """Everybody who is sent the log."""
+        """The voters and the learners."""
         return (*self.voters, *self.learners)
 
     @property
     def majority(self) -> int:
-        """How many voters decide."""
+        """The size of a quorum."""
         return len(self.voters) // 2 + 1
 
     def is_quorum(self, names: Collection[str]) -> bool:
-        """Whether these contain a majority of the voters."""
+        """Whether the names include a majority of the voters."""
         return sum(name in names for name in self.voters) >= self.majority
 
-    def is_everybody(self, names: Collection[str]) -> bool:
-        """Whether these contain every voter."""
+    def is_unanimous(self, names: Collection[str]) -> bool:
+        """Whether the names include every voter."""
         return all(name in names for name in self.voters)
 
     def agreed(self, values: dict[str, int]) -> int:
-        """Return the highest number that a majority of the voters has reached."""
+        """Return the highest value that a majority of the voters has reached."""
         reached = sorted([values.get(name, 0) for name in self.voters])
         return reached[(len(reached) - 1) // 2]
 
 
 class Membership:
-    """The configurations that the log may still fall back to, oldest first."""
+    """The history of configurations, oldest first, so that a truncation can undo a change."""
 
-    def __init__(self, founded: Configuration) -> None:
-        self._history = [founded]
+    def __init__(self, initial: Configuration) -> None:
+        self._history = [initial]
 
     @property
     def newest(self) -> Configuration:
@@ -94,11 +94,11 @@ class Membership:
         return self._history[-1]
 
     def at(self, index: int) -> Configuration:
-        """Return the configuration in force at a committed index."""
+        """Return the configuration that was in force at a committed index."""
         return next(c for c in reversed(self._history) if c.index <= index)
 
     def append(self, index: int, command: bytes) -> None:
-        """Put a configuration entry in force."""
+        """Apply a configuration entry."""
         assert index > self.newest.index
         self._history.append(Configuration(index, *members_of(command)))
 
@@ -108,21 +108,23 @@ class Membership:
             self._history.pop()
 
     def install(self, configuration: Configuration, index: int, *, is_continued: bool) -> None:
-        """Begin at a snapshot of `index`; later ones stay only where the log goes on from it."""
+        """Restart the history at a snapshot. Keep later configurations if the log continues it."""
         later = [c for c in self._history if c.index > index] if is_continued else []
         self._history = [configuration, *later]
 
 
-PATIENCE = 10  # election timeouts; who hears nothing within them is told when it asks for votes
+# Election timeouts for which a leader keeps replicating to a removed member. A member that misses
+# them learns of its removal when it requests votes.
+REMOVAL_TIMEOUTS = 10
 
 
 @dataclass(frozen=True, slots=True)
-class Departure:
-    """One member that was removed."""
+class PendingRemoval:
+    """A removed member that has not acknowledged its removal yet."""
 
-    index: int  # of the configuration without it
+    index: int  # The index of the first configuration without the member.
     until_s: float
 
     def is_over(self, match: int, now_s: float) -> bool:
-        """Whether the member holds that entry, or has been waited for long enough."""
+        """Whether the member holds the removal entry, or the wait has timed out."""
         return match >= self.index or now_s >= self.until_s

@@ -1,7 +1,7 @@
-"""A whole member: what it does with a message, with time, and in each turn of its owner.
+"""The complete Raft member: message dispatch, timers, and delivery to the log's reader.
 
-No I/O and no clock of its own: the owner calls `receive`, `tick` and `turn`, and writes what the
-journal has taken in between. The same class runs in daemons and under the simulation.
+The class does no I/O and has no clock. Its owner calls `receive`, `tick` and `step`, and writes the
+storage's jobs to disk in between. Daemons and the simulation run the same class.
 """
 
 from collections.abc import Iterator
@@ -19,50 +19,50 @@ from rlog.messages import (
     TimeoutNow,
     Vote,
 )
-from rlog.raft.base import Role
 from rlog.raft.cluster_id import is_other
-from rlog.raft.conf_change import Changer
+from rlog.raft.conf_change import RaftConfChange
 from rlog.raft.election import MISSED_MAX
 from rlog.raft.membership import PAYLOAD, kind_of, payload_command
-from rlog.raft.read_index import Then
-from rlog.snapshots.gc_freeze import uncollected
+from rlog.raft.read_index import ReadCallback
+from rlog.raft.syncobj_adapter import Role
+from rlog.snapshots.gc_freeze import gc_paused
 from rlog.snapshots.policy import is_due
-from rlog.snapshots.snapshotter import SnapshotTaking
-from rlog.storage.log_buffer import Job
+from rlog.snapshots.snapshotter import Snapshotter
+from rlog.storage.log_buffer import WriteJob
 from rlog.storage.rows import Snapshot
 
-APPLY_BYTES = 256 << 10  # entries given to the reader per turn: some 35 ms of a master's folding
-HOLD_SNAPSHOTS = 8  # as many snapshots back entries are kept for followers that are being filled
+APPLY_BYTES = 256 << 10  # Entries applied per step. A master needs about 35 ms for this amount.
+RETAINED_SNAPSHOTS = 8  # Entries are kept for slow followers at most this many snapshots back.
 
 
-class _SyncObj(Changer):
+class Raft(RaftConfChange):
     """One member of a replicated log."""
 
     reader: LogReader
-    taking: SnapshotTaking
-    _told_term = 0  # the term in which the reader was told to lead, 0: it follows
-    _told_leader = ""
-    is_yielding = False  # appends wait while another member is asked to lead
-    _clear_to = 0  # entries up to here are dropped as soon as a snapshot covers them
-    _was_full = False  # at the end of the last turn the reader could not append
-    _snapshots: tuple[int, ...] = ()  # indexes of the newest of our own
+    snapshotter: Snapshotter
+    _notified_term = 0  # The term for which the reader was told to lead, or 0.
+    _notified_leader = ""
+    is_transferring = False  # Appends are paused during a leadership transfer.
+    _compact_all_to = 0  # Entries up to this index are dropped as soon as a snapshot covers them.
+    _was_full = False  # The append window was full at the end of the last step.
+    _snapshots: tuple[int, ...] = ()  # The indexes of this member's latest snapshots.
 
-    # What comes in
+    # Incoming messages
 
     def receive(self, name: str, message: RaftMessage) -> None:
-        """Take a message of a member."""
+        """Handle a message from another member."""
         if isinstance(message, (RequestVote, AppendEntries, InstallSnapshot)):
-            ours, theirs = self.journal.standing.cluster_id, message.cluster_id
+            ours, theirs = self.storage.member_state.cluster_id, message.cluster_id
             if ours != theirs and is_other(ours, theirs):
-                return  # whatever its name
+                return  # The sender belongs to another cluster, even if its name is known.
         if isinstance(message, RequestVote):
             self._on_request_vote(name, message)
             return
-        if message.term > self.__raftCurrentTerm and not _is_pre_vote(message):
+        if message.term > self.term and not _is_pre_vote(message):
             self._become_follower(message.term)
         if isinstance(message, Vote):
-            self._count(message, name)
-        elif message.term < self.__raftCurrentTerm:
+            self._count_vote(message, name)
+        elif message.term < self.term:
             self._on_stale(name, message)
         elif isinstance(message, Appended):
             self._on_appended(name, message)
@@ -76,201 +76,199 @@ class _SyncObj(Changer):
             self._on_timeout_now(name, message)
 
     def _on_stale(self, name: str, message: RaftMessage) -> None:
-        """Tell a leader of an older term that it is over; drop anything else of the past."""
+        """Send the current term to a stale leader. Drop every other stale message."""
         if isinstance(message, AppendEntries | InstallSnapshot):
-            self._hold(name, Appended(self.__raftCurrentTerm))
+            self._send_when_durable(name, Appended(self.term))
 
     def connected(self, name: str) -> None:
-        """Note that messages to `name` arrive from now on; earlier ones may be lost."""
+        """Record a new connection to `name`, and probe its log if this member leads."""
         super().connected(name)
         if self.role == Role.LEADER and name in self.peers:
             progress = self._progress[name]
             progress.probe(progress.next)
             progress.reconnected(self._clock_s() + MISSED_MAX * self.config.heartbeat_s)
             if progress.sending is not None:
-                progress.sending.repeat()  # what was in flight is lost with the link
+                progress.sending.repeat()  # Chunks in flight were lost with the old connection.
 
-    # What time brings
+    # Timers and steps
 
     def tick(self) -> None:
-        """Do what is due: stand for election, or stop leading without a majority."""
-        if self.__raftState == Role.LEADER:
+        """Check the quorum as leader; otherwise campaign if the election timer has expired."""
+        if self.role == Role.LEADER:
             self._check_quorum()
-        elif self._clock_s() > self.__raftElectionDeadline:
+        elif self._clock_s() > self._election_deadline_s:
             self.campaign()
 
-    def turn(self) -> None:
-        """Do all that is due; then write the journal."""
-        self.speak()
-        self.drive()
+    def step(self) -> None:
+        """Do all pending work. The owner writes the storage's next job afterwards."""
+        self.send_and_commit()
+        self.update_reader()
 
-    def speak(self) -> None:
-        """Let go what is on disk, send, and commit."""
-        if self._held.is_waiting:
-            self._let_go()
-        if self._arriving is not None:
-            self._install_if_whole()
-        if self.__raftState == Role.LEADER:
+    def send_and_commit(self) -> None:
+        """Release the messages whose state is on disk, replicate, and advance the commit index."""
+        if self._pending.is_waiting:
+            self._release_pending()
+        if self._receiver is not None:
+            self._install_if_complete()
+        if self.role == Role.LEADER:
             self._replicate()
-            self._advance()
+            self._advance_commit()
             self._pin_snapshots()
         else:
-            self.journal.pinned = frozenset()
+            self.storage.pinned = frozenset()
 
-    def drive(self) -> None:
-        """Tell the reader who leads and what is committed, and see to snapshots."""
-        self._tell_following()
-        self.__applyLogEntries()
-        self._tell_leading()
-        self._tell_room()
+    def update_reader(self) -> None:
+        """Report leadership changes and committed entries to the reader, and take snapshots."""
+        self._notify_follower()
+        self.apply_committed()
+        self._notify_leader()
+        self._notify_window()
         self._snapshot_if_due()
 
-    def is_calm(self) -> bool:
-        """Whether we follow as before, and nobody waits for what `drive` does."""
+    def is_steady_follower(self) -> bool:
+        """Whether this member follows the same leader as before, so `update_reader` can wait."""
         return (
-            self.__raftState == Role.FOLLOWER
-            and not self._told_term
-            and self._told_leader == self.leader
+            self.role == Role.FOLLOWER
+            and not self._notified_term
+            and self._notified_leader == self.leader
             and self._restored is None
-            and not self.taking.is_under_way
-            and self._clear_to <= self.journal.snapshot.index
+            and not self.snapshotter.is_in_progress
+            and self._compact_all_to <= self.storage.snapshot.index
         )
 
-    def tell(self) -> None:
-        """Give the reader what is committed, and nothing else its turn: its callers wait."""
-        self.__applyLogEntries()
-
-    def _let_go(self) -> None:
-        """Send what is on disk; our own vote comes back to us."""
-        for name, message in self._held.release(self.journal.durable_version, self.term):
+    def _release_pending(self) -> None:
+        """Send the messages whose state is on disk. Deliver this member's own vote locally."""
+        for name, message in self._pending.release(self.storage.durable_version, self.term):
             if name == self.name:
                 self.receive(name, message)
             else:
                 self._network.send(name, message)
 
     @property
-    def is_at_rest(self) -> bool:
-        """Whether we lead, and a turn now would send, commit, prove and tell nothing."""
-        if self.__raftState != Role.LEADER or self._was_full:
+    def is_idle(self) -> bool:
+        """Whether this member leads and a step would have nothing to send, commit or report."""
+        if self.role != Role.LEADER or self._was_full:
             return False
-        if self._reads.is_waiting or self._held.is_waiting:
+        if self._reads.is_waiting or self._pending.is_waiting:
             return False
-        last = self.journal.last
+        last = self.storage.last
         for progress in self._progress.values():
             if not progress.has_been_sent(last):
                 return False
-        return not self.has_news
+        return not self.has_results
 
     @property
-    def has_news(self) -> bool:
-        """Whether more is committed than the reader was told, or a read can be answered."""
-        return self.is_behind or self._reads.is_proven
+    def has_results(self) -> bool:
+        """Whether committed entries or confirmed reads are waiting to be delivered."""
+        return self.is_behind or self._reads.has_confirmed
 
-    def written(self, job: Job) -> Snapshot | None:
-        """Note that a job is on disk; return the snapshot that came to rest with it."""
-        snapshot = self.journal.done(job)
-        if self.__raftState == Role.LEADER:
-            self._advance()
+    def on_written(self, job: WriteJob) -> Snapshot | None:
+        """Record that a job is on disk. Return the snapshot that the job completed, if any."""
+        snapshot = self.storage.done(job)
+        if self.role == Role.LEADER:
+            self._advance_commit()
         if snapshot is not None:
-            # Heavy entries bring snapshots sooner, so that what lies between these has a bound.
-            oldest = self._snapshots[0] if len(self._snapshots) == HOLD_SNAPSHOTS else 0
-            self._snapshots = (*self._snapshots, snapshot.index)[-HOLD_SNAPSHOTS:]
+            # Large entries make snapshots more frequent, so the size of the retained log is
+            # bounded.
+            oldest = self._snapshots[0] if len(self._snapshots) == RETAINED_SNAPSHOTS else 0
+            self._snapshots = (*self._snapshots, snapshot.index)[-RETAINED_SNAPSHOTS:]
             needed = min((snapshot.index, *self._needed_by_followers()))
             in_front = min(self.config.keep_entries, snapshot.index - oldest)
             kept = max(needed, self._snapshots[0]) - in_front
-            self.journal.compact(max(0, kept, min(self._clear_to, snapshot.index)))
+            self.storage.compact(max(0, kept, min(self._compact_all_to, snapshot.index)))
         return snapshot
 
-    def clear(self) -> int:
-        """Let a snapshot cover all that is applied now, and no entry before it stay.
+    def compact_all(self) -> int:
+        """Request a snapshot of the applied state, and drop every entry that it covers.
 
-        Returns the index from which on entries are held when that is done, less one.
+        Returns: the index of the last entry that will be dropped.
         """
-        self._clear_to = self.__raftLastApplied
-        if self.journal.snapshot.index >= self._clear_to:
-            self.journal.compact(self._clear_to)
-        return self._clear_to
+        self._compact_all_to = self.applied
+        if self.storage.snapshot.index >= self._compact_all_to:
+            self.storage.compact(self._compact_all_to)
+        return self._compact_all_to
 
-    def take_answers(self) -> list[tuple[Then, bool]]:
-        """Return the read barriers to be called back now."""
-        return self._reads.take_answers()
+    def take_read_results(self) -> list[tuple[ReadCallback, bool]]:
+        """Return the read callbacks that are due, each with its result."""
+        return self._reads.take_read_results()
 
     # Appending
 
     @property
     def is_leading(self) -> bool:
-        """Whether the reader was told to lead, and still does."""
-        is_told = self._told_term == self.__raftCurrentTerm
-        return is_told and bool(self.__raftState == Role.LEADER)
+        """Whether this member leads and has told its reader so."""
+        is_notified = self._notified_term == self.term
+        return is_notified and self.role == Role.LEADER
 
     @property
     def window_free(self) -> int:
-        """How many more appends are welcome; a leader's own slow disk counts too."""
-        if not self.is_leading or self.is_yielding:
+        """The number of appends that fit in the window. The leader's own disk also limits it."""
+        if not self.is_leading or self.is_transferring:
             return 0
-        settled = min(self.__raftCommitIndex, self.journal.durable)
-        return max(0, self.config.window_max - (self.journal.last - settled))
+        settled = min(self.committed, self.storage.durable)
+        return max(0, self.config.window_max - (self.storage.last - settled))
 
     def append(self, payload: bytes) -> int:
-        """Return the index of a payload in flight. Raises: NotLeader, Overloaded, TooLarge."""
+        """Append a payload and return its index. Raises: NotLeader, Overloaded, TooLarge."""
         if self.window_free == 0:
             if not self.is_leading:
                 raise NotLeader(self.leader)
             raise Overloaded(f"{self.config.window_max} payloads are in flight")
         if len(payload) > self.config.payload_bytes_max:
-            raise TooLarge(f"a payload of {len(payload)} bytes")
+            raise TooLarge(f"a payload of {len(payload)} bytes exceeds the limit for one entry")
         return self._append(payload_command(payload))
 
-    # Driving the reader
+    # The reader
 
     def restore(self) -> None:
-        """Have the reader begin at the newest snapshot. Raises: CorruptLog, and what it raises."""
-        snapshot = self.journal.snapshot
-        with uncollected(snapshot.size):
-            self.reader.restore(self.journal.load_snapshot(), snapshot.index)
+        """Restore the reader from the latest snapshot. Raises: CorruptLog, the reader's errors."""
+        snapshot = self.storage.snapshot
+        with gc_paused(snapshot.size):
+            self.reader.restore(self.storage.load_snapshot(), snapshot.index)
 
-    def _tell_following(self) -> None:
-        """Tell the reader of a lost leadership before it is given what others committed."""
+    def _notify_follower(self) -> None:
+        """Report lost leadership before the reader receives another leader's entries."""
         if not self.is_leading:
-            leader = "" if self.__raftState == Role.LEADER else self.leader
-            if self._told_term or leader != self._told_leader:
-                self._told_term, self._told_leader = 0, leader
+            leader = "" if self.role == Role.LEADER else self.leader
+            if self._notified_term or leader != self._notified_leader:
+                self._notified_term, self._notified_leader = 0, leader
                 self.reader.follow(leader)
         if self._restored is not None:
             content, self._restored = self._restored, None
-            with uncollected(len(content)):
-                self.reader.restore(content, self.__raftLastApplied)
+            with gc_paused(len(content)):
+                self.reader.restore(content, self.applied)
 
     @property
     def is_behind(self) -> bool:
-        """Whether the reader is to be given more at once, in a turn of its own."""
-        return bool(self.__raftLastApplied < self.__raftCommitIndex)
+        """Whether some committed entries have not been applied yet."""
+        return self.applied < self.committed
 
-    def __applyLogEntries(self) -> None:  # noqa: N802  # base's name
-        """Give the reader what is committed, after a restart bit by bit: others wait for us."""
+    def apply_committed(self) -> None:
+        """Give the reader committed entries, at most APPLY_BYTES so that Raft stays responsive."""
         if self.is_behind:
-            first, end = self.__raftLastApplied + 1, self.__raftCommitIndex + 1
-            entries = self.journal.range(first, end, APPLY_BYTES)
-            self.__raftLastApplied = entries[-1].index
+            first, end = self.applied + 1, self.committed + 1
+            entries = self.storage.range(first, end, APPLY_BYTES)
+            self.applied = entries[-1].index
             self._applied_bytes += sum([len(entry.command) for entry in entries])
             payloads = _payloads_of(entries)
             if payloads:
                 self.reader.committed(payloads)
-        self._reads.apply(self.__raftLastApplied)
+        self._reads.apply(self.applied)
 
-    def _tell_leading(self) -> None:
-        """Tell the reader to lead once all that earlier leaders committed was given to it."""
-        if self.__raftState != Role.LEADER or self.is_leading or not self._is_commit_known:
+    def _notify_leader(self) -> None:
+        """Tell the reader to lead once it has received all entries of earlier leaders."""
+        if self.role != Role.LEADER or self.is_leading or not self._is_commit_known:
             return
-        if self.__raftLastApplied < (self.__noopIDx or 0):
+        if self.applied < self._noop_index:
             return
-        self._told_term, self._told_leader = self.__raftCurrentTerm, ""
-        self.reader.lead(self.__raftCurrentTerm)
+        self._notified_term, self._notified_leader = self.term, ""
+        self.reader.lead(self.term)
 
-    def _tell_room(self) -> None:
-        """Let the reader look again when our own disk, the slowest, has caught up.
+    def _notify_window(self) -> None:
+        """Wake the reader when a full append window has room again.
 
-        Everything may be committed by then, so that no commit would tell it.
+        If the leader's disk is the slowest, every entry may already be committed, so no commit
+        would wake the reader.
         """
         has_room = self.window_free > 0
         if self._was_full and has_room:
@@ -278,32 +276,32 @@ class _SyncObj(Changer):
         self._was_full = not has_room and self.is_leading
 
     def _snapshot_if_due(self) -> None:
-        """Let the reader write its state down instead of ever more entries."""
-        journal, index, members = self.journal, self.__raftLastApplied, self.configuration.members
-        is_now = is_due(self.config, members, journal.snapshot, index, self._applied_bytes)
-        is_asked = journal.snapshot.index < self._clear_to
-        if (is_now or is_asked) and self.taking.is_welcome:
+        """Start a snapshot if one is due, and advance the one in progress."""
+        storage, index, members = self.storage, self.applied, self.configuration.members
+        is_now = is_due(self.config, members, storage.snapshot, index, self._applied_bytes)
+        is_asked = storage.snapshot.index < self._compact_all_to
+        if (is_now or is_asked) and self.snapshotter.can_begin:
             capture = self.reader.snapshot()
-            if capture is not None and self.taking.begin(capture, index, self._applied_bytes):
+            if capture is not None and self.snapshotter.begin(capture, index, self._applied_bytes):
                 self._applied_bytes = 0
-        if self.taking.is_under_way:
-            cluster_id = journal.standing.cluster_id
-            self.taking.advance(self.__raftLastApplied, self._membership.at, cluster_id)
+        if self.snapshotter.is_in_progress:
+            cluster_id = storage.member_state.cluster_id
+            self.snapshotter.advance(self.applied, self._membership.at, cluster_id)
 
     def replay(self) -> tuple[bytes | None, int, Iterator[Committed]]:
-        """Return the newest snapshot, its index, and all payloads after it that were applied."""
-        index = self.journal.snapshot.index
-        return self.journal.load_snapshot(), index, self._payloads(index + 1)
+        """Return the latest snapshot, its index, and the applied payloads after it."""
+        index = self.storage.snapshot.index
+        return self.storage.load_snapshot(), index, self._payloads(index + 1)
 
     def _payloads(self, index: int) -> Iterator[Committed]:
-        while index <= self.__raftLastApplied:
-            entries = self.journal.range(index, self.__raftLastApplied + 1)
+        while index <= self.applied:
+            entries = self.storage.range(index, self.applied + 1)
             yield from _payloads_of(entries)
             index = entries[-1].index + 1
 
 
 def _is_pre_vote(message: RaftMessage) -> bool:
-    """Whether a member would vote for us in a term that nobody has begun."""
+    """Whether the message is a granted pre-vote, whose term has not begun yet."""
     return isinstance(message, Vote) and message.is_pre_vote and message.is_granted
 
 
@@ -313,6 +311,3 @@ def _payloads_of(entries: list[Entry]) -> list[Committed]:
         for entry in entries
         if kind_of(entry.command) == PAYLOAD
     ]
-
-
-Raft = _SyncObj

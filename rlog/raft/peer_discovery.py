@@ -1,4 +1,4 @@
-"""Whom a member hears: those who belong by its log, and until it has that, those it was told of."""
+"""Decide which peers a member accepts, including before its log names any members."""
 
 from typing import Protocol
 
@@ -10,77 +10,82 @@ from rlog.raft.membership import MEMBERS_MAX, Configuration
 log = structlog.get_logger()
 
 
-class Known(Protocol):
-    """What our own log says."""
+class MembershipSource(Protocol):
+    """The membership according to the local log."""
 
     @property
     def configuration(self) -> Configuration:
-        """Who belongs by the log as far as we hold it."""
+        """The configuration in force in the local log."""
 
     @property
     def cluster_id(self) -> str:
-        """The id of our cluster, empty while we know none: our log may be of long ago, or empty."""
+        """The cluster id. While it is empty, the local log may be empty or far out of date."""
 
 
-class Acquaintances:
-    """Judges names of one member, which is new or being filled as long as it knows no cluster.
+class PeerDiscovery:
+    """The peers that one member accepts connections from.
 
-    Until then the members that its configuration names say who belongs now: whoever leads may
-    have come after that list was written. Those whom it names are believed, and whom these name,
-    since all of them may have been replaced; and nobody else.
+    A member without a cluster id is new or recovering, and the current leader may have joined after
+    its list of peers was written. It therefore asks the configured peers (the seeds) for the
+    current members. It trusts the members that they report, and in turn the members that those
+    report, because all seeds may have been replaced. It accepts no other peer.
     """
 
-    def __init__(self, config: LogConfig, known: Known) -> None:
+    def __init__(self, config: LogConfig, source: MembershipSource) -> None:
         self._config = config
-        self._known = known
-        self._told: tuple[str, ...] = ()
+        self._source = source
+        self._discovered: tuple[str, ...] = ()
 
     @property
-    def named(self) -> tuple[str, ...]:
-        """Those that the configuration names."""
+    def seeds(self) -> tuple[str, ...]:
+        """The peers named in the settings."""
         config = self._config
         return tuple(name for name in (*config.voters, *config.join) if name != config.name)
 
     @property
-    def believed(self) -> tuple[str, ...]:
-        """Those whose word on who belongs counts: who was replaced tells of who came after."""
-        told = (name for name in self._told if name != self._config.name)
-        return tuple(dict.fromkeys((*self.named, *told)))
+    def trusted(self) -> tuple[str, ...]:
+        """The peers whose member lists are accepted: the seeds and the discovered members."""
+        discovered = (name for name in self._discovered if name != self._config.name)
+        return tuple(dict.fromkeys((*self.seeds, *discovered)))
 
     @property
     def others(self) -> tuple[str, ...]:
-        """Those who belong by the log."""
-        return tuple(n for n in self._known.configuration.members if n != self._config.name)
+        """The other members according to the local log."""
+        return tuple(n for n in self._source.configuration.members if n != self._config.name)
 
     @property
-    def is_waiting(self) -> bool:
-        """Whether we do not know for ourselves yet who belongs."""
-        return not self._known.cluster_id
+    def is_discovering(self) -> bool:
+        """Whether this member still depends on its peers for the membership."""
+        return not self._source.cluster_id
 
     def is_member(self, name: str) -> bool:
-        """Whether anything of this member may be heard."""
+        """Whether messages from this peer are accepted."""
         config = self._config
-        heard = (*self._known.configuration.members, *config.voters)
-        if self.is_waiting:
-            heard = (*heard, *config.join, *self._told)
-        return name != config.name and name in heard
+        accepted = (*self._source.configuration.members, *config.voters)
+        if self.is_discovering:
+            accepted = (*accepted, *config.join, *self._discovered)
+        return name != config.name and name in accepted
 
-    def hear(self, name: str, members: tuple[str, ...]) -> None:
-        """Take in who belongs by the word of a member that we called."""
-        if not self.is_waiting or name not in self.believed:
+    def learn_members(self, name: str, members: tuple[str, ...]) -> None:
+        """Record the member list that a peer sent over an outgoing connection."""
+        if not self.is_discovering or name not in self.trusted:
             return
-        told = tuple(dict.fromkeys((*members, *self._told)))[:MEMBERS_MAX]
-        if set(told) != set(self._told):
+        discovered = tuple(dict.fromkeys((*members, *self._discovered)))[:MEMBERS_MAX]
+        if set(discovered) != set(self._discovered):
             noun = self._config.noun
-            log.info(f"another {noun} says who belongs", name=name, members=",".join(members))
-        self._told = told
+            log.info(
+                f"another {noun} reported the current members", name=name, members=",".join(members)
+            )
+        self._discovered = discovered
 
     def explain_refusal(self, name: str) -> str:
-        """Return what to tell a replica that is not heard."""
-        me, named = self._config.name, ", ".join(self.named)
-        if not self.is_waiting or not named:
-            return f"{name} is not among the voters here; compare their voters"
+        """Return the error text for a peer that is refused."""
+        me, seeds = self._config.name, ", ".join(self.seeds)
+        if not self.is_discovering or not seeds:
+            return (
+                f"{name} is not a member of this cluster; compare the lists of peers on both sides"
+            )
         return (
-            f"{me} knows only {named}, none of whom has said yet that {name} belongs to them; "
-            f"see that one of them runs, or start {me} with --join {name} and an empty directory"
+            f"{me} knows only {seeds}, and none of them has reported {name} as a member; "
+            f"start one of them, or start {me} with --join {name} and an empty directory"
         )

@@ -1,54 +1,55 @@
-"""What a leader knows of one follower's log, and how much it may send ahead."""
+"""The leader's replication state and flow control for one follower."""
 
 from collections import deque
 from dataclasses import dataclass
 
-from rlog.snapshots.transfer import SnapshotSending
+from rlog.snapshots.transfer import SnapshotSender
 
-IN_FLIGHT_MAX = 256  # messages sent ahead of their answers: covers a round trip of full batches
-IN_FLIGHT_BYTES = 4 << 20  # the same for big entries; a link is dropped at four times that
+IN_FLIGHT_MAX = 256  # Unacknowledged messages: enough for a round trip of full batches.
+IN_FLIGHT_BYTES = 4 << 20  # Unacknowledged bytes. A connection is closed at four times this.
 
 
 @dataclass(slots=True)
-class Heard:
-    """What counts of a follower's answers: those it gave while it remembered all its promises."""
+class TrustedProgress:
+    """The progress that counts towards a quorum. It excludes responses sent during recovery."""
 
-    until_s: float  # it helps to elect nobody else before, as far as we know
-    sequence: int = 0  # of the heartbeat round
-    match: int = 0  # what it holds for certain
+    until_s: float  # The follower refuses to vote until this time.
+    sequence: int = 0  # The latest heartbeat round that it answered.
+    match: int = 0  # The highest index that it has on disk.
 
 
 class Progress:
-    """One follower: what it holds for certain, and what was sent on the assumption it will.
+    """The entries that one follower has acknowledged, and the entries in flight to it.
 
-    Probing: its log is not known, so one message at a time, repeated at each heartbeat.
-    Receiving a snapshot: nothing else until it holds that.
-    Streaming: everything new is sent at once, ahead of the answers.
+    The follower is in one of three states:
+    - Probing: its log is unknown, so the leader sends one message per heartbeat.
+    - Receiving a snapshot: the leader sends nothing else until the snapshot is installed.
+    - Streaming: the leader sends new entries at once, without waiting for responses.
     """
 
     def __init__(self, last: int, until_s: float) -> None:
-        """`until_s`: until when it is believed in though it has not answered yet."""
+        """Until `until_s`, the follower counts as active even without a response."""
         self.match = 0
-        self.trusted = Heard(until_s)
+        self.trusted = TrustedProgress(until_s)
         self.next = last + 1
         self.is_probing = True
         self.is_probe_due = True
-        self.is_amnesiac = False
-        self.sending: SnapshotSending | None = None
+        self.is_recovering = False
+        self.sending: SnapshotSender | None = None
         self._in_flight: deque[tuple[int, int]] = deque()
         self._in_flight_bytes = 0
 
     @property
     def is_full(self) -> bool:
-        """Whether the follower must answer before it gets more entries."""
+        """Whether the follower must respond before it is sent more entries."""
         return len(self._in_flight) >= IN_FLIGHT_MAX or self._in_flight_bytes >= IN_FLIGHT_BYTES
 
     def has_been_sent(self, last: int) -> bool:
-        """Whether everything up to `last` is on its way, on the assumption that it fits."""
+        """Whether the follower is streaming and all entries up to `last` have been sent."""
         return self.next > last and not self.is_probing and self.sending is None
 
     def sent(self, last: int, size: int) -> None:
-        """Note entries sent, up to `last`."""
+        """Record that the entries up to `last` were sent."""
         if self.is_probing:
             self.is_probe_due = False
             return
@@ -56,21 +57,21 @@ class Progress:
         self._in_flight.append((last, size))
         self._in_flight_bytes += size
 
-    def answered(self, sequence: int, until_s: float, *, is_amnesiac: bool) -> None:
-        """Note a sign of life in our term."""
-        self.is_amnesiac = is_amnesiac
-        if not is_amnesiac:
+    def responded(self, sequence: int, until_s: float, *, is_recovering: bool) -> None:
+        """Record a response in the current term."""
+        self.is_recovering = is_recovering
+        if not is_recovering:
             self.trusted.until_s = max(self.trusted.until_s, until_s)
             self.trusted.sequence = max(self.trusted.sequence, sequence)
 
     def reconnected(self, until_s: float) -> None:
-        """Rely on what it said over its former link no longer than that: it may have restarted."""
+        """Cap the follower's leader lease at `until_s`, because it may have restarted."""
         self.trusted.until_s = min(self.trusted.until_s, until_s)
 
-    def matched(self, index: int, *, is_amnesiac: bool) -> None:
-        """Note that the follower holds our log up to `index`, on its disk."""
+    def matched(self, index: int, *, is_recovering: bool) -> None:
+        """Record that the follower has the leader's log on disk up to `index`."""
         self.match = max(self.match, index)
-        if not is_amnesiac:
+        if not is_recovering:
             self.trusted.match = max(self.trusted.match, index)
         self.next = max(self.next, self.match + 1)
         self.is_probing = False
@@ -80,21 +81,21 @@ class Progress:
             self.sending = None
 
     def rejected(self, previous: int, hint: int) -> None:
-        """Note that the follower does not hold our entry `previous`; `hint` may be its next.
+        """Record that the follower lacks the entry `previous`, and probe at `hint`.
 
-        Of a pipeline sent ahead every message is rejected, but only the first one says something
-        new: the answers to the others must not move the next probe.
+        After a mismatch the follower rejects every pipelined message. Only the first rejection
+        carries information, so the others must not move the probe.
         """
         is_stale = previous != self.next - 1 if self.is_probing else previous <= self.match
         if not is_stale:
             self.probe(max(self.match + 1, min(hint, previous)))
 
     def forget(self) -> None:
-        """Take back what the follower said that it holds: its disk was lost since."""
+        """Discard the follower's acknowledgements, because it has lost its disk."""
         self.match = self.trusted.match = 0
 
     def probe(self, next_index: int) -> None:
-        """Find out from `next_index` on what the follower holds; what is in flight may be lost."""
+        """Start probing at `next_index`. Messages in flight are assumed to be lost."""
         self.next = next_index
         self.is_probing = self.is_probe_due = True
         self._in_flight.clear()

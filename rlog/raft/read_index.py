@@ -1,64 +1,64 @@
-"""Reads that wait for proof: that we still led when they were asked, and applied what was then."""
+"""Linearizable reads by the ReadIndex protocol."""
 
 from collections import deque
 from collections.abc import Callable
 
-Then = Callable[[bool], None]
+ReadCallback = Callable[[bool], None]
 
 
-class Reads:
-    """Barriers in the order they were asked.
+class ReadIndexQueue:
+    """Read barriers in request order.
 
-    A barrier is proven by heartbeats sent after it was asked: their answers carry the sequence
-    number of the round. It is answered when what was committed at asking is applied.
+    A barrier is confirmed when a quorum answers a heartbeat round that began after the request. It
+    completes when the commit index at the time of the request has been applied.
     """
 
     def __init__(self) -> None:
-        self._unproven: deque[tuple[int, int | None, Then]] = deque()
-        self._unapplied: deque[tuple[int, Then]] = deque()
-        self._answers: list[tuple[Then, bool]] = []
+        self._unconfirmed: deque[tuple[int, int | None, ReadCallback]] = deque()
+        self._unapplied: deque[tuple[int, ReadCallback]] = deque()
+        self._results: list[tuple[ReadCallback, bool]] = []
 
     @property
     def is_waiting(self) -> bool:
-        """Whether any barrier is not proven yet."""
-        return bool(self._unproven)
+        """Whether any barrier is unconfirmed."""
+        return bool(self._unconfirmed)
 
     @property
-    def is_proven(self) -> bool:
-        """Whether any barrier can be answered, or could if more were applied."""
-        return bool(self._unapplied or self._answers)
+    def has_confirmed(self) -> bool:
+        """Whether any barrier is complete, or waits only for entries to be applied."""
+        return bool(self._unapplied or self._results)
 
-    def ask(self, sequence: int, committed: int | None, then: Then) -> None:
-        """Add a barrier proven by round `sequence`.
+    def add(self, sequence: int, committed: int | None, callback: ReadCallback) -> None:
+        """Add a barrier that heartbeat round `sequence` will confirm.
 
-        `committed` is None while the leader has not committed an entry of its own term: it does
-        not know yet how far its predecessors had committed.
+        `committed` is None until the leader has committed an entry of its own term, because until
+        then it does not know how far its predecessors committed.
         """
-        self._unproven.append((sequence, committed, then))
+        self._unconfirmed.append((sequence, committed, callback))
 
-    def refuse(self, then: Then) -> None:
-        """Answer no."""
-        self._answers.append((then, False))
+    def fail(self, callback: ReadCallback) -> None:
+        """Fail one barrier."""
+        self._results.append((callback, False))
 
-    def refuse_all(self) -> None:
-        """Answer no to everybody: leadership is lost."""
-        self._answers += [(then, False) for _, _, then in self._unproven]
-        self._answers += [(then, False) for _, then in self._unapplied]
-        self._unproven.clear()
+    def fail_all(self) -> None:
+        """Fail all barriers, because leadership was lost."""
+        self._results += [(callback, False) for _, _, callback in self._unconfirmed]
+        self._results += [(callback, False) for _, callback in self._unapplied]
+        self._unconfirmed.clear()
         self._unapplied.clear()
 
-    def prove(self, sequence: int, committed: int) -> None:
-        """Note that a majority answered round `sequence`, and that the commit index is known."""
-        while self._unproven and self._unproven[0][0] <= sequence:
-            _, index, then = self._unproven.popleft()
-            self._unapplied.append((committed if index is None else index, then))
+    def confirm(self, sequence: int, committed: int) -> None:
+        """Record that a quorum answered round `sequence` and that the commit index is known."""
+        while self._unconfirmed and self._unconfirmed[0][0] <= sequence:
+            _, index, callback = self._unconfirmed.popleft()
+            self._unapplied.append((committed if index is None else index, callback))
 
     def apply(self, applied: int) -> None:
-        """Answer yes to those whose index is applied."""
+        """Complete the barriers whose index has been applied."""
         while self._unapplied and self._unapplied[0][0] <= applied:
-            self._answers.append((self._unapplied.popleft()[1], True))
+            self._results.append((self._unapplied.popleft()[1], True))
 
-    def take_answers(self) -> list[tuple[Then, bool]]:
-        """Return the answers to give now, outside of any consensus code."""
-        answers, self._answers = self._answers, []
+    def take_read_results(self) -> list[tuple[ReadCallback, bool]]:
+        """Return the callbacks that are due, for the caller to run outside the Raft code."""
+        answers, self._results = self._results, []
         return answers

@@ -1,34 +1,34 @@
-"""Patience: how much longer than the election timeout a leader may be silent."""
+"""Lengthen the election timeout after a leader was replaced only because it was slow."""
 
-CALM_S = 30.0  # without another such change, before members are half as patient again
+DECAY_S = 30.0  # The factor halves after each such period without another slow leader.
 
 
-class Patience:
-    """Grows with each leader that was replaced though it lived: it was only too slow.
+class TimeoutBackoff:
+    """A factor on the election timeout that doubles whenever a live leader is replaced.
 
-    Where processors are short, every election costs more of them than waiting would have, and the
-    next leader is late as well. A leader whose links end is not waited for, however patient we are,
-    and one that hands its office over was not slow.
+    When CPU is scarce, an election costs more than waiting, and the next leader is slow as well.
+    The backoff does not delay failover from a leader whose connections have closed, and a
+    leadership transfer does not raise it.
     """
 
-    def __init__(self, most: int) -> None:
-        """`most`: of election timeouts; 1 waits for one, always."""
-        self._most = most
+    def __init__(self, factor_max: int) -> None:
+        """`factor_max` caps the factor. 1 disables the backoff."""
+        self._factor_max = factor_max
         self._factor = 1
         self._since_s = 0.0
         self._leader = ""
 
     def factor(self, now_s: float) -> int:
-        """Return how many election timeouts are waited for instead of one."""
+        """Return the current multiple of the election timeout."""
         if self._factor == 1:
             return 1
-        return max(1, self._factor >> int((now_s - self._since_s) / CALM_S))
+        return max(1, self._factor >> int((now_s - self._since_s) / DECAY_S))
 
-    def note_leader(
-        self, name: str, alive: frozenset[str], now_s: float, *, is_handed_over: bool
+    def record_leader(
+        self, name: str, alive: frozenset[str], now_s: float, *, is_transfer: bool
     ) -> None:
-        """Take in who leads, whose links are up, and whether the office was given away."""
+        """Record the current leader. `alive` holds this member and its connected peers."""
         former, self._leader = self._leader, name
-        if former in alive and former != name and not is_handed_over:
-            self._factor = min(2 * self.factor(now_s), self._most)
+        if former in alive and former != name and not is_transfer:
+            self._factor = min(2 * self.factor(now_s), self._factor_max)
             self._since_s = now_s

@@ -16,7 +16,7 @@ from protocol.support.settings import ConfigError
 from rlog.server.config import MemberConfig
 from rlog.server.malloc_tuning import keep_memory
 from rlog.server.serving import ServedMember
-from rlog.snapshots.gc_freeze import keep_looks_short
+from rlog.snapshots.gc_freeze import limit_gc_pauses
 from rlog.storage.data_dir import DATA
 from rlog.storage.integrity.quarantine import prepare
 
@@ -40,7 +40,7 @@ def run_member(command: str, config: MemberConfig, serve: Serve) -> None:
     for warning in config.warnings():
         log.warning("questionable setting", warning=warning)
     keep_memory()
-    keep_looks_short()
+    limit_gc_pauses()
     try:
         os.makedirs(config.data_dir, mode=0o700, exist_ok=True)
         _serve_with_repair(config, serve)

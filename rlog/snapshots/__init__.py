@@ -1,1 +1,1 @@
-"""A state written down while it changes, and sent to those who lack it."""
+"""Take snapshots of a changing state, and transfer them to followers."""

@@ -1,4 +1,4 @@
-"""A state on its way from its reader to the journal: its outline first, then chunk by chunk."""
+"""The interface for serializing a state into snapshot chunks, and its in-process version."""
 
 import zlib
 from collections.abc import Callable
@@ -9,85 +9,85 @@ from rlog.storage.rows import CHUNK_BYTES
 
 
 @dataclass(frozen=True, slots=True)
-class Outline:
-    """What a written state measures: enough to check the whole and each chunk of it."""
+class DumpMetadata:
+    """The size and checksums of a serialized state."""
 
     size: int
     crc: int
-    checksums: tuple[int, ...]  # of the chunks, in order
+    checksums: tuple[int, ...]  # One per chunk, in order.
 
 
-class Dumping(Protocol):
-    """One state being written down, perhaps by another process."""
+class Dump(Protocol):
+    """One state that is being serialized, possibly by another process."""
 
     @property
-    def outline(self) -> Outline | None:
-        """What it measures, once that is known."""
+    def metadata(self) -> DumpMetadata | None:
+        """The size and checksums, or None until they are known."""
 
     @property
     def failure(self) -> str:
-        """Why nothing more will come; empty while all is well."""
+        """The reason why the dump failed, or an empty string."""
 
     @property
     def is_ready(self) -> bool:
-        """Whether `take` would return anything."""
+        """Whether `take` would return a chunk."""
 
-    def take(self, most: int) -> list[bytes]:
-        """Return up to so many of the chunks that are next; fewer when no more are there yet."""
+    def take(self, limit: int) -> list[bytes]:
+        """Return the next chunks that are available, at most `limit`."""
 
     def close(self) -> None:
-        """Let go of what was not taken; harmless when all was."""
+        """Discard the remaining chunks. This is safe to call on a finished dump."""
 
 
 class Dumper(Protocol):
-    """Where states are written down."""
+    """Starts dumps."""
 
     def begin(
         self, dump: Callable[[], bytes], expected_bytes: int, wake: Callable[[], None]
-    ) -> Dumping:
-        """Write down what `dump` returns as of now; call `wake` when there is more to take."""
+    ) -> Dump:
+        """Serialize the current state with `dump`. Call `wake` whenever there is progress."""
 
 
 class InlineDumper:
-    """Writes states down at once, in this process: for small ones, and in virtual time."""
+    """Serializes in this process, for small states and for simulations."""
 
     def begin(
         self, dump: Callable[[], bytes], expected_bytes: int, wake: Callable[[], None]
-    ) -> Dumping:
-        """Return the whole of it."""
-        return WholeDump(dump())
+    ) -> Dump:
+        """Serialize the whole state before returning."""
+        return InMemoryDump(dump())
 
 
-class WholeDump:
-    """A state that lies in memory as a whole."""
+class InMemoryDump:
+    """A dump whose content is completely in memory."""
 
     def __init__(self, content: bytes) -> None:
         self.failure = ""
-        self.outline = outline_of(content)
+        self.metadata = metadata_of(content)
         self._content = content
         self._taken = 0
 
     @property
     def is_ready(self) -> bool:
-        """Whether anything is left."""
-        return self._taken < self.outline.size
+        """Whether any chunk is left."""
+        return self._taken < self.metadata.size
 
-    def take(self, most: int) -> list[bytes]:
-        """Return the next chunks."""
-        begin, self._taken = self._taken, min(self._taken + most * CHUNK_BYTES, self.outline.size)
+    def take(self, limit: int) -> list[bytes]:
+        """Return the next chunks, at most `limit`."""
+        begin, self._taken = self._taken, min(self._taken + limit * CHUNK_BYTES, self.metadata.size)
         return [
             self._content[offset : min(offset + CHUNK_BYTES, self._taken)]
             for offset in range(begin, self._taken, CHUNK_BYTES)
         ]
 
     def close(self) -> None:
-        """Forget it."""
-        self._content, self._taken = b"", self.outline.size
+        """Release the content."""
+        self._content, self._taken = b"", self.metadata.size
 
 
-def outline_of(content: bytes) -> Outline:
-    """Return what a whole content measures."""
+def metadata_of(content: bytes) -> DumpMetadata:
+    """Return the size and checksums of a serialized state."""
     view = memoryview(content)
     offsets = range(0, len(content), CHUNK_BYTES)
     checksums = tuple(zlib.crc32(view[offset : offset + CHUNK_BYTES]) for offset in offsets)
-    return Outline(len(content), zlib.crc32(content), checksums)
+    return DumpMetadata(len(content), zlib.crc32(content), checksums)

@@ -1,8 +1,8 @@
-"""Writing down a big state in a child process, while this one goes on changing it.
+"""Serialize a large state in a forked child while the parent keeps changing it.
 
-A fork shows the child the state as it is at that moment, and costs this process a few milliseconds
-for every 100 MB of memory. The child dumps, writes into a pipe, and is gone; it touches no file,
-no database and no event loop. Nothing it does or fails to do can harm more than this snapshot.
+The child sees the state as of the fork, which costs the parent a few milliseconds per 100 MB of
+memory. The child writes the dump to a pipe and exits. It touches no file, database or event loop,
+so its failure costs only this one snapshot.
 """
 
 import asyncio
@@ -16,17 +16,17 @@ from collections import deque
 from collections.abc import Callable
 from typing import NoReturn
 
-from rlog.snapshots.dump import Dumping, Outline, WholeDump, outline_of
+from rlog.snapshots.dump import Dump, DumpMetadata, InMemoryDump, metadata_of
 from rlog.snapshots.gc_freeze import Freezer
 from rlog.storage.rows import CHUNK_BYTES
 
-INLINE_BYTES_MAX = 512 << 10  # dumped in less time than a fork takes
-AHEAD_CHUNKS = 4  # read from the child ahead of the disk
-PIPE_BYTES = 1 << 20  # what an unprivileged process may have
-NICENESS = 19  # of the child: heartbeats are urgent, a snapshot never is
+INLINE_BYTES_MAX = 512 << 10  # A smaller state is serialized faster than a fork takes.
+AHEAD_CHUNKS = 4  # Chunks read from the child ahead of the disk.
+PIPE_BYTES = 1 << 20  # The largest pipe that an unprivileged process may have.
+NICENESS = 19  # The child's niceness. Heartbeats are urgent and snapshots are not.
 FAILURE_BYTES_MAX = 500
-_HEADER = struct.Struct("<QII")  # size, checksum of the whole, how many checksums follow
-_FAILED = (1 << 64) - 1  # as a size: the text of a failure follows
+_HEADER = struct.Struct("<QII")  # Size, checksum of the content, number of chunk checksums.
+_FAILED = (1 << 64) - 1  # In the size field, this means that an error text follows.
 _PR_SET_PDEATHSIG = 1
 _SIGNALS = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGCHLD, signal.SIGUSR1)
 
@@ -34,7 +34,7 @@ _libc = ctypes.CDLL(None, use_errno=True)
 
 
 class ForkingDumper:
-    """Writes small states down at once, and big ones in a child."""
+    """Serializes small states inline and large states in a child."""
 
     def __init__(self, inline_bytes_max: int = INLINE_BYTES_MAX) -> None:
         self._inline_bytes_max = inline_bytes_max
@@ -42,19 +42,20 @@ class ForkingDumper:
 
     def begin(
         self, dump: Callable[[], bytes], expected_bytes: int, wake: Callable[[], None]
-    ) -> Dumping:
-        """Begin; a child that cannot be made shows as a failure."""
+    ) -> Dump:
+        """Start a dump. If the fork fails, the dump reports that as its `failure`."""
         if expected_bytes < self._inline_bytes_max:
-            return WholeDump(dump())
-        self._freezer.freeze(expected_bytes)  # a collection would write to every page: copy it all
+            return InMemoryDump(dump())
+        # A garbage collection would write to every page and force it to be copied.
+        self._freezer.freeze(expected_bytes)
         return ForkedDump(dump, wake)
 
 
 class ForkedDump:
-    """What a child sends through a pipe: an outline, then the content."""
+    """A dump that a child sends through a pipe: first the metadata, then the content."""
 
     def __init__(self, dump: Callable[[], bytes], wake: Callable[[], None]) -> None:
-        self.outline: Outline | None = None
+        self.metadata: DumpMetadata | None = None
         self.failure = ""
         self._wake = wake
         self._chunks: deque[bytes] = deque()
@@ -66,7 +67,7 @@ class ForkedDump:
         try:
             self._fork(dump)
         except OSError as error:
-            self.failure = f"no child can be made: {error.strerror}"
+            self.failure = f"cannot fork: {error.strerror}"
         else:
             self._listen()
 
@@ -75,15 +76,15 @@ class ForkedDump:
         """Whether a chunk has arrived."""
         return bool(self._chunks)
 
-    def take(self, most: int) -> list[bytes]:
-        """Return chunks that have arrived, and have the child go on."""
-        taken = [self._chunks.popleft() for _ in range(min(most, len(self._chunks)))]
+    def take(self, limit: int) -> list[bytes]:
+        """Return up to `limit` chunks that have arrived, and resume reading from the child."""
+        taken = [self._chunks.popleft() for _ in range(min(limit, len(self._chunks)))]
         self._listen()
         return taken
 
     def close(self) -> None:
-        """End the child, whatever it does."""
-        self._hang_up()
+        """Kill the child and discard the remaining chunks."""
+        self._close_pipe()
         self._chunks.clear()
         if self._process >= 0:
             signal.pidfd_send_signal(self._process, signal.SIGKILL)
@@ -91,14 +92,14 @@ class ForkedDump:
     def _fork(self, dump: Callable[[], bytes]) -> None:
         self._pipe, theirs = os.pipe()
         parent = os.getpid()
-        # A signal for the child must not find our handlers, which write into our event loop.
+        # Block signals, because the inherited handlers would write to the parent's event loop.
         mask = signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
         try:
             pid = os.fork()
             if pid == 0:
-                _be_child(dump, theirs, parent)
+                _run_child(dump, theirs, parent)
         except OSError:
-            self._hang_up()
+            self._close_pipe()
             raise
         finally:
             signal.pthread_sigmask(signal.SIG_SETMASK, mask)
@@ -112,33 +113,33 @@ class ForkedDump:
             self._is_listening = True
             self._loop.add_reader(self._pipe, self._read)
 
-    def _rest(self) -> None:
+    def _pause_reading(self) -> None:
         if self._is_listening:
             self._is_listening = False
             self._loop.remove_reader(self._pipe)
 
-    def _hang_up(self) -> None:
-        self._rest()
+    def _close_pipe(self) -> None:
+        self._pause_reading()
         if self._pipe >= 0:
             os.close(self._pipe)
             self._pipe = -1
 
     def _read(self) -> None:
-        outline = self.outline
-        wanted = CHUNK_BYTES - len(self._partial if outline is not None else b"")
+        metadata = self.metadata
+        wanted = CHUNK_BYTES - len(self._partial if metadata is not None else b"")
         data = os.read(self._pipe, wanted)
         if not data:
             self._end()
-        elif outline is None:
+        elif metadata is None:
             self._head += data
-            self._read_outline()
+            self._read_metadata()
         else:
             self._partial += data
             self._received += len(data)
-            self._cut(outline)
+            self._cut(metadata)
 
-    def _read_outline(self) -> None:
-        """Take the outline off the front of what arrived; what follows it is content."""
+    def _read_metadata(self) -> None:
+        """Parse the metadata once it has arrived. The bytes after it are content."""
         if len(self._head) < _HEADER.size:
             return
         size, crc, count = _HEADER.unpack_from(self._head)
@@ -146,28 +147,28 @@ class ForkedDump:
         if size == _FAILED or len(self._head) < end:
             return
         checksums = struct.unpack_from(f"<{count}I", self._head, _HEADER.size)
-        self.outline = Outline(size, crc, checksums)
+        self.metadata = DumpMetadata(size, crc, checksums)
         self._partial = self._head[end:]
         self._received = len(self._partial)
         self._head.clear()
-        self._cut(self.outline)
+        self._cut(self.metadata)
         self._wake()
 
-    def _cut(self, outline: Outline) -> None:
-        is_whole = self._received == outline.size
+    def _cut(self, metadata: DumpMetadata) -> None:
+        is_whole = self._received == metadata.size
         while len(self._partial) >= CHUNK_BYTES or (is_whole and self._partial):
             self._chunks.append(bytes(self._partial[:CHUNK_BYTES]))
             del self._partial[:CHUNK_BYTES]
             self._wake()
         if len(self._chunks) >= AHEAD_CHUNKS:
-            self._rest()
+            self._pause_reading()
 
     def _end(self) -> None:
-        """Note that the child closed its end: with everything said, or in the middle."""
-        self._hang_up()
-        if self.outline is None or self._received != self.outline.size:
-            told = bytes(self._head[_HEADER.size :]).decode(errors="replace")
-            self.failure = told or f"the child ended after {self._received} bytes"
+        """Handle the end of the pipe, which is a failure if the dump is incomplete."""
+        self._close_pipe()
+        if self.metadata is None or self._received != self.metadata.size:
+            text = bytes(self._head[_HEADER.size :]).decode(errors="replace")
+            self.failure = text or f"the child exited after {self._received} bytes"
             self._wake()
 
     def _reap(self, pid: int) -> None:
@@ -178,33 +179,33 @@ class ForkedDump:
         self._wake()
 
 
-def _be_child(dump: Callable[[], bytes], pipe: int, parent: int) -> NoReturn:
-    """Dump, send, and be gone without a trace of our own in anything that was inherited."""
+def _run_child(dump: Callable[[], bytes], pipe: int, parent: int) -> NoReturn:
+    """Send the dump and exit without running any inherited cleanup code."""
     try:
-        _give_way()
-        _leave_parent(pipe)
-        if os.getppid() == parent:  # or it died before it could be watched
+        _lower_priority()
+        _detach_from_parent(pipe)
+        if os.getppid() == parent:  # Otherwise the parent died before PDEATHSIG was set.
             _send_all(pipe, dump)
     finally:
         os._exit(0)
 
 
-def _give_way() -> None:
-    """Let others run first, and wake up without taking the processor from anybody.
+def _lower_priority() -> None:
+    """Lower the child's priority, so that it never preempts another process on wake-up.
 
-    Not SCHED_IDLE: under programs that use all processors such a child would never be done.
+    SCHED_IDLE is not used because such a child would never finish on a fully loaded host.
     """
     os.setpriority(os.PRIO_PROCESS, 0, NICENESS)
     os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))
 
 
-def _leave_parent(pipe: int) -> None:
-    """Keep nothing of the parent but its memory and the pipe, and die with it."""
+def _detach_from_parent(pipe: int) -> None:
+    """Drop the parent's signal handlers and descriptors, and arrange to die with the parent."""
     signal.set_wakeup_fd(-1)
     for number in _SIGNALS:
         signal.signal(number, signal.SIG_DFL)
     _libc.prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
-    # Links and locks that outlived the parent in here would look as if it were alive.
+    # Connections and locks held by the child would make a dead parent appear alive.
     os.closerange(0, pipe)
     os.closerange(pipe + 1, os.sysconf("SC_OPEN_MAX"))
     signal.pthread_sigmask(signal.SIG_SETMASK, ())
@@ -219,10 +220,10 @@ def _send_all(pipe: int, dump: Callable[[], bytes]) -> None:
         text = f"the state cannot be dumped: {error!r}".encode()[:FAILURE_BYTES_MAX]
         _send(pipe, _HEADER.pack(_FAILED, 0, 0) + text)
         return
-    outline = outline_of(content)
-    count = len(outline.checksums)
-    _send(pipe, _HEADER.pack(outline.size, outline.crc, count))
-    _send(pipe, struct.pack(f"<{count}I", *outline.checksums))
+    metadata = metadata_of(content)
+    count = len(metadata.checksums)
+    _send(pipe, _HEADER.pack(metadata.size, metadata.crc, count))
+    _send(pipe, struct.pack(f"<{count}I", *metadata.checksums))
     _send(pipe, content)
 
 
@@ -236,4 +237,4 @@ def _enlarge(pipe: int) -> None:
     try:
         fcntl.fcntl(pipe, fcntl.F_SETPIPE_SZ, PIPE_BYTES)
     except OSError:
-        return  # this user has many pipes already; a small one does as well
+        return  # The user's pipe quota is exhausted. A small pipe also works.

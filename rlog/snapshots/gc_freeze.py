@@ -1,7 +1,7 @@
-"""The collector of garbage kept from big states: one look through millions of objects is a stall.
+"""Keep Python's garbage collector from scanning large states, which would stall the event loop.
 
-What a state is made of goes when the last reference to it does. The collector is needed for what
-refers to itself, such as a link and its handler, and there is little of that among old objects.
+Reference counting frees the objects of a state. The collector is needed only for reference cycles,
+such as a connection and its handler, and old objects form few of those.
 """
 
 import gc
@@ -9,22 +9,24 @@ import time
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 
-BIG_BYTES = 1 << 20  # of a written state: what is made of less is looked through in a millisecond
-THAW_EVERY = 64  # times that everything was set aside: bounds what of it may have become garbage
-THAWED_BYTES_MAX = 4 << 20  # of a written state: some 200,000 objects, looked through in 0.1 s
-LOOK_S_MAX = 0.03  # what took longer is looked through once
+BIG_BYTES = 1 << 20  # A state with a smaller serialized size is scanned within a millisecond.
+THAW_EVERY = 64  # A full collection at every 64th freeze bounds the frozen garbage.
+# A state of this serialized size has about 200,000 objects and is scanned in 0.1 s.
+THAWED_BYTES_MAX = 4 << 20
+COLLECTION_S_MAX = 0.03  # The survivors of a slower full collection are frozen.
 
 
 class Freezer:
-    """Sets aside all objects there are, for the collector to look at the newer ones alone."""
+    """Calls `gc.freeze`, so that the collector scans only newer objects."""
 
     def __init__(self) -> None:
         self._times = 0
 
     def freeze(self, state_bytes: int) -> None:
-        """Set aside what there is; rarely, have all of it looked at again first.
+        """Freeze all objects, occasionally after unfreezing and collecting them.
 
-        Never around a big state: a leader would lose its office by that.
+        The collection is skipped for a large state, where the pause would cost a leader its
+        leadership.
         """
         self._times += 1
         if self._times % THAW_EVERY == 0 and state_bytes <= THAWED_BYTES_MAX:
@@ -33,33 +35,33 @@ class Freezer:
         gc.freeze()
 
 
-class Looks:
-    """Times the collector when it looks through everything, and has that be the last time."""
+class CollectionTimer:
+    """A `gc.callbacks` hook that times full collections."""
 
     def __init__(self) -> None:
         self._began_s = 0.0
 
     def __call__(self, phase: str, about: Mapping[str, int]) -> None:
-        """Set aside what a slow look has left, all of it in use: the next one is at newer things.
+        """Freeze the survivors of a slow collection, so that they are not scanned again.
 
-        A state that grows would be looked through again with each quarter that is new.
+        Otherwise a growing state would be scanned each time it grows by a quarter.
         """
         if about["generation"] != 2:
             return
         if phase == "start":
             self._began_s = time.perf_counter()
-        elif time.perf_counter() - self._began_s > LOOK_S_MAX:
+        elif time.perf_counter() - self._began_s > COLLECTION_S_MAX:
             gc.freeze()
 
 
-def keep_looks_short() -> None:
-    """Have no object looked through again and again in this process."""
-    gc.callbacks.append(Looks())
+def limit_gc_pauses() -> None:
+    """Install the hook that keeps full collections short in this process."""
+    gc.callbacks.append(CollectionTimer())
 
 
 @contextmanager
-def uncollected(size: int) -> Iterator[None]:
-    """Make a state of so many bytes within, or collections look through it again as it grows."""
+def gc_paused(size: int) -> Iterator[None]:
+    """Disable the collector while a state of `size` bytes is built, then freeze the state."""
     if size < BIG_BYTES:
         yield
         return

@@ -1,4 +1,4 @@
-"""A snapshot of our own, from the moment it is due until the journal has it."""
+"""Take a local snapshot: start the dump, wait for its entries to commit, and store it."""
 
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -7,73 +7,74 @@ import structlog
 
 from rlog.log import Capture
 from rlog.raft.membership import Configuration
-from rlog.snapshots.dump import Dumper, Dumping
-from rlog.storage.log_buffer import Journal
+from rlog.snapshots.dump import Dump, Dumper
+from rlog.storage.log_buffer import LogBuffer
 from rlog.storage.rows import Snapshot
 
-RETRY_S = 5.0  # after a failure; the log only grows a little longer meanwhile
-UNKNOWN_BYTES = 1 << 40  # more than is ever dumped in this process
+RETRY_S = 5.0  # The delay after a failure. The log only grows a little longer meanwhile.
+UNKNOWN_BYTES = 1 << 40  # Larger than any state that is serialized inline.
 
 log = structlog.get_logger()
 
 
 @dataclass(frozen=True, slots=True)
-class _Taken:
-    """What is being written down: the state as of an entry of a term."""
+class _PendingSnapshot:
+    """A dump in progress, and the index and term of the last entry that it includes."""
 
     index: int
     term: int
-    dumping: Dumping
+    dumping: Dump
 
 
-class SnapshotTaking:
-    """Owns the one snapshot under way; a leader's begins before its last entry is committed."""
+class Snapshotter:
+    """Manages the one snapshot in progress. A leader's may include uncommitted entries."""
 
     def __init__(
         self,
-        journal: Journal,
+        storage: LogBuffer,
         dumper: Dumper,
         wake: Callable[[], None],
         clock_s: Callable[[], float],
     ) -> None:
-        self._journal = journal
+        self._storage = storage
         self._dumper = dumper
         self._wake = wake
         self._clock_s = clock_s
-        self._taken: _Taken | None = None
+        self._taken: _PendingSnapshot | None = None
         self._after_s = float("-inf")
 
     @property
-    def is_welcome(self) -> bool:
-        """Whether another snapshot may begin."""
+    def can_begin(self) -> bool:
+        """Whether a new snapshot may begin."""
         return self._taken is None and self._clock_s() >= self._after_s
 
     @property
-    def is_under_way(self) -> bool:
-        """Whether a state is being written down."""
+    def is_in_progress(self) -> bool:
+        """Whether a snapshot is in progress."""
         return self._taken is not None
 
     def begin(self, capture: Capture, applied: int, written_bytes: int) -> bool:
-        """Begin with a reader's state after so many bytes of entries; False: nothing is new."""
-        journal = self._journal
+        """Start a snapshot. Return False if it would not be newer than the current one."""
+        storage = self._storage
         index = max(capture.index, applied)
-        term = journal.term_at(index)
-        if index <= journal.snapshot.index or term is None:
+        term = storage.term_at(index)
+        if index <= storage.snapshot.index or term is None:
             return False
-        dumping = self._dumper.begin(capture.dump, self._expect(written_bytes), self._wake)
-        self._taken = _Taken(index, term, dumping)
+        dumping = self._dumper.begin(capture.dump, self._estimate_size(written_bytes), self._wake)
+        self._taken = _PendingSnapshot(index, term, dumping)
         return True
 
-    def _expect(self, written_bytes: int) -> int:
-        """Return about how big a state is after so many bytes of entries.
+    def _estimate_size(self, written_bytes: int) -> int:
+        """Estimate the size of the state after `written_bytes` of entries.
 
-        Of a first snapshot nothing is known: a little entry can make a state big.
+        Before the first snapshot the size is unknown, because a small entry can create a large
+        state.
         """
-        snapshot = self._journal.snapshot
+        snapshot = self._storage.snapshot
         if not snapshot.index:
             return UNKNOWN_BYTES
-        # Entries rather change a state than make it grow by all that they weigh. One that does is
-        # small enough to be dumped here once more: 16 MB take about 20 ms.
+        # Entries mostly modify a state instead of growing it. If they do grow it, it is still small
+        # enough for one more inline dump: 16 MB take about 20 ms.
         return snapshot.size + written_bytes // 32
 
     def advance(
@@ -82,37 +83,37 @@ class SnapshotTaking:
         configuration_at: Callable[[int], Configuration],
         cluster_id: str = "",
     ) -> None:
-        """Go on: hand the state to the journal once it is known and its entries are committed."""
-        taken, journal = self._taken, self._journal
+        """Pass the dump to the storage once its metadata is known and its entries are committed."""
+        taken, storage = self._taken, self._storage
         if taken is None:
             return
         if taken.dumping.failure:
-            log.warning("a snapshot failed, to be tried again", reason=taken.dumping.failure)
+            log.warning("snapshot failed; retrying", reason=taken.dumping.failure)
             self._after_s = self._clock_s() + RETRY_S
             self.abandon()
-        elif journal.is_snapshotting:
+        elif storage.is_snapshotting:
             return
-        elif taken.index <= journal.snapshot.index:
-            self.abandon()  # it is on disk, or a leader's newer one is in its place
-        elif journal.term_at(taken.index) != taken.term:
-            self.abandon()  # another leader's entries took the place of ours
-        elif taken.index <= committed and (outline := taken.dumping.outline) is not None:
+        elif taken.index <= storage.snapshot.index:
+            self.abandon()  # This snapshot is on disk, or a leader's newer one has replaced it.
+        elif storage.term_at(taken.index) != taken.term:
+            self.abandon()  # Another leader has overwritten the entries.
+        elif taken.index <= committed and (metadata := taken.dumping.metadata) is not None:
             known = configuration_at(taken.index)
             snapshot = Snapshot(
                 index=taken.index,
                 term=taken.term,
                 configuration_index=known.index,
                 voters=known.voters,
-                size=outline.size,
-                crc=outline.crc,
+                size=metadata.size,
+                crc=metadata.crc,
                 learners=known.learners,
                 cluster_id=cluster_id,
             )
-            journal.put_snapshot(snapshot, outline, taken.dumping)
+            storage.put_snapshot(snapshot, metadata, taken.dumping)
 
     def abandon(self) -> None:
-        """Forget what is under way."""
+        """Abort the snapshot in progress, if any."""
         if self._taken is not None:
-            self._journal.drop_snapshot()
+            self._storage.drop_snapshot()
             self._taken.dumping.close()
             self._taken = None

@@ -1,4 +1,4 @@
-"""A snapshot on its way from a leader to a follower, chunk by chunk."""
+"""Transfer a snapshot from the leader to a follower in chunks."""
 
 import zlib
 from collections.abc import Callable, Iterator
@@ -7,26 +7,26 @@ from dataclasses import replace
 from rlog.messages import InstallSnapshot
 from rlog.storage.rows import CHUNK_BYTES, Snapshot
 
-AHEAD_BYTES = 4 * CHUNK_BYTES  # sent ahead of the follower's answers; one frame each
-PATIENCE_MIN, PATIENCE_MAX = 2, 256  # heartbeats before a chunk is sent again
-SNAPSHOT_BYTES_MAX = 2 << 30  # of what a leader may make a follower hold in memory
+AHEAD_BYTES = 4 * CHUNK_BYTES  # Unacknowledged bytes in flight. Each chunk is one frame.
+RETRY_BEATS_MIN, RETRY_BEATS_MAX = 2, 256  # The retransmission timeout, in heartbeats.
+SNAPSHOT_BYTES_MAX = 2 << 30  # Bounds the memory that a leader can make a follower use.
 
 
-class SnapshotSending:
-    """The leader's side: what the follower said it has, and what was sent ahead of that."""
+class SnapshotSender:
+    """The leader's side of a transfer, with a send window and retransmission."""
 
     def __init__(self, snapshot: Snapshot, read: Callable[[int], bytes]) -> None:
-        """`read` returns a chunk by its number."""
+        """`read` returns the chunk with a given number."""
         self.snapshot = snapshot
         self._read = read
         self._received = 0
-        self._sent: int | None = None  # the first chunk goes out even when it is empty
-        self._beats = 0  # heartbeats since the follower had more
-        self._patience = PATIENCE_MIN  # heartbeats until what was sent is sent again
-        self._repeats_at = PATIENCE_MIN
+        self._sent: int | None = None  # None until the first chunk is sent, even an empty one.
+        self._beats = 0  # Heartbeats since the follower last made progress.
+        self._retry_beats = RETRY_BEATS_MIN  # The current retransmission timeout, in heartbeats.
+        self._retry_at = RETRY_BEATS_MIN
 
     def chunks(self, term: int, sequence: int) -> Iterator[InstallSnapshot]:
-        """Yield what may be sent now."""
+        """Yield the chunks that fit in the send window."""
         end = self.snapshot.size
         while self._sent is None or self._sent < min(end, self._received + AHEAD_BYTES):
             offset = self._sent or 0
@@ -35,7 +35,7 @@ class SnapshotSending:
             yield self._message(term, sequence, offset, chunk)
 
     def heartbeat(self, term: int, sequence: int) -> InstallSnapshot:
-        """Return what says that we lead, and asks how much has arrived: a chunk of nothing."""
+        """Return an empty chunk, which serves as a heartbeat and asks for the progress."""
         return replace(self._message(term, sequence, self._sent or 0, b""), is_last=False)
 
     def _message(self, term: int, sequence: int, offset: int, chunk: bytes) -> InstallSnapshot:
@@ -55,32 +55,32 @@ class SnapshotSending:
         )
 
     def received(self, offset: int) -> None:
-        """Note how far the follower is; 0 when it lost everything and begins again."""
+        """Record the follower's offset. 0 means that it lost its chunks and starts again."""
         if offset == 0 < self._received:
             self._received, self._sent = 0, None
         elif offset > self._received:
             self._received = offset
             self._sent = max(self._sent or 0, offset)
-            # A chunk takes as long as its link needs; asking sooner would only fill the link.
-            self._patience = min(max(PATIENCE_MIN, 2 * self._beats), PATIENCE_MAX)
-            self._beats, self._repeats_at = 0, self._patience
+            # Adapt to the connection's speed, since early retransmission would only congest it.
+            self._retry_beats = min(max(RETRY_BEATS_MIN, 2 * self._beats), RETRY_BEATS_MAX)
+            self._beats, self._retry_at = 0, self._retry_beats
 
     def beat(self) -> None:
-        """Let a heartbeat pass; send again what has not arrived, ever less often."""
+        """Count a heartbeat, and retransmit with exponential backoff if there is no progress."""
         self._beats += 1
-        if self._beats >= self._repeats_at:
-            self._patience = min(2 * self._patience, PATIENCE_MAX)
-            self._repeats_at = self._beats + self._patience
+        if self._beats >= self._retry_at:
+            self._retry_beats = min(2 * self._retry_beats, RETRY_BEATS_MAX)
+            self._retry_at = self._beats + self._retry_beats
             self.repeat()
 
     def repeat(self) -> None:
-        """Send again from what was received; the last chunk if that is all, to learn the end."""
+        """Resend from the acknowledged offset, or resend the last chunk if all were received."""
         last_chunk = max(0, self.snapshot.size - 1) // CHUNK_BYTES * CHUNK_BYTES
         self._sent = min(self._received, last_chunk) or None
 
 
-class SnapshotArriving:
-    """The follower's side: what has arrived in order; the chunks themselves go to the disk."""
+class SnapshotReceiver:
+    """The follower's side of a transfer. It tracks checksums; the chunks go to the storage."""
 
     def __init__(self, leader: str, first: InstallSnapshot) -> None:
         self.leader = leader
@@ -90,14 +90,14 @@ class SnapshotArriving:
         self._crc = 0
         self.offset = 0
         self.is_complete = False
-        self.version = 0  # of the journal, with all that has arrived
+        self.version = 0  # The storage version that includes every accepted chunk.
 
     def is_of(self, leader: str, message: InstallSnapshot) -> bool:
-        """Whether a chunk belongs to this snapshot of this leader."""
+        """Whether a chunk belongs to this transfer."""
         return self._source == (leader, message.index, message.index_term, message.crc)
 
     def accept(self, message: InstallSnapshot) -> int | None:
-        """Return the number of the chunk if it comes next; drop any other, the leader repeats."""
+        """Return the chunk's number if it is the next one. Otherwise drop it and return None."""
         chunk = message.chunk
         if message.offset != self.offset or self.is_complete:
             return None
@@ -111,7 +111,7 @@ class SnapshotArriving:
         return len(self._checksums) - 1
 
     def assemble(self) -> tuple[Snapshot, tuple[int, ...]] | None:
-        """Return the whole and its chunks' checksums; None when it is not what the leader has."""
+        """Return the snapshot header and chunk checksums, or None if the CRC does not match."""
         _, index, term, crc = self._source
         if self._crc != crc:
             return None

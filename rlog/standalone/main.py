@@ -8,9 +8,9 @@ from prometheus_client import CollectorRegistry
 from observability.metrics.rlog import LogMetrics
 from rlog.server.command import member_command
 from rlog.snapshots.fork import ForkingDumper
-from rlog.standalone.config import LoneConfig, load_config
+from rlog.standalone.config import StandaloneConfig, load_config
 from rlog.standalone.server import LoneMember
-from rlog.storage.writer import BRIEF_S, Pen
+from rlog.storage.writer import INLINE_WRITE_S_MAX, LogWriter
 
 COMMAND = "quorate rlog"
 
@@ -21,14 +21,16 @@ synced it. Use the log with `quorate state --log`, `quorate journal --log` or `r
 """
 
 
-def build(config: LoneConfig, registry: CollectorRegistry) -> LoneMember:
+def build(config: StandaloneConfig, registry: CollectorRegistry) -> LoneMember:
     """Return a member that reports its metrics to `registry`, if metrics are enabled."""
     metrics = LogMetrics(registry)
     hooks = (metrics, metrics) if config.metrics else None  # counting slows every request
-    return LoneMember(config, time.time_ns, random.Random(), hooks, ForkingDumper(), Pen(BRIEF_S))
+    return LoneMember(
+        config, time.time_ns, random.Random(), hooks, ForkingDumper(), LogWriter(INLINE_WRITE_S_MAX)
+    )
 
 
-app = member_command(COMMAND, DESCRIPTION, LoneConfig(), load_config, build)
+app = member_command(COMMAND, DESCRIPTION, StandaloneConfig(), load_config, build)
 
 
 def main() -> None:

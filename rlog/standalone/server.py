@@ -16,15 +16,15 @@ from rlog.admin.log_stream import LogCopier
 from rlog.admin.membership import Roster
 from rlog.apply.loop import Loop
 from rlog.kv.commands import SpaceTouched
-from rlog.metrics_hooks import LogProbe, LoopProbe, SilentLogProbe, SilentLoopProbe
+from rlog.metrics_hooks import LogHooks, LoopHooks, NullLogHooks, NullLoopHooks
 from rlog.replicated_log import ReplicatedLog
 from rlog.server.kv_handlers import SpaceReceiver
 from rlog.server.serving import ServedMember
 from rlog.snapshots.dump import Dumper
-from rlog.standalone.config import LoneConfig
+from rlog.standalone.config import StandaloneConfig
 from rlog.standalone.core.state import State
 from rlog.standalone.state_machine import LoneRegistrar
-from rlog.storage.writer import Pen
+from rlog.storage.writer import LogWriter
 
 VERSION = importlib.metadata.version("quorate")
 
@@ -54,18 +54,18 @@ class LoneMember(ServedMember[State]):
 
     def __init__(
         self,
-        config: LoneConfig,
+        config: StandaloneConfig,
         clock_ns: Callable[[], int],
         rng: random.Random,
-        probes: tuple[LoopProbe, LogProbe] | None = None,
+        probes: tuple[LoopHooks, LogHooks] | None = None,
         dumper: Dumper | None = None,
-        pen: Pen | None = None,
+        pen: LogWriter | None = None,
     ) -> None:
         """`dumper` writes snapshots down; without one it is done inline. `pen` writes the journal.
 
         Raises CredentialsError when the credentials cannot be used.
         """
-        loop_probe, log_probe = probes or (SilentLoopProbe(), SilentLogProbe())
+        loop_probe, log_probe = probes or (NullLoopHooks(), NullLogHooks())
         self._config = config
         credentials = (
             Credentials.insecure() if config.insecure else load_credentials(config.credentials)

@@ -1,4 +1,4 @@
-"""The directory of one log member: one process at a time, and room on its disk."""
+"""The data directory of a log member: its lock, durable renames and free disk space."""
 
 import asyncio
 import errno
@@ -11,14 +11,15 @@ from protocol.errors import Broken, DiskFull, StorageLost
 
 FULL = (errno.ENOSPC, errno.EDQUOT)
 DATA = "data.mdb"
-FULL_BYTES_MAX = 64 << 10  # so little left, and a write that came out short met the end of the disk
+# With less free space than this, a short write means that the disk is full.
+FULL_BYTES_MAX = 64 << 10
 
 
 class LogDirectory:
-    """A directory that this process alone uses until `release`."""
+    """A directory that this process holds exclusively until `release`."""
 
     def __init__(self, path: str) -> None:
-        """Raises: Broken when another process holds it; StorageLost when it cannot be made."""
+        """Raises: Broken if another process holds it; StorageLost if it cannot be created."""
         self.path = path
         try:
             os.makedirs(path, mode=0o700, exist_ok=True)
@@ -36,11 +37,11 @@ class LogDirectory:
 
     @property
     def has_data(self) -> bool:
-        """Whether there is a data file, whatever is in it."""
+        """Whether a data file exists, valid or not."""
         return os.path.exists(os.path.join(self.path, DATA))
 
     def make_names_durable(self) -> None:
-        """Write down which files exist, here and in the parent; fsync of a file does not."""
+        """Sync this directory and its parent. The fsync of a file does not persist its name."""
         for path in (self.path, os.path.dirname(os.path.abspath(self.path))):
             handle = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
             try:
@@ -49,31 +50,30 @@ class LogDirectory:
                 os.close(handle)
 
     def take_over(self, prepared: str) -> None:
-        """Let the data file of a directory within this one take the place of ours, durably."""
+        """Durably replace the data file with the one in the subdirectory `prepared`."""
         os.replace(os.path.join(prepared, DATA), os.path.join(self.path, DATA))
         self.make_names_durable()
         shutil.rmtree(prepared)
 
     @property
     def free_bytes(self) -> int:
-        """How much more the disk takes. Raises: OSError."""
+        """The free space on the directory's disk. Raises: OSError."""
         return shutil.disk_usage(self.path).free
 
-    def lose(self, error: Exception, code: int | None) -> StorageLost:
-        """Return what a failed write means, as the line that an operator reads.
+    def translate_error(self, error: Exception, code: int | None) -> StorageLost:
+        """Return DiskFull or StorageLost for a failed write.
 
-        A disk that is full shows as ENOSPC, or as a write that came out short, which LMDB calls an
-        input/output error.
+        A full disk causes ENOSPC, EDQUOT or a short write, which LMDB reports as EIO.
         """
         try:
             is_short = code == errno.EIO and self.free_bytes < FULL_BYTES_MAX
         except OSError:
             is_short = False
         kind = DiskFull if code in FULL or is_short else StorageLost
-        return kind(self.describe_loss(error))
+        return kind(self.describe_failure(error))
 
-    def describe_loss(self, reason: object) -> str:
-        """Return the line that an operator reads when the disk fails."""
+    def describe_failure(self, reason: object) -> str:
+        """Return the error text for a disk failure, including the free space."""
         try:
             free = f"{self.free_bytes} bytes free"
         except OSError as error:
@@ -81,56 +81,56 @@ class LogDirectory:
         return f"{self.path}: {reason} ({free})"
 
     def release(self) -> None:
-        """Let another process have it."""
+        """Release the lock."""
         os.close(self._lock)
 
 
 def how_to_repair(path: str) -> str:
-    """Return what an operator does about a damaged directory."""
+    """Return the instructions for an operator to recover from a damaged directory."""
     return (
-        f"to have it filled anew by the other members: mv {path} {path}.damaged, and start again; "
-        "a lone one needs its backup"
+        f"to recover from the other members, run `mv {path} {path}.damaged` and restart; "
+        "a single-member log must be restored from a backup"
     )
 
 
-LOOK_S = 1.0  # between looks at a full disk: one system call
-LOOK_S_MAX = 30.0  # when the room does not last
-LASTING_S = 60.0
-ROOM_BYTES_MIN = 4 << 20  # less would be gone at once: what one transaction may copy
+POLL_S = 1.0  # The polling interval for a full disk. Each poll is one system call.
+POLL_S_MAX = 30.0  # The interval doubles up to this if the disk fills again within BACKOFF_RESET_S.
+BACKOFF_RESET_S = 60.0
+FREE_BYTES_MIN = 4 << 20  # One transaction may copy this much, so less would be used up at once.
 
 
-class RoomWatch:
-    """Looks from time to time; calls once when there is room, later each time it was called."""
+class DiskSpacePoller:
+    """Polls a full disk and runs a callback once it has free space, with backoff on repeats."""
 
-    def __init__(self, path: str, then: Callable[[], None]) -> None:
+    def __init__(self, path: str, callback: Callable[[], None]) -> None:
         self._path = path
-        self._then = then
+        self._callback = callback
         self._timer: asyncio.TimerHandle | None = None
-        self._look_s = LOOK_S
+        self._poll_s = POLL_S
         self._found_s = float("-inf")
 
     def begin(self) -> None:
-        """Look again after a while."""
+        """Schedule the next poll."""
         loop = asyncio.get_running_loop()
-        if loop.time() - self._found_s > LASTING_S:
-            self._look_s = LOOK_S
-        self._timer = loop.call_later(self._look_s, self._look)
+        if loop.time() - self._found_s > BACKOFF_RESET_S:
+            self._poll_s = POLL_S
+        self._timer = loop.call_later(self._poll_s, self._poll)
 
     def cancel(self) -> None:
-        """Look no more."""
+        """Stop polling."""
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
 
-    def _look(self) -> None:
+    def _poll(self) -> None:
         self._timer = None
         try:
             free_bytes = shutil.disk_usage(self._path).free
         except OSError:
             free_bytes = 0
-        if free_bytes < ROOM_BYTES_MIN:
+        if free_bytes < FREE_BYTES_MIN:
             self.begin()
             return
-        self._look_s = min(2 * self._look_s, LOOK_S_MAX)
+        self._poll_s = min(2 * self._poll_s, POLL_S_MAX)
         self._found_s = asyncio.get_running_loop().time()
-        self._then()
+        self._callback()

@@ -1,4 +1,4 @@
-"""One member's journal in LMDB: position, entries, latest snapshot; small jobs are noted first."""
+"""The Raft log store on LMDB. Small writes go to the write-ahead log (WAL) first."""
 
 import contextlib
 import os
@@ -11,7 +11,7 @@ import lmdb
 from protocol.errors import Broken, CorruptLog, DamagedLog, StorageLost
 from rlog.messages import Entry
 from rlog.storage.data_dir import LogDirectory
-from rlog.storage.log_buffer import TAIL_MAX, Job, Journal, size_of
+from rlog.storage.log_buffer import TAIL_MAX, LogBuffer, WriteJob, size_of
 from rlog.storage.rows import (
     INDEX,
     SCHEMA,
@@ -22,30 +22,33 @@ from rlog.storage.rows import (
     index_of_chunk,
     pack_checksums,
     pack_entry,
+    pack_member_state,
     pack_position,
     pack_snapshot,
-    pack_standing,
     pack_words,
     pack_written,
     unpack_entry,
     unpack_position,
 )
 from rlog.storage.tables import DAMAGES, Tables
-from rlog.storage.wal import NOTE_BYTES_MAX, NOTES, NOTES_BYTES, Margins, Note
+from rlog.storage.wal import RECORD_BYTES_MAX, WAL_KEY, WAL_ROW_BYTES, WalRecord, WriteAheadLog
 
-MAP_BYTES = 64 << 20  # at first; grows by itself; small, because each simulated member maps one
-FIRST_MAP_BYTES = 1 << 20  # while nothing but whose it is stands in it
+# The initial map size, which grows on demand. It is small because each simulated member has a map.
+MAP_BYTES = 64 << 20
+FIRST_MAP_BYTES = 1 << 20  # The map size of a new file, which holds only its identity.
 MAP_SPARE_BYTES = 4 << 20
-SWEEP_MAX = 64  # chunks of former snapshots deleted per job, so that no fsync waits long for it
+SWEEP_MAX = 64  # Obsolete snapshot chunks deleted per job. The limit keeps each fsync short.
 
 
-class Store(Journal):
-    """Term, vote, commit index, entries and snapshot of one member."""
+class Store(LogBuffer):
+    """The durable term, vote, commit index, entries and snapshot of one member."""
 
-    _next: int  # transaction
-    _written_base = -1  # as our newest transaction left it; the first one sees to what is there
-    _room_bytes = 0  # of the map at least, had every job since the last look taken all it may
-    _swept: frozenset[int] | None = None  # the snapshots beside which no chunk is left
+    _next: int  # The id of the next LMDB transaction.
+    # The base index as of the last transaction. -1 makes the first transaction drop stale entries.
+    _written_base = -1
+    _room_bytes = 0  # A lower bound on the free space in the map.
+    # The live snapshots at the last sweep that found no obsolete chunks.
+    _swept: frozenset[int] | None = None
 
     def __init__(
         self,
@@ -56,7 +59,10 @@ class Store(Journal):
         map_bytes: int = MAP_BYTES,
         tail_max: int = TAIL_MAX,
     ) -> None:
-        """Open or create. Raises: Broken (in use, another member's), CorruptLog, StorageLost."""
+        """Open or create the store.
+
+        Raises: Broken if it is in use or belongs to another member; CorruptLog; StorageLost.
+        """
         self._directory = LogDirectory(directory)
         try:
             self._begin(name, cluster)
@@ -65,9 +71,9 @@ class Store(Journal):
                 self._check_identity(name, cluster)
                 super().__init__(*self._load(), tail_max)
                 with self._tables.begin() as txn:
-                    self.standing = self._written_standing = self._tables.standing(txn)
+                    self.member_state = self._written_member_state = self._tables.member_state(txn)
             except Exception:
-                self._margins.close()
+                self._wal.close()
                 self._env.close()
                 raise
         except lmdb.Error as error:
@@ -77,94 +83,104 @@ class Store(Journal):
             self._directory.release()
             raise
 
-    def found(self, voters: tuple[str, ...]) -> tuple[str, ...]:
-        """Remember who votes before the log says otherwise; return what was said the first time.
+    def init_voters(self, voters: tuple[str, ...]) -> tuple[str, ...]:
+        """Store the initial voters on the first call, and return the stored list on every call.
 
-        Members restarted one by one with other lists would elect by majorities that do not meet.
+        If the list could change, members restarted with different lists could elect leaders with
+        quorums that do not overlap.
         """
         with self._tables.begin() as txn:
-            said = self._tables.founded(txn)
-        if said or not voters:
-            return said
+            lines = self._tables.initial_voters(txn)
+        if lines or not voters:
+            return lines
         with self._change() as txn:
             txn.put(b"voters", pack_words(voters), db=self._tables.meta)
         self._env.sync(True)
         return voters
 
-    def write(self, job: Job) -> None:
-        """Commit a job; touches nothing but the disk. Raises: StorageLost.
+    def write(self, job: WriteJob) -> None:
+        """Write a job durably. This method blocks and may run in a thread.
 
-        Most are small and only add entries: they are noted, which takes one sync. A transaction
-        takes up what was noted, and what there is no room for, or what entries are to be deleted.
-        It takes one sync as well if its job could be noted: so it comes with the last that can.
+        Most jobs are small and only append entries. They go to the WAL, which takes one fsync.
+        Every other job takes an LMDB transaction, which also checkpoints the WAL. A transaction
+        needs a second fsync for its header unless its job is in the WAL too, so the checkpoint is
+        made with the last job that fits there.
+
+        Raises: StorageLost.
         """
-        standing = b"" if job.standing == self._written_standing else pack_standing(job.standing)
-        note = Note(list(map(pack_entry, job.entries)), pack_position(job.position))
+        member_state = (
+            b""
+            if job.member_state == self._written_member_state
+            else pack_member_state(job.member_state)
+        )
+        record = WalRecord(list(map(pack_entry, job.entries)), pack_position(job.position))
         is_plain = self._is_plain(job)
         try:
-            is_small = is_plain and not standing and job.size <= NOTE_BYTES_MAX
-            is_noted = is_small and self._margins.add(self._next, note)
-            is_last = self._margins.is_full or job.position.base_index != self._written_base
-            if is_noted and not is_last:
-                self._tables.noted = self._tables.noted.then(note)
+            is_small = is_plain and not member_state and job.size <= RECORD_BYTES_MAX
+            is_logged = is_small and self._wal.add(self._next, record)
+            is_last = self._wal.is_full or job.position.base_index != self._written_base
+            if is_logged and not is_last:
+                self._tables.logged = self._tables.logged.merge(record)
                 self._env.sync(True)
             else:
                 with self._change() as txn:
                     if not is_plain:
-                        self._rearrange(txn, job)
-                    if standing:
-                        txn.put(b"standing", standing, db=self._tables.meta)
-                    self._put(txn, note)
-                if not is_noted:  # or the header may wait for the next sync
+                        self._write_structural_changes(txn, job)
+                    if member_state:
+                        txn.put(b"standing", member_state, db=self._tables.meta)
+                    self._put(txn, record)
+                if (
+                    not is_logged
+                ):  # With the job in the WAL, the header can wait for the next fsync.
                     self._env.sync(True)
         except (lmdb.Error, OSError) as error:
-            raise self._explain(error) from error
-        self._written_standing = job.standing
+            raise self._translate_error(error) from error
+        self._written_member_state = job.member_state
 
     def write_all(self) -> None:
-        """Write until nothing is left to be written. Raises: StorageLost, DiskFull."""
+        """Write all pending changes and checkpoint the WAL. Raises: StorageLost, DiskFull."""
         while self.is_dirty:
             self._write_next()
-        self.settle()
+        self.checkpoint()
 
-    def prove_room(self) -> None:
-        """Write something where that takes room, with all that earlier processes left unfinished.
+    def check_writable(self) -> None:
+        """Verify that the disk has space by writing a job and checkpointing the WAL.
 
         Raises: StorageLost, DiskFull.
         """
         self._write_next()
-        self.settle()
+        self.checkpoint()
 
-    def settle(self) -> None:
-        """Put what was noted where it belongs. Raises: StorageLost, DiskFull."""
+    def checkpoint(self) -> None:
+        """Move the WAL records into the LMDB tables. Raises: StorageLost, DiskFull."""
         try:
-            if self._tables.noted:
+            if self._tables.logged:
                 with self._change():
                     pass
             self._env.sync(True)
         except (lmdb.Error, OSError) as error:
-            raise self._explain(error) from error
+            raise self._translate_error(error) from error
 
     @property
     def used_bytes(self) -> int:
-        """How much of its file is in use, or was before and is free for reuse."""
+        """The used size of the data file, including pages that are free for reuse."""
         return self._tables.used_bytes
 
     @property
     def free_bytes(self) -> int:
-        """How much more its disk takes; 0 when it does not say."""
+        """The free space on the disk, or 0 if it cannot be determined."""
         try:
             return self._directory.free_bytes
         except OSError:
             return 0
 
     def close(self) -> None:
-        """Let go of the files; what was not written is lost."""
-        self._margins.close()
+        """Close the files. Changes that were not written are lost."""
+        self._wal.close()
         self._env.close()
         self._directory.release()
 
-    # Leaves
+    # Helpers
 
     def _write_next(self) -> None:
         job = self.take()
@@ -172,13 +188,13 @@ class Store(Journal):
         self.done(job)
 
     def _begin(self, name: str, cluster: str) -> None:
-        """Have a data file, whole from its first moment: power may fail during a first start."""
+        """Create the data file atomically, because power may fail during the first start."""
         if self._directory.has_data:
             return
         first = os.path.join(self._directory.path, "first")
         shutil.rmtree(first, ignore_errors=True)
         try:
-            os.mkdir(first, 0o700)  # LMDB would make one that only root can enter
+            os.mkdir(first, 0o700)  # LMDB would create a directory that only root can enter.
             tables = Tables(first, FIRST_MAP_BYTES)
             try:
                 with tables.env.begin(write=True) as txn:
@@ -189,49 +205,49 @@ class Store(Journal):
                 tables.env.close()
             self._directory.take_over(first)
         except (lmdb.Error, OSError) as error:
-            raise self._explain(error) from error
+            raise self._translate_error(error) from error
 
     def _open(self, map_bytes: int) -> None:
         self._tables = Tables(self._directory.path, map_bytes)
         self._env: Any = self._tables.env
-        self._margins = Margins(self._tables.path)
+        self._wal = WriteAheadLog(self._tables.path)
 
     def _resume(self) -> None:
-        """Have on disk what the headers say, and go on after what was noted since."""
+        """Make the LMDB headers durable, and resume the WAL after its last record."""
         try:
             self._next = self._env.info()["last_txnid"] + 1
-            self._margins.locate(self._next - 1)
-            self._margins.renew()
+            self._wal.locate(self._next - 1)
+            self._wal.mark_dirty()
             self._env.sync(True)
-            self._tables.noted = self._margins.resume(self._next)
-            self._make_room(NOTES_BYTES)  # or an upgrade, or what was noted, finds none
+            self._tables.logged = self._wal.resume(self._next)
+            self._make_room(WAL_ROW_BYTES)  # A schema upgrade or checkpoint needs the space.
         except (lmdb.Error, OSError) as error:
-            raise self._explain(error) from error
+            raise self._translate_error(error) from error
 
     @contextlib.contextmanager
     def _change(self) -> Iterator[Any]:
-        """Give a transaction that takes up what was noted. Raises: lmdb.Error."""
-        noted = self._tables.noted
+        """Open a write transaction that also checkpoints the WAL. Raises: lmdb.Error."""
+        logged = self._tables.logged
         with self._env.begin(write=True) as txn:
-            if noted:
-                self._put(txn, noted)
+            if logged:
+                self._put(txn, logged)
             yield txn
             txn.put(b"written", pack_written(txn.id()), db=self._tables.meta)
             following = txn.id() + 1
-        self._next, self._tables.noted = following, Note()
+        self._next, self._tables.logged = following, WalRecord()
 
-    def _explain(self, error: lmdb.Error | OSError) -> Broken:
-        """Return what a failed write means."""
+    def _translate_error(self, error: lmdb.Error | OSError) -> Broken:
+        """Convert the error of a failed write to DamagedLog, DiskFull or StorageLost."""
         if isinstance(error, DAMAGES):
             return DamagedLog(str(error))
-        return self._directory.lose(error, _code_of(error))
+        return self._directory.translate_error(error, _code_of(error))
 
     def _check_identity(self, name: str, cluster: str) -> None:
-        """See whose it is, and bring it up to date. Raises: Broken, StorageLost."""
+        """Check the store's owner and upgrade its schema. Raises: Broken, StorageLost."""
         identity = Identity(f"schema {SCHEMA}", name, cluster)
         with self._tables.begin() as txn:
             self._tables.check_keys(txn)
-            found, voters = self._tables.identity(txn), self._tables.founded(txn)
+            found, voters = self._tables.identity(txn), self._tables.initial_voters(txn)
         is_ours = found is None or (found.name, found.cluster) == (name, cluster)
         if (
             found is not None
@@ -239,8 +255,8 @@ class Store(Journal):
             and not (found.is_older and is_ours)
         ):
             raise Broken(
-                f"{self._directory.path} is of {found.schema}; this version writes "
-                f"{identity.schema}: start a newer one"
+                f"{self._directory.path} has {found.schema}, but this version writes "
+                f"{identity.schema}; run a newer version"
             )
         if found is not None and not is_ours:
             raise Broken(
@@ -248,14 +264,14 @@ class Store(Journal):
                 f"({found.schema}), not to {name} of cluster {cluster!r}"
             )
         self._resume()
-        if found != identity:  # None: an older version was killed before it wrote one
+        if found != identity:  # None if an older version was killed before writing the identity.
             try:
                 with self._change() as txn:
                     _put_identity(txn, self._tables, identity, voters)
                 self._env.sync(True)
             except lmdb.Error as error:
-                raise self._explain(error) from error
-            self._margins.locate(self._next - 1)
+                raise self._translate_error(error) from error
+            self._wal.locate(self._next - 1)
 
     def _load(self) -> tuple[Position, Snapshot, int]:
         with self._tables.begin() as txn:
@@ -267,9 +283,9 @@ class Store(Journal):
 
     def _read(self, first: int, end: int, bytes_max: int | None = None) -> list[Entry]:
         found: list[Entry] = []
-        size, noted = 0, self._tables.noted
+        size, logged = 0, self._tables.logged
         with self._tables.begin() as txn:
-            rows = self._tables.rows(txn, first, noted)
+            rows = self._tables.rows(txn, first, logged)
             for index in range(first, end):
                 key, row = next(rows, (None, None))
                 entry = unpack_entry(index, row if key == INDEX.pack(index) else None)
@@ -289,8 +305,8 @@ class Store(Journal):
         return found
 
     def _make_room(self, size: int) -> None:
-        """Grow the map while no transaction is open anywhere in this process."""
-        room = 3 * size + MAP_SPARE_BYTES  # a transaction copies pages before it frees any
+        """Grow the map if necessary. No transaction may be open in this process."""
+        room = 3 * size + MAP_SPARE_BYTES  # A transaction copies pages before it frees any.
         self._room_bytes -= room
         if self._room_bytes >= 0:
             return
@@ -300,16 +316,16 @@ class Store(Journal):
             try:
                 self._env.set_mapsize(map_bytes)
             except (lmdb.Error, MemoryError) as error:
-                raise StorageLost(self._directory.describe_loss(error)) from error
+                raise StorageLost(self._directory.describe_failure(error)) from error
         self._room_bytes = map_bytes - used - room
 
-    def _is_plain(self, job: Job) -> bool:
-        """Whether a job only adds entries, and says where the log begins and stands."""
+    def _is_plain(self, job: WriteJob) -> bool:
+        """Whether a job neither truncates the log nor touches a snapshot."""
         is_storing = job.snapshot is not None or job.chunks or job.live != self._swept
         return job.cut_from is None and not is_storing
 
-    def _rearrange(self, txn: Any, job: Job) -> None:
-        """Delete entries that were taken back, and see to snapshots."""
+    def _write_structural_changes(self, txn: Any, job: WriteJob) -> None:
+        """Delete truncated entries, store snapshot chunks and switch the current snapshot."""
         if job.cut_from == 0:
             txn.drop(self._tables.entries, delete=False)
         cursor = txn.cursor(self._tables.entries)
@@ -324,24 +340,24 @@ class Store(Journal):
         self._sweep(txn, job.live)
 
     def _drop(self, txn: Any, base_index: int) -> None:
-        """Delete the entries up to the base."""
+        """Delete the entries up to and including `base_index`."""
         cursor, last = txn.cursor(self._tables.entries), INDEX.pack(base_index)
         is_found = cursor.first()
         while is_found and cursor.key() <= last:
             is_found = cursor.delete()
 
-    def _put(self, txn: Any, note: Note) -> None:
-        """Write what a note says, and delete what it drops."""
-        meta, base_index = self._tables.meta, unpack_position(note.position).base_index
+    def _put(self, txn: Any, record: WalRecord) -> None:
+        """Apply a WAL record to the tables, including its compaction."""
+        meta, base_index = self._tables.meta, unpack_position(record.position).base_index
         if base_index != self._written_base:
             self._drop(txn, base_index)
             self._written_base = base_index
-        if note.entries:
-            txn.cursor(self._tables.entries).putmulti(note.entries, append=True)
-        txn.put(b"position", note.position, db=meta)
+        if record.entries:
+            txn.cursor(self._tables.entries).putmulti(record.entries, append=True)
+        txn.put(b"position", record.position, db=meta)
 
     def _sweep(self, txn: Any, live: frozenset[int]) -> None:
-        """Delete some of the chunks that no snapshot needs any more."""
+        """Delete up to SWEEP_MAX chunks of obsolete snapshots."""
         cursor = txn.cursor(self._tables.snapshots)
         is_found, deleted = cursor.first(), 0
         while is_found and deleted < SWEEP_MAX:
@@ -349,7 +365,8 @@ class Store(Journal):
             if index in live:
                 is_found = cursor.set_range(chunk_key(index + 1, 0))
             else:
-                is_found = cursor.delete() and cursor.key() != b""  # of the next one, if any
+                # The cursor moves to the next row, if any.
+                is_found = cursor.delete() and cursor.key() != b""
                 deleted += 1
         self._swept = None if deleted else live
 
@@ -359,10 +376,10 @@ def _put_identity(txn: Any, tables: Tables, identity: Identity, voters: tuple[st
     txn.put(b"identity", pack_words(words), db=tables.meta)
     if voters:
         txn.put(b"voters", pack_words(voters), db=tables.meta)
-    if txn.get(NOTES, db=tables.meta) is None:
-        txn.put(NOTES, bytes(NOTES_BYTES), db=tables.meta)
+    if txn.get(WAL_KEY, db=tables.meta) is None:
+        txn.put(WAL_KEY, bytes(WAL_ROW_BYTES), db=tables.meta)
 
 
 def _code_of(error: lmdb.Error | OSError) -> int | None:
-    """Return the number by which the system calls an error, if it is one of the system."""
+    """Return the errno of an error, if it has one."""
     return error.errno if isinstance(error, OSError) else getattr(error, "code", None)

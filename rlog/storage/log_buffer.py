@@ -1,8 +1,8 @@
-"""The journal in memory, ahead of the disk: what is there, what is not written yet, in which order.
+"""The in-memory side of the Raft log store, which runs ahead of the disk.
 
-Everything changes in memory first and carries a `version`. `take` cuts a job of what is not on
-disk yet, `write` commits it (in whatever thread may block), `done` makes its version durable.
-Whoever depends on a change waits until `durable_version` has reached it.
+Every change is made in memory first and increments `version`. `take` collects the unwritten changes
+into a job, `Store.write` writes the job (possibly in a thread), and `done` marks its version as
+durable. Code that depends on a change waits until `durable_version` has reached it.
 """
 
 import zlib
@@ -12,53 +12,55 @@ from dataclasses import field
 from protocol.errors import CorruptLog
 from protocol.support.records import record
 from rlog.messages import Entry
-from rlog.snapshots.dump import Dumping, Outline
-from rlog.storage.rows import CHUNK_BYTES, Position, Snapshot, Standing, check_content
+from rlog.snapshots.dump import Dump, DumpMetadata
+from rlog.storage.rows import CHUNK_BYTES, MemberState, Position, Snapshot, check_content
 from rlog.storage.snapshot_chunks import ChunkQueue
 
-COMPACT_MIN = 512  # entries deleted per job, or twice what it adds: commits wait for that, too
+# A job deletes at most this many entries, or twice the number that it appends if that is more.
+# Commits wait for the deletion.
+COMPACT_MIN = 512
 READ_BYTES = 4 << 20
-ENTRY_BYTES = 64  # what an entry costs beside its command, on disk and on the wire
-TAIL_MAX = 4096  # entries kept in memory; followers that keep up are served from there
-TAIL_BYTES = 16 << 20  # the same for big ones: more goes through the processor's caches in vain
+ENTRY_BYTES = 64  # The approximate overhead of an entry, on disk and on the wire.
+TAIL_MAX = 4096  # Entries cached in memory, from which followers that keep up are served.
+TAIL_BYTES = 16 << 20  # The byte limit of that cache. A larger one only pollutes the CPU caches.
 
 
 @record
-class Job:
-    """One write transaction."""
+class WriteJob:
+    """A batch of changes that is written to disk atomically."""
 
     version: int
     position: Position
     last: int
-    cut_from: int | None  # entries from here on were taken back
+    cut_from: int | None  # Stored entries from this index on are deleted first.
     entries: tuple[Entry, ...]
     chunks: tuple[tuple[bytes, bytes], ...]
-    snapshot: Snapshot | None  # becomes the current one with this job
-    checksums: tuple[int, ...]  # of its chunks
-    live: frozenset[int]  # indexes of the snapshots whose chunks are still needed
-    is_install: bool  # the snapshot is a leader's
+    snapshot: Snapshot | None  # The snapshot that this job makes current.
+    checksums: tuple[int, ...]  # The checksums of that snapshot's chunks.
+    live: frozenset[int]  # The indexes of the snapshots whose chunks must be kept.
+    is_install: bool  # The snapshot was received from a leader.
     size: int
-    standing: Standing = field(default_factory=Standing)
+    member_state: MemberState = field(default_factory=MemberState)
 
 
 def size_of(entry: Entry) -> int:
-    """Return about what an entry takes."""
+    """Return the approximate size of an entry, including overhead."""
     return len(entry.command) + ENTRY_BYTES
 
 
-class Journal(ABC):
-    """Term, vote, commit index, entries and snapshot of one member."""
+class LogBuffer(ABC):
+    """The term, vote, commit index, entries and snapshot of one member, as seen from memory."""
 
-    pinned: frozenset[int] = frozenset()  # snapshots that followers are being sent
-    checksums: tuple[int, ...] = ()  # of the chunks of `snapshot`; none of one that has none
+    pinned: frozenset[int] = frozenset()  # Snapshots that are being sent to followers.
+    checksums: tuple[int, ...] = ()  # Per chunk of `snapshot`; empty if none were stored.
 
     def __init__(self, position: Position, snapshot: Snapshot, last: int, tail_max: int) -> None:
-        """Begin with what the disk holds. Raises: CorruptLog."""
+        """Start from the state on disk. Raises: CorruptLog."""
         self.term, self.vote = position.term, position.vote
-        self.standing = Standing()
+        self.member_state = MemberState()
         self.base_index, self.base_term = position.base_index, position.base_term
         self.committed = max(position.committed, snapshot.index)
-        self._noted = position.committed  # as committed, by what is on disk or on its way there
+        self._written_commit = position.committed  # The commit index in the last job.
         self.last, self.snapshot = last, snapshot
         if not self.base_index <= snapshot.index <= self.committed <= last:
             raise CorruptLog(f"entries up to {self.committed} are missing, the last is {last}")
@@ -67,7 +69,7 @@ class Journal(ABC):
         self._tail = self._read(self._tail_first, last + 1)
         self._tail_bytes = sum(size_of(entry) for entry in self._tail)
         self.version = self.taken_version = self.durable_version = self.term_version = 0
-        self.durable = self._handed = self._cap = last
+        self.durable = self._last_taken = self._durable_max = last
         self._dirty_from: int | None = None
         self._cut_from: int | None = None
         self._compact_to = self.base_index
@@ -77,40 +79,40 @@ class Journal(ABC):
 
     @abstractmethod
     def _read(self, first: int, end: int, bytes_max: int | None = None) -> list[Entry]:
-        """Return entries from the disk. Raises: CorruptLog."""
+        """Read entries from the disk. Raises: CorruptLog."""
 
     @abstractmethod
     def _read_content(self) -> bytes:
-        """Return the bytes of `snapshot` from the disk, whole or not."""
+        """Read the content of `snapshot` from the disk without verifying it."""
 
     @abstractmethod
     def _read_chunk(self, index: int, number: int) -> bytes | None:
-        """Return a chunk of the snapshot of `index` from the disk."""
+        """Read one chunk of the snapshot at `index` from the disk."""
 
     @abstractmethod
     def _make_room(self, size: int) -> None:
-        """See that a job of this size will fit. Raises: StorageLost."""
+        """Make sure that a job of this size will fit. Raises: StorageLost."""
 
-    # What is there
+    # Reading
 
     @property
     def first(self) -> int:
-        """Index of the first entry held, or of the next one when none is."""
+        """The index of the first entry, or of the next entry if the log is empty."""
         return self.base_index + 1
 
     @property
     def is_dirty(self) -> bool:
-        """Whether a job would write anything that somebody waits for."""
+        """Whether there are changes, snapshot chunks or compaction work to write."""
         is_moving = self._compact_to > self.base_index or self._chunks.is_due
         return self.version > self.taken_version or is_moving
 
     @property
     def is_snapshotting(self) -> bool:
-        """Whether a snapshot of our own is on its way to the disk."""
+        """Whether a local snapshot is being written."""
         return self._chunks.is_writing
 
     def term_at(self, index: int) -> int | None:
-        """Return the term of an entry or of the base; None: not held."""
+        """Return the term of an entry or of the base, or None if the index is out of range."""
         if index == self.base_index:
             return self.base_term
         return self.entry(index).term if self.first <= index <= self.last else None
@@ -123,7 +125,7 @@ class Journal(ABC):
         return self._read(index, index + 1)[0]
 
     def range(self, first: int, end: int, bytes_max: int = READ_BYTES) -> list[Entry]:
-        """Return entries from `first` up to before `end`: one, and more while under `bytes_max`."""
+        """Return the entries in [first, end) that fit in `bytes_max`, but at least one."""
         assert first > self.base_index
         end = min(end, self.last + 1)
         found: list[Entry] = []
@@ -141,7 +143,7 @@ class Journal(ABC):
         return found
 
     def load_snapshot(self) -> bytes | None:
-        """Return the content of `snapshot`; None: there is none yet. Raises: CorruptLog."""
+        """Return the content of `snapshot`, or None if there is none. Raises: CorruptLog."""
         if not self.snapshot.index:
             return None
         content = self._read_content()
@@ -150,48 +152,51 @@ class Journal(ABC):
         return content
 
     def load_part(self, offset: int) -> bytes:
-        """Return the content of `snapshot` from a multiple of CHUNK_BYTES on, one chunk long.
+        """Return the chunk of `snapshot` at `offset`, which is a multiple of CHUNK_BYTES.
 
-        Empty past its end. Raises: CorruptLog.
+        The result is empty past the end of the snapshot.
+
+        Raises: CorruptLog.
         """
         if offset >= self.snapshot.size:
             return b""
         return self.chunk(self.snapshot.index, self.checksums, offset // CHUNK_BYTES)
 
     def chunk(self, index: int, checksums: tuple[int, ...], number: int) -> bytes:
-        """Return one chunk of a snapshot that is pinned or current. Raises: CorruptLog."""
+        """Return one verified chunk of a pinned or current snapshot. Raises: CorruptLog."""
         content = self._read_chunk(index, number)
         if content is None or (checksums and zlib.crc32(content) != checksums[number]):
-            what = "is missing" if content is None else "fails its checksum"
-            raise CorruptLog(f"chunk {number} of the snapshot of entry {index} {what}")
+            problem = "is missing" if content is None else "fails its checksum"
+            raise CorruptLog(f"chunk {number} of the snapshot of entry {index} {problem}")
         return content
 
-    # What changes
+    # Changing
 
     def set_term(self, term: int, vote: str) -> None:
-        """Remember a term and whom this member voted for in it."""
+        """Set the term and this member's vote in it."""
         assert term > self.term or (term == self.term and not self.vote)
         self.term, self.vote = term, vote
         self.version += 1
         self.term_version = self.version
 
-    def set_standing(self, standing: Standing) -> None:
-        """Remember which cluster this is and what is missing; whatever is said waits for it."""
-        self.standing = standing
+    def set_member_state(self, member_state: MemberState) -> None:
+        """Set the cluster id and recovery state. Later messages wait until they are on disk."""
+        self.member_state = member_state
         self.version += 1
         self.term_version = self.version
 
     def set_committed(self, index: int) -> None:
-        """Remember what is committed; it goes to disk with the next job, and need not."""
+        """Set the commit index. It is written with the next job but does not cause one."""
         assert self.committed <= index <= self.last
         self.committed = index
 
-    def note_committed(self) -> None:
-        """Have that on disk, too, though there is nothing else to write.
+    def persist_committed(self) -> None:
+        """Cause a job that writes the commit index, if it has changed.
 
-        No member needs it, but who has only its directory one day cannot ask the others.
+        Raft does not need this, but backup and recovery from a data directory cannot ask the other
+        members for the index.
         """
-        if self._noted < self.committed:
+        if self._written_commit < self.committed:
             self.version += 1
 
     def add(self, entry: Entry) -> None:
@@ -205,7 +210,7 @@ class Journal(ABC):
         self.version += 1
 
     def truncate(self, index: int) -> None:
-        """Take back the entries from `index` on."""
+        """Delete the entries from `index` on."""
         assert self.committed < index <= self.last, f"entry {index} is committed or not held"
         if index < self._tail_first:
             lowest = max(self.first, index - self._tail_max)
@@ -214,33 +219,36 @@ class Journal(ABC):
             del self._tail[index - self._tail_first :]
         self._tail_bytes = sum(size_of(entry) for entry in self._tail)
         self.last = index - 1
-        self.durable, self._cap = min(self.durable, self.last), min(self._cap, self.last)
+        self.durable, self._durable_max = (
+            min(self.durable, self.last),
+            min(self._durable_max, self.last),
+        )
         if self._dirty_from is not None and index <= self._dirty_from:
             self._dirty_from = None
-        if index <= self._handed:
+        if index <= self._last_taken:
             self._cut_from = index if self._cut_from is None else min(self._cut_from, index)
         self.version += 1
 
-    def put_snapshot(self, snapshot: Snapshot, outline: Outline, dumping: Dumping) -> None:
-        """Write a snapshot of our own beside everything else; it counts once it is on disk."""
+    def put_snapshot(self, snapshot: Snapshot, metadata: DumpMetadata, dumping: Dump) -> None:
+        """Start writing a local snapshot. It becomes current once it is completely on disk."""
         assert self.snapshot.index < snapshot.index <= self.committed
-        self._chunks.write(snapshot, outline, dumping)
+        self._chunks.write(snapshot, metadata, dumping)
 
     def drop_snapshot(self) -> None:
-        """Write no more of a snapshot of our own; what is on disk of it is swept away."""
+        """Abort the local snapshot. Later jobs delete the chunks already written."""
         self._chunks.drop()
 
     def spool(self, index: int, number: int, chunk: bytes) -> None:
-        """Put a chunk of a leader's snapshot beside everything else."""
+        """Queue a chunk of a leader's snapshot for writing."""
         self._chunks.spool(index, number, chunk)
         self.version += 1
 
     def forget_spooled(self) -> None:
-        """Need no more of a leader's snapshot; what is on disk of it is swept away."""
+        """Abort the leader's snapshot. Later jobs delete the chunks already written."""
         self._chunks.forget_spooled()
 
     def install(self, snapshot: Snapshot, checksums: tuple[int, ...]) -> None:
-        """Begin at a snapshot whose chunks are on disk; keep only entries that go on from it."""
+        """Install a snapshot whose chunks are on disk. Keep the log only if it continues it."""
         assert snapshot.index > self.committed
         assert not self._chunks.is_spooled
         is_continued = self.term_at(snapshot.index) == snapshot.term
@@ -249,7 +257,7 @@ class Journal(ABC):
         self._is_installing = True
         self.snapshot, self.checksums = snapshot, checksums
         if not is_continued:
-            self.durable = self._cap = min(self.durable, self.committed)
+            self.durable = self._durable_max = min(self.durable, self.committed)
             self._tail, self._tail_first, self._tail_bytes = [], snapshot.index + 1, 0
             self.last = snapshot.index
             self._dirty_from, self._cut_from = None, 0
@@ -259,14 +267,17 @@ class Journal(ABC):
         self.version += 1
 
     def compact(self, index: int) -> None:
-        """Drop entries up to `index`, bit by bit."""
+        """Schedule the entries up to `index` for deletion over the next jobs."""
         assert index <= self.snapshot.index
         self._compact_to = max(self._compact_to, index)
 
-    # How it reaches the disk
+    # Writing
 
-    def take(self) -> Job:
-        """Cut the next job; one at a time. Raises: StorageLost when the map cannot grow."""
+    def take(self) -> WriteJob:
+        """Return the next job. Only one job may be in progress.
+
+        Raises: StorageLost if the map cannot grow.
+        """
         assert not self.is_flushing
         self._advance_base()
         switched, checksums = (self.snapshot, self.checksums) if self._is_installing else (None, ())
@@ -276,10 +287,10 @@ class Journal(ABC):
             entries = tuple(self._tail[self._dirty_from - self._tail_first :])
         size = sum(map(size_of, entries))
         chunks = self._chunks.take(size if self.version > self.taken_version else None)
-        if not is_install and (whole := self._chunks.whole) is not None:
+        if not is_install and (whole := self._chunks.completed) is not None:
             switched, checksums = whole
-        committed = self._noted = min(self.committed, self.last)
-        job = Job(
+        committed = self._written_commit = min(self.committed, self.last)
+        job = WriteJob(
             version=self.version,
             position=Position(self.term, self.vote, committed, self.base_index, self.base_term),
             last=self.last,
@@ -291,23 +302,23 @@ class Journal(ABC):
             live=self.pinned | self._chunks.live | {self.snapshot.index},
             is_install=is_install,
             size=size + len(chunks) * CHUNK_BYTES,
-            standing=self.standing,
+            member_state=self.member_state,
         )
         self._make_room(job.size)
         self.is_flushing = True
         self._dirty_from = self._cut_from = None
-        self._handed = self._cap = self.last
+        self._last_taken = self._durable_max = self.last
         self.taken_version = self.version
         return job
 
-    def done(self, job: Job) -> Snapshot | None:
-        """Make a written job's version durable; return the snapshot that came to rest with it."""
+    def done(self, job: WriteJob) -> Snapshot | None:
+        """Mark a written job as durable. Return the snapshot that it completed, if any."""
         self.is_flushing = False
         self.durable_version = job.version
-        self.durable = max(self.durable, min(job.last, self._cap))
+        self.durable = max(self.durable, min(job.last, self._durable_max))
         self._shorten_tail()
         if job.snapshot is None or job.snapshot.index < self.snapshot.index:
-            return None  # a leader's is installed meanwhile
+            return None  # There is no snapshot, or a leader's newer one was installed meanwhile.
         self.snapshot, self.checksums = job.snapshot, job.checksums
         self._chunks.written(job.snapshot)
         return job.snapshot
@@ -324,7 +335,7 @@ class Journal(ABC):
             self._trim_tail(index)
 
     def _shorten_tail(self) -> None:
-        """Forget what is on disk, halves at a time so that the copying is paid rarely."""
+        """Evict written entries from the cache, half at a time to amortize the copying."""
         written = self.last if self._dirty_from is None else self._dirty_from - 1
         if len(self._tail) > 2 * self._tail_max:
             self._trim_tail(min(self.last - self._tail_max, written))

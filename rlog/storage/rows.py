@@ -1,4 +1,4 @@
-"""How the journal's rows look on disk, each with a checksum of its own."""
+"""The on-disk format of the log store's LMDB rows. Each row has its own CRC-32."""
 
 import struct
 import zlib
@@ -10,29 +10,33 @@ from protocol.support.records import record
 from rlog.messages import Entry
 from rlog.raft.membership import names_of
 
-INDEX = struct.Struct(">Q")  # big-endian: LMDB orders keys by bytes
-_ENTRY = struct.Struct("<QI")  # term, checksum; the command follows
-_POSITION = struct.Struct("<QQQQ")  # term, committed, base index, base term; the vote follows
-_CHUNK = struct.Struct(">QI")  # snapshot index, chunk number
-_HEADER = struct.Struct("<QQQQI")  # index, term, configuration index, size, checksum of the content
-_STANDING = struct.Struct("<QQ")  # term and index of the amnesia; the cluster's id follows
+INDEX = struct.Struct(">Q")  # Big-endian, because LMDB sorts keys as bytes.
+_ENTRY = struct.Struct("<QI")  # Term and checksum, followed by the command.
+# Term, commit index, base index and base term, followed by the vote.
+_POSITION = struct.Struct("<QQQQ")
+_CHUNK = struct.Struct(">QI")  # Snapshot index and chunk number.
+# Index, term, configuration index, size and checksum of the content.
+_HEADER = struct.Struct("<QQQQI")
+_MEMBER_STATE = struct.Struct("<QQ")  # Recovery term and index, followed by the cluster id.
 _WRITTEN = struct.Struct("<Q")
 _CRC = struct.Struct("<I")
 CHUNK_BYTES = 256 << 10
-UNSEEN = 1  # of `Standing.amnesia_until`, with no term: whatever leader comes first names the entry
+# A `MemberState.recovery_index`, used with term 0, that starts a recovery without a target. The
+# first leader to make contact sets the target.
+RECOVERY_PENDING = 1
 SCHEMA = "5"
-SCHEMA_UNSEALED = "1"  # without checksums of the owner and the founders
+SCHEMA_UNSEALED = "1"  # This schema has no checksums on the identity and the initial voters.
 SCHEMAS_OLDER = (
     SCHEMA_UNSEALED,
     "2",
     "3",
     "4",
-)  # read, and brought up to date when opened to be written
+)  # These schemas are readable, and are upgraded when the store is opened for writing.
 
 
 @dataclass(frozen=True, slots=True)
 class Identity:
-    """Whose directory it is."""
+    """The schema of a store, and the member and cluster that own it."""
 
     schema: str
     name: str
@@ -40,18 +44,18 @@ class Identity:
 
     @property
     def is_older(self) -> bool:
-        """Whether an earlier version wrote it, and this one knows how."""
+        """Whether the schema is an earlier one that this version can upgrade."""
         return self.schema.removeprefix("schema ") in SCHEMAS_OLDER
 
     @property
     def is_unsealed(self) -> bool:
-        """Whether its row, and that of the founders, has no checksum yet."""
+        """Whether the rows of the identity and the initial voters lack checksums."""
         return self.schema == f"schema {SCHEMA_UNSEALED}"
 
 
 @record
 class Position:
-    """What a member must remember besides entries; the base is the last entry compacted away."""
+    """Raft's hard state, and the base: the last entry that compaction removed."""
 
     term: int = 0
     vote: str = ""
@@ -62,7 +66,7 @@ class Position:
 
 @dataclass(frozen=True, slots=True)
 class Snapshot:
-    """A state at an index, by its outside: where it stands, who voted there, how to check it."""
+    """The header of a snapshot: its log position, configuration, size and checksum."""
 
     index: int = 0
     term: int = 0
@@ -75,30 +79,31 @@ class Snapshot:
 
 
 @dataclass(frozen=True, slots=True)
-class Standing:
-    """Which cluster a member belongs to, and whether it remembers what it promised there.
+class MemberState:
+    """The cluster id and recovery state of a member, stored in the `member_state` row.
 
-    A member that lost its disk counts for nothing until it has seen entry `amnesia_until` (0: it
-    remembers) committed by the leader of `amnesia_term`.
+    A member that lost its disk does not count towards a quorum until it has seen the leader of
+    `recovery_term` commit the entry `recovery_index`. An index of 0 means that the member is not
+    recovering.
     """
 
     cluster_id: str = ""
-    amnesia_term: int = 0
-    amnesia_until: int = 0
+    recovery_term: int = 0
+    recovery_index: int = 0
 
 
 def pack_entry(entry: Entry) -> tuple[bytes, bytes]:
-    """Return the row of an entry; the checksum covers its place as well as its content."""
+    """Return the key and row of an entry. The checksum also covers the index."""
     crc = _entry_crc(entry.index, entry.term, entry.command)
     return INDEX.pack(entry.index), _ENTRY.pack(entry.term, crc) + entry.command
 
 
 def unpack_entry(index: int, row: bytes | None) -> Entry:
-    """Return the entry of a row. Raises: DamagedLog."""
+    """Decode an entry row. Raises: DamagedLog."""
     if row is None:
         raise DamagedLog(f"entry {index} is missing")
     if len(row) < _ENTRY.size:
-        raise DamagedLog(f"entry {index} is cut short")
+        raise DamagedLog(f"entry {index} is truncated")
     term, crc = _ENTRY.unpack_from(row)
     command = row[_ENTRY.size :]
     if _entry_crc(index, term, command) != crc:
@@ -111,51 +116,51 @@ def _entry_crc(index: int, term: int, command: bytes) -> int:
 
 
 def pack_position(position: Position) -> bytes:
-    """Return the row of a position."""
+    """Encode the `position` row."""
     numbers = (position.term, position.committed, position.base_index, position.base_term)
     return _seal(_POSITION.pack(*numbers) + position.vote.encode())
 
 
 def unpack_position(row: bytes) -> Position:
-    """Return the position of a row. Raises: DamagedLog."""
+    """Decode the `position` row. Raises: DamagedLog."""
     content = _unseal(row, "term and vote")
     term, committed, base_index, base_term = _POSITION.unpack_from(content)
     return Position(term, content[_POSITION.size :].decode(), committed, base_index, base_term)
 
 
 def pack_written(transaction: int) -> bytes:
-    """Return the row that says which transaction is the newest."""
+    """Encode the `written` row, which holds the id of the latest transaction."""
     return _seal(_WRITTEN.pack(transaction))
 
 
 def unpack_written(row: bytes) -> int:
-    """Return the number of the newest transaction. Raises: DamagedLog."""
-    number: int = _WRITTEN.unpack(_unseal(row, "the number of the newest transaction"))[0]
+    """Decode the `written` row. Raises: DamagedLog."""
+    number: int = _WRITTEN.unpack(_unseal(row, "the id of the last transaction"))[0]
     return number
 
 
 def pack_words(words: Iterable[str]) -> bytes:
-    """Return a row of words that hold no line break."""
+    """Encode a list of strings that contain no newline."""
     return _seal("\n".join(words).encode())
 
 
-def unpack_words(row: bytes, what: str) -> tuple[str, ...]:
-    """Return the words of a row. Raises: DamagedLog, calling it `what`."""
-    return tuple(_unseal(row, what).decode().split("\n"))
+def unpack_words(row: bytes, label: str) -> tuple[str, ...]:
+    """Decode a list of strings. Raises: DamagedLog, which names the row as `label`."""
+    return tuple(_unseal(row, label).decode().split("\n"))
 
 
 def pack_snapshot(snapshot: Snapshot) -> bytes:
-    """Return the row that makes a snapshot's chunks the current ones."""
+    """Encode the `snapshot` row, which selects the current snapshot."""
     numbers = (snapshot.index, snapshot.term, snapshot.configuration_index, snapshot.size)
     lists = (",".join(snapshot.voters), ",".join(snapshot.learners), snapshot.cluster_id)
     return _seal(_HEADER.pack(*numbers, snapshot.crc) + ";".join(lists).encode())
 
 
 def unpack_snapshot(row: bytes) -> Snapshot:
-    """Return the snapshot of a row. Raises: DamagedLog."""
+    """Decode the `snapshot` row. Raises: DamagedLog."""
     content = _unseal(row, "the snapshot's header")
     index, term, configuration_index, size, crc = _HEADER.unpack_from(content)
-    # Older rows end with the voters.
+    # Rows of older schemas end after the voters.
     voters, _, rest = content[_HEADER.size :].decode().partition(";")
     learners, _, cluster_id = rest.partition(";")
     names = names_of(voters)
@@ -164,26 +169,26 @@ def unpack_snapshot(row: bytes) -> Snapshot:
     )
 
 
-def pack_standing(standing: Standing) -> bytes:
-    """Return the row of a standing."""
-    numbers = (standing.amnesia_term, standing.amnesia_until)
-    return _seal(_STANDING.pack(*numbers) + standing.cluster_id.encode())
+def pack_member_state(member_state: MemberState) -> bytes:
+    """Encode the `member_state` row."""
+    numbers = (member_state.recovery_term, member_state.recovery_index)
+    return _seal(_MEMBER_STATE.pack(*numbers) + member_state.cluster_id.encode())
 
 
-def unpack_standing(row: bytes) -> Standing:
-    """Return the standing of a row. Raises: DamagedLog."""
-    content = _unseal(row, "the member's standing")
-    term, until = _STANDING.unpack_from(content)
-    return Standing(content[_STANDING.size :].decode(), term, until)
+def unpack_member_state(row: bytes) -> MemberState:
+    """Decode the `member_state` row. Raises: DamagedLog."""
+    content = _unseal(row, "the member state")
+    term, until = _MEMBER_STATE.unpack_from(content)
+    return MemberState(content[_MEMBER_STATE.size :].decode(), term, until)
 
 
 def pack_checksums(index: int, checksums: tuple[int, ...]) -> bytes:
-    """Return the row that says how to check each chunk of the snapshot of `index`."""
+    """Encode the `checksums` row, with one CRC per chunk of the snapshot at `index`."""
     return _seal(INDEX.pack(index) + struct.pack(f"<{len(checksums)}I", *checksums))
 
 
 def unpack_checksums(row: bytes, snapshot: Snapshot) -> tuple[int, ...]:
-    """Return the checksums of a snapshot's chunks. Raises: DamagedLog."""
+    """Decode the `checksums` row. Raises: DamagedLog."""
     content = _unseal(row, "the snapshot's checksums")
     count = -(-snapshot.size // CHUNK_BYTES)
     if len(content) != INDEX.size + 4 * count or INDEX.unpack_from(content)[0] != snapshot.index:
@@ -192,23 +197,23 @@ def unpack_checksums(row: bytes, snapshot: Snapshot) -> tuple[int, ...]:
 
 
 def chunk_key(index: int, number: int) -> bytes:
-    """Return under which key a chunk of the snapshot of `index` lies."""
+    """Return the key of a chunk of the snapshot at `index`."""
     return _CHUNK.pack(index, number)
 
 
 def index_of_chunk(key: bytes) -> int:
-    """Return to which snapshot a row belongs."""
+    """Return the index of the snapshot to which a chunk key belongs."""
     return int(_CHUNK.unpack(key)[0])
 
 
 def is_chunk_of(key: bytes, snapshot: Snapshot) -> bool:
-    """Whether a row belongs to this snapshot, or was left by another one."""
+    """Whether a chunk key belongs to this snapshot."""
     index, number = _CHUNK.unpack(key)
     return bool(index == snapshot.index and number * CHUNK_BYTES < snapshot.size)
 
 
 def check_content(snapshot: Snapshot, content: bytes) -> bool:
-    """Whether the content is the one the snapshot was taken with."""
+    """Whether the content has the size and checksum in the snapshot's header."""
     return len(content) == snapshot.size and zlib.crc32(content) == snapshot.crc
 
 
@@ -216,8 +221,8 @@ def _seal(content: bytes) -> bytes:
     return _CRC.pack(zlib.crc32(content)) + content
 
 
-def _unseal(row: bytes, what: str) -> bytes:
+def _unseal(row: bytes, label: str) -> bytes:
     content = row[_CRC.size :]
     if len(row) < _CRC.size or _CRC.pack(zlib.crc32(content)) != row[: _CRC.size]:
-        raise DamagedLog(f"{what} fails its checksum")
+        raise DamagedLog(f"{label} fails its checksum")
     return content

@@ -1,4 +1,4 @@
-"""The tables of an LMDB environment in which a member keeps its journal, and how they are read."""
+"""The LMDB environment of a log store, and reads that combine its tables with the WAL."""
 
 import contextlib
 import itertools
@@ -14,20 +14,20 @@ from rlog.storage.rows import (
     SCHEMA,
     SCHEMA_UNSEALED,
     Identity,
+    MemberState,
     Position,
     Snapshot,
-    Standing,
     chunk_key,
     is_chunk_of,
     unpack_checksums,
+    unpack_member_state,
     unpack_position,
     unpack_snapshot,
-    unpack_standing,
     unpack_words,
 )
-from rlog.storage.wal import DAMAGE, NOTES, Margins, Note
+from rlog.storage.wal import WAL_DAMAGED, WAL_KEY, WalRecord, WriteAheadLog
 
-# Of the rows beside entries.
+# The keys of the `meta` table.
 KEYS = {
     b"identity",
     b"voters",
@@ -36,27 +36,28 @@ KEYS = {
     b"standing",
     b"checksums",
     b"written",
-    NOTES,
+    WAL_KEY,
 }
-# What LMDB finds wrong with a file; with its other errors the file may be whole.
+# The LMDB errors that indicate a damaged file. With any other error the file may be intact.
 DAMAGES = (lmdb.CorruptedError, lmdb.InvalidError, lmdb.PageNotFoundError, lmdb.PanicError)
-AHEAD_BYTES = 64 << 20  # of addresses, not of memory
-TRIES_MAX = 10  # to see a moment with its notes, while another process writes
-READERS_MAX = 128  # of the environment, in all processes that look at it
-READERS_OWN = 16  # of them for the member itself
+AHEAD_BYTES = 64 << 20  # Extra address space (not memory) that a reader maps.
+TRIES_MAX = 10  # Attempts to read a transaction and its WAL consistently during writes.
+READERS_MAX = 128  # Reader slots of the environment, shared by all processes.
+READERS_OWN = 16  # The slots that are reserved for the member itself.
 
 
 class Tables:
-    """The environment of one member and how its rows are read.
+    """The LMDB environment of one member.
 
-    A read-only one looks on while another process writes; it sees one moment per transaction.
+    A read-only instance may be used while another process writes. Each of its transactions sees a
+    consistent state.
     """
 
     def __init__(self, path: str, map_bytes: int = 0, *, is_read_only: bool = False) -> None:
         """Raises: lmdb.Error."""
-        # Headers are synced by whoever writes; see `Margins`.
+        # The writer syncs the LMDB headers itself; see `rlog.storage.wal`.
         how: dict[str, Any] = {"map_size": map_bytes, "metasync": False}
-        if is_read_only:  # the file may grow before we have looked at it
+        if is_read_only:  # The file may grow before the first transaction begins.
             ahead = 2 * os.path.getsize(os.path.join(path, "data.mdb")) + AHEAD_BYTES
             how = {"map_size": ahead, "readonly": True}
         self.env: Any = lmdb.open(
@@ -66,87 +67,89 @@ class Tables:
         self.entries: Any = self.env.open_db(b"entries", create=not is_read_only)
         self.snapshots: Any = self.env.open_db(b"snapshots", create=not is_read_only)
         self._page_bytes: int = self.env.stat()["psize"]
-        self.noted = Note()  # comes after what the headers lead to
+        self.logged = WalRecord()  # The WAL records since the last transaction, merged.
 
     def begin(self, db: Any = None, *, buffers: bool = False) -> Any:
-        """Look at one moment; who was killed while it did so makes room. Raises: lmdb.Error."""
+        """Begin a read transaction, reclaiming the slots of dead readers. Raises: lmdb.Error."""
         try:
             return self.env.begin(db=db, buffers=buffers)
         except lmdb.ReadersFullError:
             self.env.reader_check()
-        except lmdb.MapResizedError:  # by the process that writes, since we opened the file
+        except lmdb.MapResizedError:  # The writing process has grown the map.
             self.env.set_mapsize(0)
         return self.env.begin(db=db, buffers=buffers)
 
     @property
     def is_crowded(self) -> bool:
-        """Whether nobody but the member itself should look at it, for it may find no room."""
+        """Whether external readers have begun to use the slots reserved for the member."""
         readers: str = self.env.readers()
         return readers.count("\n") > READERS_MAX - READERS_OWN
 
     @property
     def used_bytes(self) -> int:
-        """How much of the file is in use, or was before and is free for reuse."""
+        """The used size of the data file, including pages that are free for reuse."""
         return self.used_and_map_bytes[0]
 
     @property
     def used_and_map_bytes(self) -> tuple[int, int]:
-        """The same, and how much the map has room for."""
+        """The used size of the data file and the size of the map."""
         about = self.env.info()
         return (about["last_pgno"] + 1) * self._page_bytes, about["map_size"]
 
     @property
     def modified_ns(self) -> int:
-        """Wall time of the newest write."""
+        """The wall-clock time of the last write."""
         return os.stat(self.path).st_mtime_ns
 
     @property
     def path(self) -> str:
-        """The data file."""
+        """The path of the data file."""
         return os.path.join(self.env.path(), "data.mdb")
 
-    def look(self) -> tuple[Any, bool]:
-        """Begin to look at a moment with what was noted after it, and whether that is all.
+    def begin_with_wal(self) -> tuple[Any, bool]:
+        """Begin a read transaction and load its WAL. Return it and whether the WAL is intact.
 
-        Else the rest is damaged. It is on disk, and was promised; or a process that lives is
-        writing it just now. One that is two transactions ahead may have written over the notes.
-        Raises: Broken when it always is.
+        The WAL is not intact if an acknowledged record is damaged, or if a live process is writing
+        a record at this moment. A writer that is two transactions ahead may have overwritten the
+        WAL area, in which case the read is retried.
+
+        Raises: Broken if the writer is ahead on every attempt.
         """
-        with contextlib.closing(Margins(self.path, is_read_only=True)) as margins:
+        with contextlib.closing(WriteAheadLog(self.path, is_read_only=True)) as wal:
             for _ in range(TRIES_MAX):
                 txn = self.begin()
-                margins.locate(txn.id())
-                margin = margins.take(txn.id() + 1)
+                wal.locate(txn.id())
+                area = wal.read_area(txn.id() + 1)
                 if self.env.info()["last_txnid"] <= txn.id() + 1:
                     break
                 txn.abort()
             else:
                 raise Broken(f"{self.path} changes faster than it can be read; try again")
-            found = margins.read(txn.id() + 1, margin)
-        self.noted = found.note
+            found = wal.read(txn.id() + 1, area)
+        self.logged = found.record
         return txn, not found.is_damaged
 
     def copy_to(self, path: str) -> None:
-        """Write all that is in use to a directory, without what is free. Raises: StorageLost."""
+        """Copy the environment to a directory without its free pages. Raises: StorageLost."""
         try:
             self.env.copy(path, compact=True)
-            with contextlib.closing(Margins(os.path.join(path, "data.mdb"))) as margins:
-                margins.erase()
+            with contextlib.closing(WriteAheadLog(os.path.join(path, "data.mdb"))) as wal:
+                wal.erase()
         except (lmdb.Error, OSError) as error:
             raise StorageLost(f"{path}: {error}") from error
 
     def check_keys(self, txn: Any) -> None:
-        """See that no row hides under a key that was damaged. Raises: CorruptLog."""
+        """Check the `meta` keys, since a damaged key would hide its row. Raises: CorruptLog."""
         for key in txn.cursor(self.meta).iternext(values=False):
             if key not in KEYS:
                 raise DamagedLog(f"a row has the unknown key {key!r}")
         identity = self.identity(txn)
         is_current = identity is not None and identity.schema == f"schema {SCHEMA}"
-        if is_current and txn.get(NOTES, db=self.meta) is None:
-            raise DamagedLog("the place for notes is missing")
+        if is_current and txn.get(WAL_KEY, db=self.meta) is None:
+            raise DamagedLog("the write-ahead log row is missing")
 
     def identity(self, txn: Any) -> Identity | None:
-        """Return whose it is; None: nobody's yet. Raises: CorruptLog."""
+        """Return the store's owner, or None if it has none yet. Raises: CorruptLog."""
         row = txn.get(b"identity", db=self.meta)
         if row is None:
             return None
@@ -158,8 +161,8 @@ class Tables:
             raise DamagedLog("the name of its owner cannot be read")
         return Identity(*words)
 
-    def founded(self, txn: Any) -> tuple[str, ...]:
-        """Return who voted before the log said otherwise; none: it never started.
+    def initial_voters(self, txn: Any) -> tuple[str, ...]:
+        """Return the initial voters, or an empty tuple if none were stored.
 
         Raises: CorruptLog.
         """
@@ -169,63 +172,64 @@ class Tables:
         identity = self.identity(txn)
         if identity is not None and identity.is_unsealed:
             return tuple(row.decode(errors="replace").split(","))
-        return unpack_words(row, "the list of its founders")
+        return unpack_words(row, "the list of initial voters")
 
     def position(self, txn: Any) -> Position:
-        """Raises: CorruptLog."""
-        row = self.noted.position or txn.get(b"position", db=self.meta)
+        """Return the position, preferring the one in the WAL. Raises: CorruptLog."""
+        row = self.logged.position or txn.get(b"position", db=self.meta)
         return Position() if row is None else unpack_position(row)
 
-    def standing(self, txn: Any) -> Standing:
-        """Raises: CorruptLog."""
+    def member_state(self, txn: Any) -> MemberState:
+        """Return the cluster id and recovery state. Raises: CorruptLog."""
         row = txn.get(b"standing", db=self.meta)
-        return Standing() if row is None else unpack_standing(row)
+        return MemberState() if row is None else unpack_member_state(row)
 
     def snapshot(self, txn: Any) -> Snapshot:
-        """Raises: CorruptLog."""
+        """Return the header of the current snapshot. Raises: CorruptLog."""
         row = txn.get(b"snapshot", db=self.meta)
         return Snapshot() if row is None else unpack_snapshot(row)
 
     def checksums(self, txn: Any, snapshot: Snapshot) -> tuple[int, ...]:
-        """Return those of the snapshot's chunks; none when it has none. Raises: CorruptLog."""
+        """Return the snapshot's chunk checksums, if any were stored. Raises: CorruptLog."""
         row = txn.get(b"checksums", db=self.meta)
         return () if row is None else unpack_checksums(row, snapshot)
 
     def last(self, txn: Any) -> int | None:
-        """Return the index of the last entry, None when there is none."""
-        if self.noted.entries:
-            return self.noted.last
+        """Return the index of the last entry, or None if there are no entries."""
+        if self.logged.entries:
+            return self.logged.last
         cursor = txn.cursor(self.entries)
-        is_any = cursor.last() and cursor.key() > self._dropped(txn, self.noted)
+        is_any = cursor.last() and cursor.key() > self._dropped(txn, self.logged)
         return INDEX.unpack(cursor.key())[0] if is_any else None
 
     def rows(
-        self, txn: Any, first: int, noted: Note | None = None
+        self, txn: Any, first: int, logged: WalRecord | None = None
     ) -> Iterator[tuple[bytes, bytes]]:
-        """Yield the rows of entries from an index on, as they are.
+        """Yield the unverified entry rows from index `first` on, including those in the WAL.
 
-        `noted`: before the transaction began; if that took it up, some come a second time at last.
+        `logged` is the WAL as it was before the transaction began. If a checkpoint happened in
+        between, its rows are yielded a second time at the end.
         """
-        noted, begin = self.noted if noted is None else noted, INDEX.pack(first)
+        logged, begin = self.logged if logged is None else logged, INDEX.pack(first)
         cursor = txn.cursor(self.entries)
         if cursor.set_range(begin):
-            rows, dropped = cursor.iternext(), self._dropped(txn, noted)
+            rows, dropped = cursor.iternext(), self._dropped(txn, logged)
             yield from (row for row in rows if not _is_up_to(dropped, row[0])) if dropped else rows
-        yield from (row for row in noted.entries if row[0] >= begin)
+        yield from (row for row in logged.entries if row[0] >= begin)
 
-    def _dropped(self, txn: Any, noted: Note) -> bytes:
-        """Return the key up to which rows are gone with what was noted; empty: there are none."""
-        if not noted:
+    def _dropped(self, txn: Any, logged: WalRecord) -> bytes:
+        """Return the key of the last row that the WAL has compacted away, or b"" if none."""
+        if not logged:
             return b""
         last, cursor = (
-            INDEX.pack(unpack_position(noted.position).base_index),
+            INDEX.pack(unpack_position(logged.position).base_index),
             txn.cursor(self.entries),
         )
         is_any = cursor.set_range(INDEX.pack(1)) and cursor.key() <= last
         return last if is_any else b""
 
     def chunks(self, txn: Any, snapshot: Snapshot) -> Iterator[bytes]:
-        """Yield the content of a snapshot piece by piece, whole or not."""
+        """Yield the chunks of a snapshot without verifying them."""
         cursor = txn.cursor(self.snapshots)
         if cursor.set_range(chunk_key(snapshot.index, 0)):
             found = itertools.takewhile(lambda row: is_chunk_of(row[0], snapshot), cursor)
@@ -237,28 +241,30 @@ def _is_up_to(last: bytes, key: bytes) -> bool:
 
 
 def require_log(path: str) -> None:
-    """Raises: Broken when nobody ever kept a log in this directory."""
+    """Raises: Broken if the directory has no data file."""
     if not os.path.isfile(os.path.join(path, "data.mdb")):
         raise Broken(f"{path} holds no log: there is no data.mdb in it")
 
 
 @contextlib.contextmanager
-def look_into(path: str, *, is_damaged: bool = False) -> Iterator[tuple[Tables, Any]]:
-    """Give the tables of a directory and one moment of them, whoever else uses it.
+def open_tables(path: str, *, is_damaged: bool = False) -> Iterator[tuple[Tables, Any]]:
+    """Open a directory's tables and a read transaction, even while another process writes.
 
-    `is_damaged`: give what there is. Raises: Broken, CorruptLog.
+    With `is_damaged`, a damaged WAL is tolerated.
+
+    Raises: Broken, CorruptLog.
     """
     require_log(path)
     try:
         tables = Tables(path, is_read_only=True)
         try:
-            txn, is_whole = tables.look()
+            txn, is_intact = tables.begin_with_wal()
             with txn:
                 tables.env.reader_check()
                 if tables.is_crowded:
-                    raise Broken(f"{path}: too many look at it already; end one that does")
-                if not is_whole and not is_damaged:
-                    raise DamagedLog(f"{path}: {DAMAGE}")
+                    raise Broken(f"{path}: too many processes are reading it; stop one of them")
+                if not is_intact and not is_damaged:
+                    raise DamagedLog(f"{path}: {WAL_DAMAGED}")
                 yield tables, txn
         finally:
             tables.env.close()

@@ -1,4 +1,4 @@
-"""The pen: writes the jobs of a journal to disk, one at a time."""
+"""Write the jobs of a log store to disk, one at a time, inline or in a thread."""
 
 import asyncio
 import contextlib
@@ -11,50 +11,50 @@ from queue import SimpleQueue
 from typing import Any
 
 from rlog.storage.lmdb_store import Store
-from rlog.storage.log_buffer import Job
+from rlog.storage.log_buffer import WriteJob
 
-BRIEF_S = 0.002  # a disk that is slower would keep the event loop from its heartbeats
-BRIEF_BYTES = 64 << 10
-REST_S = 1.0  # between jobs, after which what nobody waits for is written, too
+INLINE_WRITE_S_MAX = 0.002  # A slower inline write would delay the event loop's heartbeats.
+INLINE_BYTES_MAX = 64 << 10
+IDLE_S = 1.0  # After this long without a job, the commit index is written by itself.
 
 
-class Scribe(Executor):
-    """A thread for `run_in_executor` that tells the event loop itself when work is done.
+class WriterThread(Executor):
+    """A single-thread executor that completes asyncio futures directly.
 
-    Those of the library tell a future of theirs, which wakes the loop to tell another one: that
-    takes twice as long, and every commit of a leader waits for it.
+    `ThreadPoolExecutor` completes a `concurrent.futures.Future`, which then completes the asyncio
+    future. That takes twice as long, and every commit on a leader waits for it.
     """
 
     def __init__(self) -> None:
-        self._orders: SimpleQueue[Callable[[], None] | None] = SimpleQueue()
-        threading.Thread(target=self._work, name="journal", daemon=True).start()
+        self._queue: SimpleQueue[Callable[[], None] | None] = SimpleQueue()
+        threading.Thread(target=self._work, name="log-writer", daemon=True).start()
 
-    def submit(  # type: ignore[override]  # the loop takes a future of its own as it is
+    def submit(  # type: ignore[override]  # the event loop accepts an asyncio future
         self, work: Callable[..., Any], /, *args: Any
     ) -> "asyncio.Future[Any]":
-        """Have work done after all that was submitted before."""
+        """Queue work behind all work submitted earlier."""
         loop = asyncio.get_running_loop()
         future = loop.create_future()
 
         def do() -> None:
-            tell: Callable[[], None]
+            notify: Callable[[], None]
             try:
-                tell = partial(_settle, future, work(*args), None)
+                notify = partial(_settle, future, work(*args), None)
             except BaseException as error:
-                tell = partial(_settle, future, None, error)
-            with contextlib.suppress(RuntimeError):  # the loop is closed, and nobody waits
-                loop.call_soon_threadsafe(tell)
+                notify = partial(_settle, future, None, error)
+            with contextlib.suppress(RuntimeError):  # The event loop is already closed.
+                loop.call_soon_threadsafe(notify)
 
-        self._orders.put(do)
+        self._queue.put(do)
         return future
 
     def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
-        """End the thread after what it was given."""
+        """End the thread once the queued work is done."""
         del wait, cancel_futures
-        self._orders.put(None)
+        self._queue.put(None)
 
     def _work(self) -> None:
-        while (do := self._orders.get()) is not None:
+        while (do := self._queue.get()) is not None:
             do()
 
 
@@ -67,39 +67,39 @@ def _settle(future: "asyncio.Future[Any]", result: object, error: BaseException 
         future.set_exception(error)
 
 
-class Pen:
-    """Writes in a thread, or in place when that is sooner: small jobs, while the disk is quick.
+class LogWriter:
+    """Writes jobs in a thread, or inline if the job is small and the disk is fast.
 
-    To wake a thread and be woken by it takes longer than a good disk takes for a small job.
+    A round trip to a thread takes longer than a small write to a fast disk.
     """
 
-    def __init__(self, brief_s: float = 0.0) -> None:
-        """Write in place while the newest job took no longer than `brief_s`; 0: never."""
-        self.took_s = 0.0  # the newest job
-        self._began_s = float("-inf")  # the same, by the loop's clock
-        self._brief_s = brief_s
-        self._scribe: Scribe | None = None
+    def __init__(self, inline_s_max: float = 0.0) -> None:
+        """Write inline while the last job took less than `inline_s_max`. 0 disables that."""
+        self.took_s = 0.0  # The duration of the last job.
+        self._began_s = float("-inf")  # The start of the last job, on the event loop's clock.
+        self._inline_s_max = inline_s_max
+        self._thread: WriterThread | None = None
         self._writing: asyncio.Future[None] | None = None
 
     @property
     def is_busy(self) -> bool:
-        """Whether a thread writes."""
+        """Whether the thread is writing a job."""
         return self._writing is not None
 
     @property
-    def is_resting(self) -> bool:
-        """Whether nothing was written for a while."""
-        return asyncio.get_running_loop().time() - self._began_s > REST_S
+    def is_idle(self) -> bool:
+        """Whether no job has begun for IDLE_S."""
+        return asyncio.get_running_loop().time() - self._began_s > IDLE_S
 
     @property
-    def is_brief(self) -> bool:
-        """Whether a small job is written in place."""
-        return self.took_s < self._brief_s
+    def is_fast(self) -> bool:
+        """Whether a small job would be written inline."""
+        return self.took_s < self._inline_s_max
 
-    def write_in_place(self, store: Store, job: Job) -> bool:
-        """Write the job if that is brief; False: it is for the thread. Raises: Broken."""
-        is_small = job.size <= BRIEF_BYTES and not job.chunks and job.snapshot is None
-        if not is_small or not self.is_brief:
+    def write_inline(self, store: Store, job: WriteJob) -> bool:
+        """Write a small job inline. Return False if it needs the thread. Raises: Broken."""
+        is_small = job.size <= INLINE_BYTES_MAX and not job.chunks and job.snapshot is None
+        if not is_small or not self.is_fast:
             return False
         self._began_s, began_s = asyncio.get_running_loop().time(), time.perf_counter()
         store.write(job)
@@ -107,31 +107,31 @@ class Pen:
         return True
 
     def begin(
-        self, store: Store, job: Job, written: Callable[[Job, BaseException | None], None]
+        self, store: Store, job: WriteJob, written: Callable[[WriteJob, BaseException | None], None]
     ) -> None:
-        """Write the job in the thread; `written` is called in the event loop afterwards."""
+        """Write the job in the thread, then call `written` in the event loop."""
         assert self._writing is None
-        self._scribe = self._scribe or Scribe()
+        self._thread = self._thread or WriterThread()
         loop = asyncio.get_running_loop()
         self._began_s = loop.time()
-        self._writing = loop.run_in_executor(self._scribe, store.write, job)
+        self._writing = loop.run_in_executor(self._thread, store.write, job)
         self._writing.add_done_callback(partial(self._end, job, written, time.perf_counter()))
 
-    async def rest(self) -> None:
-        """Return when the thread writes nothing."""
+    async def wait_idle(self) -> None:
+        """Wait until the thread has finished its job."""
         while self._writing is not None:
             await asyncio.wait([self._writing])
 
     def close(self) -> None:
-        """Let go of the thread; the next job gets another."""
-        if self._scribe is not None:
-            self._scribe.shutdown()
-            self._scribe = None
+        """End the thread. The next job starts a new one."""
+        if self._thread is not None:
+            self._thread.shutdown()
+            self._thread = None
 
     def _end(
         self,
-        job: Job,
-        written: Callable[[Job, BaseException | None], None],
+        job: WriteJob,
+        written: Callable[[WriteJob, BaseException | None], None],
         began_s: float,
         writing: "asyncio.Future[None]",
     ) -> None:

@@ -3,7 +3,7 @@
 from agent.checkpoint import Checkpoint
 from master.state_machine import Registrar
 from rlog.standalone.state_machine import LoneRegistrar
-from rlog.storage.readonly import open_archive
+from rlog.storage.readonly import open_readonly
 
 from .stored_state import LOG_DIRECTORIES
 
@@ -11,4 +11,4 @@ MACHINES = {"agent": Checkpoint, "master": Registrar, "rlog": LoneRegistrar}
 
 
 def open_log(data, daemon):
-    return open_archive(str(data / LOG_DIRECTORIES[daemon]))
+    return open_readonly(str(data / LOG_DIRECTORIES[daemon]))

@@ -1,4 +1,4 @@
-"""A damaged data file set aside by its own member, which begins anew as one whose disk was lost."""
+"""Quarantine a damaged data file at start, so that the member recovers as after disk loss."""
 
 import os
 import shutil
@@ -10,19 +10,19 @@ import structlog
 from protocol.errors import CorruptLog, DamagedLog, QuorateError
 from rlog.raft.membership import CONFIGURATION, Configuration, kind_of, members_of
 from rlog.storage.data_dir import DATA, LogDirectory, how_to_repair
-from rlog.storage.integrity.verify import Say, ask_child, examine
+from rlog.storage.integrity.verify import Emit, run_in_child, verify_directory
 from rlog.storage.lmdb_store import Store
-from rlog.storage.rows import INDEX, SCHEMA, UNSEEN, Standing, unpack_entry
-from rlog.storage.tables import look_into
+from rlog.storage.rows import INDEX, RECOVERY_PENDING, SCHEMA, MemberState, unpack_entry
+from rlog.storage.tables import open_tables
 
-KEPT_MAX = 3  # damaged files; a disk that makes more of them is to be replaced
-KEPT = f"{DATA}.damaged-"
+QUARANTINED_MAX = 3  # Quarantined files per directory. A disk that damages more should be replaced.
+QUARANTINE_PREFIX = f"{DATA}.damaged-"
 
 log = structlog.get_logger()
 
 
-class Proof(msgspec.Struct, frozen=True):
-    """Whose a damaged file is, and who belongs with it, by rows whose checksums are right."""
+class Ownership(msgspec.Struct, frozen=True):
+    """The owner and voters of a damaged file, read from rows whose checksums are valid."""
 
     name: str
     cluster: str
@@ -31,24 +31,24 @@ class Proof(msgspec.Struct, frozen=True):
 
     @property
     def is_replaceable(self) -> bool:
-        """Whether the others are a majority: what is lost here, they hold and may agree on."""
+        """Whether the other voters form a quorum, and can therefore restore this member."""
         return Configuration(0, self.voters).is_quorum(set(self.voters) - {self.name})
 
 
 def prepare(directory: str, name: str, cluster: str, *, is_repairing: bool) -> bool:
-    """See that a directory can be opened; return whether its file had to be set aside for that.
+    """Verify a directory before it is opened. Return whether its data file was quarantined.
 
-    Raises: CorruptLog, saying what is damaged, why it was not repaired, and how that is done.
+    Raises: CorruptLog, which names the damage, the reason why it was not repaired, and the remedy.
     """
     try:
-        examine(directory)
+        verify_directory(directory)
     except DamagedLog as damage:
-        objection = "repair is set to refuse"
+        reason = "repair is set to refuse"
         if is_repairing:
-            objection = _repair(directory, name, cluster, damage)
-        if not objection:
+            reason = _repair(directory, name, cluster, damage)
+        if not reason:
             return True
-        text = f"{damage}; not repaired: {objection}; {how_to_repair(directory)}"
+        text = f"{damage}; not repaired: {reason}; {how_to_repair(directory)}"
         raise CorruptLog(text) from None
     except CorruptLog as error:
         raise CorruptLog(f"{error}; {how_to_repair(directory)}") from None
@@ -56,91 +56,95 @@ def prepare(directory: str, name: str, cluster: str, *, is_repairing: bool) -> b
 
 
 def _repair(directory: str, name: str, cluster: str, damage: DamagedLog) -> str:
-    """Set the file aside; return why not, empty when it is done."""
-    proof = _prove(directory)
-    if proof is None:
-        return "it does not tell any more whose it is"
-    if (proof.name, proof.cluster) != (name, cluster):
-        return f"it belongs to {proof.name} of cluster {proof.cluster!r}"
-    if not proof.is_replaceable:
-        voters = ", ".join(proof.voters)
-        return f"without it no majority of the voters is left ({voters})"
+    """Quarantine the data file. Return the reason if that is not possible, otherwise ""."""
+    ownership = _find_ownership(directory)
+    if ownership is None:
+        return "its owner can no longer be read"
+    if (ownership.name, ownership.cluster) != (name, cluster):
+        return f"it belongs to {ownership.name} of cluster {ownership.cluster!r}"
+    if not ownership.is_replaceable:
+        voters = ", ".join(ownership.voters)
+        return f"the other voters do not form a quorum ({voters})"
     try:
-        if objection := _find_no_room(directory):
-            return objection
-        kept = _set_aside(directory, proof)
+        if reason := _check_space(directory):
+            return reason
+        kept = _quarantine(directory, ownership)
     except (OSError, QuorateError) as error:
-        return f"it cannot be set aside: {error}"
+        return f"it cannot be quarantined: {error}"
     log.error(
-        "the data file is damaged and was set aside; the others fill this one anew",
+        "the data file is damaged and was quarantined; recovering from the other members",
         damage=str(damage),
         kept=kept,
     )
     return ""
 
 
-def _prove(directory: str) -> Proof | None:
-    """Return what the newest readable rows prove; None: not even whose the file is."""
-    said, _ = ask_child(lambda say: _read_proof(directory, say))
-    return msgspec.json.decode(said[-1], type=Proof) if said else None
+def _find_ownership(directory: str) -> Ownership | None:
+    """Read the file's ownership in a child process. Return None if it is unreadable."""
+    lines, _ = run_in_child(lambda emit: _read_ownership(directory, emit))
+    return msgspec.json.decode(lines[-1], type=Ownership) if lines else None
 
 
-def _read_proof(directory: str, say: Say) -> None:
-    """Say a proof, and a better one whenever a newer configuration is found.
+def _read_ownership(directory: str, emit: Emit) -> None:
+    """Emit the ownership, and emit it again for each newer configuration found.
 
-    Reading further may crash, or find nothing but damage: what was said by then stands.
+    Reading further may crash the process, in which case the last line emitted is used.
     """
-    with look_into(directory, is_damaged=True) as (tables, txn):
-        identity, standing = tables.identity(txn), tables.standing(txn)
-        snapshot, voters = tables.snapshot(txn), tables.founded(txn)
-        if identity is None or identity.schema != f"schema {SCHEMA}" or not standing.cluster_id:
+    with open_tables(directory, is_damaged=True) as (tables, txn):
+        identity, member_state = tables.identity(txn), tables.member_state(txn)
+        snapshot, voters = tables.snapshot(txn), tables.initial_voters(txn)
+        if identity is None or identity.schema != f"schema {SCHEMA}" or not member_state.cluster_id:
             return
-        proof = Proof(identity.name, identity.cluster, standing.cluster_id, voters)
+        ownership = Ownership(identity.name, identity.cluster, member_state.cluster_id, voters)
         if snapshot.index:
-            proof = msgspec.structs.replace(proof, voters=snapshot.voters)
-        say(msgspec.json.encode(proof).decode())
+            ownership = msgspec.structs.replace(ownership, voters=snapshot.voters)
+        emit(msgspec.json.encode(ownership).decode())
         for key, row in tables.rows(txn, snapshot.index + 1):
             try:
                 command = unpack_entry(INDEX.unpack(key)[0], row).command
             except DamagedLog:
                 continue
             if command and kind_of(command) == CONFIGURATION:
-                proof = msgspec.structs.replace(proof, voters=members_of(command)[0])
-                say(msgspec.json.encode(proof).decode())
+                ownership = msgspec.structs.replace(ownership, voters=members_of(command)[0])
+                emit(msgspec.json.encode(ownership).decode())
 
 
-def _find_no_room(directory: str) -> str:
-    kept = [name for name in os.listdir(directory) if name.startswith(KEPT)]
-    if len(kept) >= KEPT_MAX:
+def _check_space(directory: str) -> str:
+    kept = [name for name in os.listdir(directory) if name.startswith(QUARANTINE_PREFIX)]
+    if len(kept) >= QUARANTINED_MAX:
         return (
-            f"{len(kept)} damaged files are kept in {directory} already; see what is wrong with "
+            f"{len(kept)} damaged files are already quarantined in {directory}; check "
             "the disk, then delete them"
         )
     needed = os.stat(os.path.join(directory, DATA)).st_blocks * 512
     free = shutil.disk_usage(directory).free
     if free < needed:
-        return f"{needed} bytes are needed beside it, and {free} are free"
+        return f"recovery needs {needed} bytes of disk space, but only {free} are free"
     return ""
 
 
-def _set_aside(directory: str, proof: Proof) -> str:
-    """Put a file that knows its cluster, and that it forgot the rest, in place of the damaged one.
+def _quarantine(directory: str, ownership: Ownership) -> str:
+    """Replace the damaged file with one that holds only the ownership and the recovery state.
 
-    Returns where that is kept. At every moment there is one of the two: a member with no file at
-    all could help to found the cluster a second time.
+    The directory has a data file at every moment, because a member without one could help to
+    bootstrap the cluster a second time.
+
+    Returns: the path of the quarantined file.
     """
     guard = LogDirectory(directory)
     try:
         fresh = os.path.join(directory, "fresh")
         shutil.rmtree(fresh, ignore_errors=True)
-        store = Store(fresh, proof.name, proof.cluster)
+        store = Store(fresh, ownership.name, ownership.cluster)
         try:
-            store.found(proof.voters)
-            store.set_standing(Standing(proof.cluster_id, amnesia_until=UNSEEN))
-            store.prove_room()
+            store.init_voters(ownership.voters)
+            store.set_member_state(
+                MemberState(ownership.cluster_id, recovery_index=RECOVERY_PENDING)
+            )
+            store.check_writable()
         finally:
             store.close()
-        kept = os.path.join(directory, f"{KEPT}{datetime.now(UTC):%Y%m%dT%H%M%S.%fZ}")
+        kept = os.path.join(directory, f"{QUARANTINE_PREFIX}{datetime.now(UTC):%Y%m%dT%H%M%S.%fZ}")
         os.link(os.path.join(directory, DATA), kept)
         guard.take_over(fresh)
     finally:

@@ -13,9 +13,9 @@ import msgspec
 
 from protocol.errors import Broken
 from rlog.log import Capture, Committed
-from rlog.metrics_hooks import SilentLogProbe
+from rlog.metrics_hooks import NullLogHooks
 from rlog.replicated_log import ReplicatedLog
-from rlog.snapshots.gc_freeze import uncollected
+from rlog.snapshots.gc_freeze import gc_paused
 from tests.bench.measure import percentile
 
 LOOK_S = 0.01  # between looks how late the event loop is
@@ -101,14 +101,14 @@ class Account:
     milestones: Milestones
 
 
-class Appender(SilentLogProbe):
+class Appender(NullLogHooks):
     """The log's reader and probe on every member; appends under a load while its member leads."""
 
     log: ReplicatedLog
 
     def __init__(self, shape: Shape) -> None:
         self.is_leading = self.may_snapshot = False
-        with uncollected(shape.records * shape.record_bytes):  # as a snapshot is restored
+        with gc_paused(shape.records * shape.record_bytes):  # as a snapshot is restored
             self._state = shape.state()
         self._load: Load | None = None
         self._sent_s: deque[tuple[int, float]] = deque()

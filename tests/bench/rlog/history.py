@@ -7,7 +7,7 @@ from master.state_machine import Registrar
 from protocol.messages.values import TaskState
 from protocol.support.decision import Decision
 from rlog.messages import Entry
-from rlog.raft.membership import founding_command, payload_command
+from rlog.raft.membership import bootstrap_command, payload_command
 from rlog.storage.lmdb_store import Store
 from tests.bench.cluster.bench_core import (
     Bench,
@@ -60,15 +60,15 @@ class Historian(Bench):
     def flush(self) -> None:
         """Write what is in memory; all of it counts as committed."""
         self._store.set_committed(self._store.last)
-        self._store.prove_room()
+        self._store.check_writable()
 
 
 def write_history(path: str, name: str, entries: int) -> Written:
     """Write so many entries, or somewhat more, of tasks that are launched, run and finish."""
     store = Store(path, name, "quorate")
-    store.found((name,))
+    store.init_voters((name,))
     store.set_term(TERM, name)
-    store.add(Entry(1, TERM, founding_command("bench")))
+    store.add(Entry(1, TERM, bootstrap_command("bench")))
     historian = Historian(store)
     while store.last < entries:
         historian.tick()

@@ -25,7 +25,7 @@ from rlog.config import LogConfig
 from rlog.replicated_log import ReplicatedLog
 from rlog.snapshots.fork import ForkingDumper
 from rlog.storage.integrity.verify import examine
-from rlog.storage.writer import BRIEF_S, Pen
+from rlog.storage.writer import INLINE_WRITE_S_MAX, LogWriter
 from tests.bench.rlog.appending import Account, Appender, Load, Shape, Taken
 
 CREDENTIALS = Credentials.insecure()
@@ -53,7 +53,9 @@ async def serve(
     appender.milestones.imported_s = time.perf_counter()
     examine(directory)
     appender.milestones.examined_s = time.perf_counter()
-    log = ReplicatedLog(config, identity, random.Random(), appender, ForkingDumper(), Pen(BRIEF_S))
+    log = ReplicatedLog(
+        config, identity, random.Random(), appender, ForkingDumper(), LogWriter(INLINE_WRITE_S_MAX)
+    )
     appender.log = log
     server = Server(
         ServerConfig(name, "bench", CREDENTIALS, is_insecure=True),

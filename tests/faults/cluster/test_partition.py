@@ -14,7 +14,7 @@ from quorate.cli.client import ask_every_master, identify
 from quorate.cli.dev.processes import Child, stop_all
 from quorate.cli.target import Target
 from rlog.raft.membership import CONFIGURATION, kind_of, members_of
-from rlog.storage.readonly import open_archive
+from rlog.storage.readonly import open_readonly
 from tests.faults.harness.cluster import DEADLINE_S, IS_WHOLE, play, until, until_answered
 from tests.faults.harness.networks import Net, network
 
@@ -62,11 +62,11 @@ class Apart:
 
     def configurations(self, place: int, *, is_all: bool = False) -> list[Members]:
         """Return all that a master knows to be committed, or holds, in their order."""
-        with open_archive(str(self.directory / str(place))) as archive:
-            last = archive.outline.last if is_all else archive.committed
+        with open_readonly(str(self.directory / str(place))) as archive:
+            last = archive.summary.last if is_all else archive.committed
             entries = archive.entries(1, last)
             changes = [e.command for e in entries if kind_of(e.command) == CONFIGURATION]
-            return [(archive.outline.founded, ()), *map(members_of, changes)]
+            return [(archive.summary.initial_voters, ()), *map(members_of, changes)]
 
 
 @pytest.fixture

@@ -25,7 +25,7 @@ from protocol.transport.reconnecting_client import parse_address
 from protocol.transport.server import Server, ServerConfig
 from rlog.config import LogConfig
 from rlog.log import Capture, Committed
-from rlog.metrics_hooks import SilentLogProbe
+from rlog.metrics_hooks import NullLogHooks
 from rlog.replicated_log import ReplicatedLog
 
 CREDENTIALS = Credentials.insecure()
@@ -74,7 +74,7 @@ class Member:
         raise error
 
 
-class Teller(SilentLogProbe):
+class Teller(NullLogHooks):
     """Says what cannot be seen from outside."""
 
     def snapshot_taken(self, index: int, size_bytes: int) -> None:

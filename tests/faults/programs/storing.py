@@ -15,9 +15,9 @@ from typing import Any
 import rlog.storage.lmdb_store
 from protocol.errors import StorageLost
 from rlog.messages import Entry
-from rlog.snapshots.dump import WholeDump
+from rlog.snapshots.dump import InMemoryDump
 from rlog.storage.lmdb_store import Store
-from rlog.storage.log_buffer import Job
+from rlog.storage.log_buffer import WriteJob
 from rlog.storage.rows import Snapshot
 
 CHUNK = bytes(range(256)) * 1024
@@ -70,7 +70,7 @@ class Mortal(Store):
             sys.stdout.flush()
             os.kill(os.getpid(), signal.SIGKILL)
 
-    def write(self, job: Job) -> None:
+    def write(self, job: WriteJob) -> None:
         """Write, and look around before, in the middle and after."""
         compacts = job.position.base_index > getattr(self, "_compacted", job.position.base_index)
         self._compacted = job.position.base_index
@@ -124,23 +124,23 @@ def live(store: Store, step: int) -> None:
     finish(store, lambda: print("durable", store.durable, flush=True))
     store.set_committed(store.last)
     if step % 50 == 20:
-        whole = WholeDump(CHUNK * 6)
-        store.put_snapshot(snapshot_of(store.last, whole), whole.outline, whole)
+        whole = InMemoryDump(CHUNK * 6)
+        store.put_snapshot(snapshot_of(store.last, whole), whole.metadata, whole)
         finish(store, lambda: print("snapshot", store.snapshot.index, flush=True))
         store.compact(store.snapshot.index - 5)
         finish(store, lambda: None)
     if step % 50 == 40:
-        whole, index = WholeDump(CHUNK * 3), store.last + 1000
+        whole, index = InMemoryDump(CHUNK * 3), store.last + 1000
         for number, chunk in enumerate(whole.take(3)):
             store.spool(index, number, chunk)
         finish(store, lambda: None)
-        store.install(snapshot_of(index, whole), whole.outline.checksums)
+        store.install(snapshot_of(index, whole), whole.metadata.checksums)
         finish(store, lambda: print("snapshot", store.snapshot.index, flush=True))
 
 
-def snapshot_of(index: int, whole: WholeDump) -> Snapshot:
+def snapshot_of(index: int, whole: InMemoryDump) -> Snapshot:
     """Return the outside of a snapshot."""
-    return Snapshot(index, 1, 0, ("a:1",), whole.outline.size, whole.outline.crc)
+    return Snapshot(index, 1, 0, ("a:1",), whole.metadata.size, whole.metadata.crc)
 
 
 def finish(store: Store, say: Callable[[], None]) -> None:

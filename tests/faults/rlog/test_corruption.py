@@ -15,11 +15,11 @@ import pytest
 
 from protocol.errors import Broken, CorruptLog, DamagedLog
 from rlog.messages import Entry
-from rlog.snapshots.dump import WholeDump
+from rlog.snapshots.dump import InMemoryDump
 from rlog.storage.integrity.quarantine import prepare
-from rlog.storage.integrity.verify import examine
+from rlog.storage.integrity.verify import verify_directory
 from rlog.storage.lmdb_store import Store
-from rlog.storage.rows import Standing
+from rlog.storage.rows import MemberState
 from tests.faults.programs.storing import finish, snapshot_of
 
 FLIPS = 1_000
@@ -35,17 +35,17 @@ def original(tmp_path_factory: pytest.TempPathFactory) -> bytes:
     """The data file of a store with a snapshot, entries of several sizes and a vote."""
     directory = tmp_path_factory.mktemp("original") / "log"
     store = Store(str(directory), "a:1", "red", map_bytes=8 << 20)
-    store.found(VOTERS)
-    store.set_standing(Standing("red-1"))
+    store.init_voters(VOTERS)
+    store.set_member_state(MemberState("red-1"))
     store.set_term(3, "b:1")
     for index in range(1, ENTRIES + 1):
         store.add(entry(index))
         if index % 20 == 0:
             finish(store, lambda: None)
     store.set_committed(200)
-    whole = WholeDump(SNAPSHOT)
+    whole = InMemoryDump(SNAPSHOT)
     snapshot = replace(snapshot_of(150, whole), voters=VOTERS)
-    store.put_snapshot(snapshot, whole.outline, whole)
+    store.put_snapshot(snapshot, whole.metadata, whole)
     finish(store, lambda: None)
     store.compact(100)
     finish(store, lambda: None)
@@ -103,8 +103,8 @@ def test_damaged_file_is_set_aside_for_one_that_knows_no_more_than_its_cluster(
 
 def look_at_new(directory: Path) -> str:
     store = Store(str(directory), "a:1", "red", map_bytes=8 << 20)
-    held = (store.term, store.last, store.found(()), store.standing.cluster_id)
-    is_amnesiac = bool(store.standing.amnesia_until)
+    held = (store.term, store.last, store.init_voters(()), store.member_state.cluster_id)
+    is_amnesiac = bool(store.member_state.recovery_index)
     store.close()
     return "repaired" if held == (0, 0, VOTERS, "red-1") and is_amnesiac else f"wrong: {held}"
 
@@ -121,13 +121,13 @@ def test_flip_in_the_number_of_a_transaction_is_found(
         finish(store, lambda: None)
     store.close()
     content = (tmp_path / "log" / "data.mdb").read_bytes()
-    examine(str(tmp_path / "log"))
+    verify_directory(str(tmp_path / "log"))
     for header, bit in itertools.product((0, 4096), range(16)):
         damaged = bytearray(content)
         damaged[header + 144 + bit // 8] ^= 1 << bit % 8
         put(damaged, tmp_path / "log")
         with pytest.raises(DamagedLog, match="header"):
-            examine(str(tmp_path / "log"))
+            verify_directory(str(tmp_path / "log"))
 
 
 @pytest.mark.parametrize("fault", ["cut", "torn"])
@@ -153,7 +153,7 @@ def test_refusal_names_the_file_and_the_entry(original: bytes, tmp_path: Path) -
     damaged[place] ^= 1
     put(damaged, tmp_path / "log")
     with pytest.raises(CorruptLog) as refused:
-        examine(str(tmp_path / "log"))
+        verify_directory(str(tmp_path / "log"))
     print(refused.value)
     assert str(refused.value) == f"{tmp_path}/log/data.mdb: entry 250 fails its checksum"
 
@@ -179,7 +179,7 @@ def test_flipped_bit_in_the_list_of_free_pages_is_refused_or_does_no_harm(
 
 
 def test_directory_that_was_never_used_is_in_order(tmp_path: Path) -> None:
-    examine(str(tmp_path / "nothing"))
+    verify_directory(str(tmp_path / "nothing"))
     assert not (tmp_path / "nothing").exists()
 
 
@@ -193,7 +193,7 @@ def look(content: bytes | bytearray, path: Path) -> str:
     """Return what comes of a data file: refused, whole, or whatever must not be."""
     put(content, path / "log")
     try:
-        examine(str(path / "log"))
+        verify_directory(str(path / "log"))
     except CorruptLog:
         return "refused"
     return read(path / "log")
@@ -235,7 +235,7 @@ def is_writable(store: Store, directory: Path) -> bool:
         store.add(Entry(store.last + 1, 3, bytes(5000)))
         finish(store, lambda: None)
     store.close()
-    examine(str(directory))
+    verify_directory(str(directory))
     store = Store(str(directory), "a:1", "red", map_bytes=8 << 20)
     return (
         store.range(store.first, before[-1].index + 1, 1 << 30) == before

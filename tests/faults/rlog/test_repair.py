@@ -21,7 +21,7 @@ from quorate.cli.client import ask, ask_for_list, quieten
 from quorate.cli.commands.log.compact import compact_masters
 from quorate.cli.dev.cluster import EmbeddedCluster
 from quorate.cli.dev.processes import Child, free_ports
-from rlog.storage.integrity.quarantine import KEPT
+from rlog.storage.integrity.quarantine import QUARANTINE_PREFIX
 from tests.faults.harness.cluster import (
     IS_WHOLE,
     find_leader,
@@ -102,7 +102,7 @@ def damage(path: Path) -> None:
 
 
 def count_kept(cluster: EmbeddedCluster, master: Child) -> int:
-    return len(list(data_of(cluster, master).parent.glob(f"{KEPT}*")))
+    return len(list(data_of(cluster, master).parent.glob(f"{QUARANTINE_PREFIX}*")))
 
 
 def test_damaged_master_is_filled_by_the_others(cluster: EmbeddedCluster) -> None:

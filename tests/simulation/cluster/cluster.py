@@ -20,7 +20,7 @@ from agent.metrics_hooks import SilentProbe
 from master.config import MasterConfig
 from master.master import Master
 from rlog.local_log import LocalLog, LocalLogConfig
-from rlog.storage.data_dir import RoomWatch
+from rlog.storage.data_dir import DiskSpacePoller
 from rlog.storage.integrity.verify import examine
 from tests.simulation.cluster.machines import Machine, SimulatedContainerizer
 from tests.simulation.engine.loop import Process, VirtualLoop
@@ -56,18 +56,18 @@ class Host:
         return self.process is not None and self.process.paused_until_s > 0
 
 
-class SimulatedRoom(RoomWatch):
+class SimulatedRoom(DiskSpacePoller):
     """Sees when the simulated disk has room."""
 
-    def __init__(self, host: Host, loop: VirtualLoop, watch: RoomWatch) -> None:
-        super().__init__(watch._path, watch._then)
+    def __init__(self, host: Host, loop: VirtualLoop, watch: DiskSpacePoller) -> None:
+        super().__init__(watch._path, watch._callback)
         self._host, self._loop = host, loop
 
-    def _look(self) -> None:
+    def _poll(self) -> None:
         if self._loop.is_full(self._host.name):
             self.begin()
         else:
-            super()._look()
+            super()._poll()
 
 
 class Cluster:
@@ -102,7 +102,7 @@ class Cluster:
         self._enter(host)
         master = self._inside(host, lambda: Master(config, self.clock_of(host), self.rng))
         master.on_broken = lambda error: self._broke(host, error)
-        master._log._room = SimulatedRoom(host, self.loop, master._log._room)
+        master._log._space_poller = SimulatedRoom(host, self.loop, master._log._space_poller)
         host.daemon = master
         self._launch(host, master)
 
@@ -237,7 +237,7 @@ def let_go(daemon: Any) -> None:
     store = store_of(daemon)
     if store is not None:
         store.close()
-    log_of(daemon)._pen.close()
+    log_of(daemon)._writer.close()
 
 
 def wipe(directory: Path) -> None:

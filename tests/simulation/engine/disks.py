@@ -24,7 +24,7 @@ def make_disks() -> Iterator[str]:
     prefix = f"quorate-simulation-{os.getpid()}-"
     directory = tempfile.mkdtemp(prefix=prefix, dir=_shelves[-1])
     try:
-        with mock.patch.object(wal, "ROOM_BYTES", wal.PAGE_BYTES):
+        with mock.patch.object(wal, "AREA_BYTES", wal.PAGE_BYTES):
             yield directory
     finally:
         shutil.rmtree(directory, ignore_errors=True)

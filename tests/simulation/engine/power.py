@@ -12,7 +12,7 @@ from typing import Any
 from unittest import mock
 
 from rlog.storage.lmdb_store import Store
-from rlog.storage.wal import BEGIN, PAGE_BYTES
+from rlog.storage.wal import LEGACY_AREA_OFFSET, PAGE_BYTES
 
 SECTOR_BYTES = 512  # what a disk writes whole or not at all; file systems write pages of several
 
@@ -30,8 +30,8 @@ class Disk:
     def __init__(self, store: Store) -> None:
         """Watch a store that was just opened, and so is on disk as it is."""
         self._env: Any = store._env
-        self._margins = store._margins
-        self._margins._boot = next(_boots)
+        self._wal = store._wal
+        self._wal._boot = next(_boots)
         self._path = Path(store._tables.path)
         self._synced = self._newest
         self._replaced: dict[int, bytes] = {}  # headers, by the transaction that did it
@@ -47,7 +47,7 @@ class Disk:
             number = txn.id()
             self._replaced.pop(number - 2, None)
             place = number % 2 * PAGE_BYTES
-            self._replaced[number] = os.pread(self._margins._file, BEGIN, place)
+            self._replaced[number] = os.pread(self._wal._file, LEGACY_AREA_OFFSET, place)
         return txn
 
     def sync(self, is_forced: bool) -> None:

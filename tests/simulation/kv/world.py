@@ -58,8 +58,8 @@ class KeepingWorld(World):
         self.cluster.cut_off(near, [name for name in self._names if name not in near])
         for host in leaders:
             raft = host.daemon._log.raft
-            raft._answering_now = lambda raft=raft: list(raft.configuration.members)
-            self.later(DELUDED_S, partial(raft.__dict__.pop, "_answering_now", None))
+            raft._active_members = lambda raft=raft: list(raft.configuration.members)
+            self.later(DELUDED_S, partial(raft.__dict__.pop, "_active_members", None))
         self.later(DELUDED_S, self.cluster.loop.network.heal)
         return ",".join(names)
 

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from rlog.snapshots.dump import Dumping, Outline, WholeDump
+from rlog.snapshots.dump import Dump, DumpMetadata, InMemoryDump
 
 if TYPE_CHECKING:
     from tests.simulation.raft.member import Member
@@ -13,9 +13,9 @@ class SlowDump:
     """What another process writes down: known after a while, or never, and lost with that."""
 
     def __init__(self, content: bytes) -> None:
-        self._whole = WholeDump(content)
+        self._whole = InMemoryDump(content)
         self._is_arriving = False
-        self.outline: Outline | None = None
+        self.metadata: DumpMetadata | None = None
         self.failure = ""
 
     @property
@@ -23,9 +23,9 @@ class SlowDump:
         """Whether any of it has arrived."""
         return self._is_arriving and self._whole.is_ready
 
-    def take(self, most: int) -> list[bytes]:
+    def take(self, limit: int) -> list[bytes]:
         """Return what has arrived."""
-        return self._whole.take(most) if self._is_arriving else []
+        return self._whole.take(limit) if self._is_arriving else []
 
     def close(self) -> None:
         """Forget it."""
@@ -33,7 +33,7 @@ class SlowDump:
 
     def tell(self) -> None:
         """Say what it measures."""
-        self.outline = self._whole.outline
+        self.metadata = self._whole.metadata
 
     def arrive(self) -> None:
         """Let it be taken."""
@@ -52,7 +52,7 @@ class SlowDumper:
 
     def begin(
         self, dump: Callable[[], bytes], expected_bytes: int, wake: Callable[[], None]
-    ) -> Dumping:
+    ) -> Dump:
         dumping, member = SlowDump(dump()), self._member
         steps = [dumping.tell, dumping.arrive]
         if member.rng.random() < 0.05:

@@ -2,9 +2,9 @@
 
 from collections.abc import Callable
 
-from rlog.raft.base import Role
 from rlog.raft.election import MISSED_MAX
 from rlog.raft.node import Raft
+from rlog.raft.syncobj_adapter import Role
 from tests.simulation.raft.ledger import Violation
 
 

@@ -59,8 +59,8 @@ class Ledger:
             other = self.leaders[raft.term]
             raise Violation(f"two leaders in term {raft.term}: {other} and {raft.name}")
         for index, entry in self.committed.items():
-            if raft.journal.first <= index:
-                held = raft.journal.entry(index) if index <= raft.journal.last else None
+            if raft.storage.first <= index:
+                held = raft.storage.entry(index) if index <= raft.storage.last else None
                 if held is None or held.term != entry.term:
                     raise Violation(f"{raft.name} leads term {raft.term} without entry {index}")
 
@@ -85,9 +85,9 @@ class Ledger:
 
     def count(self, raft: Raft, others: Sequence[Raft]) -> None:
         """Check what a leader commits by, and that what it counts is there."""
-        committed, journal = raft.committed, raft.journal
+        committed, storage = raft.committed, raft.storage
         first = self._led_from.setdefault((raft.name, raft.term), committed)
-        if committed > first and journal.term_at(committed) != raft.term:
+        if committed > first and storage.term_at(committed) != raft.term:
             raise Violation(f"{raft.name} commits entry {committed} of an older term")
         changes = [c for c in raft._membership._history if c.index > committed]
         if len(changes) > 1:
@@ -101,7 +101,7 @@ class Ledger:
                 self._check_held(raft, other, match)
 
     def _check_held(self, raft: Raft, other: Raft, match: int) -> None:
-        ours, theirs = raft.journal, other.journal
+        ours, theirs = raft.storage, other.storage
         if match <= max(ours.base_index, theirs.base_index):
             return
         held = theirs.term_at(match) if match <= theirs.durable else None
@@ -110,9 +110,9 @@ class Ledger:
 
     def believe(self, raft: Raft) -> None:
         """Check that the members in force are those that an entry names."""
-        index, journal = raft.configuration.index, raft.journal
-        is_named = index <= journal.last and (
-            index < journal.first or kind_of(journal.entry(index).command) == CONFIGURATION
+        index, storage = raft.configuration.index, raft.storage
+        is_named = index <= storage.last and (
+            index < storage.first or kind_of(storage.entry(index).command) == CONFIGURATION
         )
         if not is_named:
             raise Violation(f"{raft.name} knows members of entry {index}, which names none")

@@ -12,15 +12,16 @@ from protocol.errors import CorruptLog
 from rlog.admin.restore import restore
 from rlog.config import LogConfig
 from rlog.fast_codec import decode_message
-from rlog.raft.base import Network, Role
+from rlog.raft.base import Network
 from rlog.raft.membership import Configuration
 from rlog.raft.node import Raft
-from rlog.snapshots.snapshotter import SnapshotTaking
-from rlog.storage.data_dir import LOOK_S
+from rlog.raft.syncobj_adapter import Role
+from rlog.snapshots.snapshotter import Snapshotter
+from rlog.storage.data_dir import POLL_S
 from rlog.storage.integrity.quarantine import prepare
-from rlog.storage.integrity.verify import examine
+from rlog.storage.integrity.verify import verify_directory
 from rlog.storage.lmdb_store import Store
-from rlog.storage.log_buffer import Job
+from rlog.storage.log_buffer import WriteJob
 from rlog.transport import check_message
 from tests.simulation.engine.power import Disk
 from tests.simulation.raft.agenda import Agenda
@@ -65,7 +66,7 @@ class Member:
         self.on_refusal: Callable[[Member], None] = lambda member: None
         self.on_room: Callable[[Member], None] = lambda member: None
         self.on_new_disk: Callable[[Member], None] = lambda member: None
-        self._job: Job | None = None
+        self._job: WriteJob | None = None
         self._is_turn_due = False
         self._led_term = 0
         self._known: Configuration | None = None
@@ -95,7 +96,7 @@ class Member:
                 self.is_lost = True
             self.is_damaged = False  # or what flipped is nowhere where anything is kept
         elif self._is_dark:
-            examine(self.config.directory)  # as a daemon does; it must find nothing
+            verify_directory(self.config.directory)  # as a daemon does; it must find nothing
         self._is_dark = False
         self.is_up, self.is_disk_failing, self.paused_until_s = True, False, 0.0
         self.reader = Reader(self)
@@ -120,13 +121,13 @@ class Member:
         self.raft = Raft(
             self.config,
             store,
-            store.found(self.config.voters),
+            store.init_voters(self.config.voters),
             self.network,
             clock_s=self.clock.read,
             rng=self.rng,
         )
         self.raft.reader = self.reader
-        self.raft.taking = SnapshotTaking(store, SlowDumper(self), self.kick, self.clock.read)
+        self.raft.snapshotter = Snapshotter(store, SlowDumper(self), self.kick, self.clock.read)
         self.reader.restore(store.load_snapshot(), store.snapshot.index)
         self.is_open = True
         self.agenda.after(self.rng.random() * 0.02, self._tick, self.incarnation)
@@ -208,20 +209,20 @@ class Member:
         self._answer_reads()
         self.reader.follow("")
         self._close()
-        self.agenda.after(LOOK_S, self._look_for_room, self.incarnation)
+        self.agenda.after(POLL_S, self._look_for_room, self.incarnation)
 
     def _look_for_room(self, incarnation: int) -> None:
         if incarnation != self.incarnation:
             return
         if self._is_full or not self._is_awake():
-            self.agenda.after(LOOK_S, self._look_for_room, incarnation)
+            self.agenda.after(POLL_S, self._look_for_room, incarnation)
             return
         self._guard(self._come_back)
 
     def _come_back(self) -> None:
         store = self._open()
         try:
-            store.prove_room()
+            store.check_writable()
             self._take_part(store)
         except CorruptLog:
             store.close()
@@ -298,7 +299,7 @@ class Member:
             self.ledger.belong(self.raft)
         if self._known.index > self.raft.committed:
             self.ledger.believe(self.raft)
-        self.raft.turn()
+        self.raft.step()
         if self.raft.role == Role.LEADER:
             self.ledger.count(self.raft, self.list_remembering())
         self.ledger.identify(self.raft)
@@ -314,7 +315,7 @@ class Member:
                 self.agenda.after(0.0, self.crash)
 
     def _answer_reads(self) -> None:
-        for then, is_proven in self.raft.take_answers():
+        for then, is_proven in self.raft.take_read_results():
             then(is_proven)
 
     def _written(self, incarnation: int) -> None:
@@ -333,10 +334,10 @@ class Member:
             job, self._job = self._job, None
             self._guard(lambda: self._write(job))
 
-    def _write(self, job: Job) -> None:
+    def _write(self, job: WriteJob) -> None:
         self._store.write(job)
-        self.raft.written(job)
-        if self.is_lost and job.last and job.standing.cluster_id and not self.is_foreign:
-            self.is_lost = bool(job.standing.amnesia_until)
+        self.raft.on_written(job)
+        if self.is_lost and job.last and job.member_state.cluster_id and not self.is_foreign:
+            self.is_lost = bool(job.member_state.recovery_index)
             self.ledger.seen["disks filled"] += not self.is_lost
         self.kick()

@@ -169,10 +169,10 @@ class Plug:
     def __init__(self, wire: Wire, name: str) -> None:
         self._wire, self._name = wire, name
 
-    def reach(self, name: str) -> None:
+    def add_peer(self, name: str) -> None:
         return
 
-    def leave(self, name: str) -> None:
+    def remove_peer(self, name: str) -> None:
         return
 
     def send(self, name: str, message: RaftMessage) -> None:

@@ -6,7 +6,7 @@ from contextlib import ExitStack
 
 from protocol.errors import NotLeader, Overloaded, QuorateError
 from rlog.config import LogConfig
-from rlog.raft.base import Role
+from rlog.raft.syncobj_adapter import Role
 from tests.simulation.cluster.cluster import listen_to_logs
 from tests.simulation.engine.disks import make_disks
 from tests.simulation.engine.outcome import Outcome

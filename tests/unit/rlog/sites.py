@@ -15,7 +15,7 @@ from rlog.admin.membership import Roster
 from rlog.config import LogConfig
 from rlog.log import Committed
 from rlog.replicated_log import ReplicatedLog
-from rlog.storage.writer import Pen
+from rlog.storage.writer import LogWriter
 from tests.simulation.engine.loop import Process, VirtualLoop
 from tests.unit.rlog.raft.harness import RecordingReader
 
@@ -50,7 +50,9 @@ class Site:
         self.reader = EagerReader()
         identity = LinkIdentity(LinkRole.REPLICA, name, "", Credentials.insecure(), "red")
         config = LogConfig(name, voters, str(cluster.directory / name), "red", join=join)
-        self.log = ReplicatedLog(config, identity, random.Random(name), pen=Pen(cluster.brief_s))
+        self.log = ReplicatedLog(
+            config, identity, random.Random(name), writer=LogWriter(cluster.brief_s)
+        )
         self.roster = Roster(config, self.log)
         self._server = Server(
             ServerConfig(name, "red", Credentials.insecure(), is_insecure=True),

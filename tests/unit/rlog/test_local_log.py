@@ -17,7 +17,7 @@ from protocol.errors import Broken, NotLeader, Overloaded, StorageLost, TooLarge
 from rlog.apply.loop import Loop
 from rlog.local_log import LocalLog, LocalLogConfig
 from rlog.log import Capture, Committed
-from rlog.metrics_hooks import SilentLogProbe
+from rlog.metrics_hooks import NullLogHooks
 from tests.unit.rlog.apply.counter import Add, Command, Count, Counter, Event
 
 
@@ -107,7 +107,7 @@ def test_local_log_returns_what_was_appended_after_a_restart(tmp_path: Path) -> 
     assert run(tmp_path, nothing)[1].content == b"abc"
 
 
-class DiskProbe(SilentLogProbe):
+class DiskProbe(NullLogHooks):
     def __init__(self) -> None:
         self.entries: list[int] = []
         self.snapshots: list[int] = []

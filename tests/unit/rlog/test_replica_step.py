@@ -9,8 +9,8 @@ import pytest
 
 from rlog.log import Committed
 from rlog.messages import Appended, RaftMessage
-from rlog.read_callbacks import READS_PER_TURN
-from rlog.replica_step import SPARE_S
+from rlog.read_callbacks import CALLBACKS_PER_ITERATION
+from rlog.replica_step import BACKGROUND_DELAY_S
 from tests.unit.rlog.sites import NAMES, Cluster, append, read
 
 
@@ -35,7 +35,7 @@ def test_leader_leaves_its_own_disk_to_a_thread(
 ) -> None:
     # it may stand still for a second, and those of the others are enough
     leader = three.wait_for_leader()
-    monkeypatch.setattr(leader.log._pen, "write_in_place", None)
+    monkeypatch.setattr(leader.log._writer, "write_inline", None)
     index = three.run(append(leader, b"one"), leader)
     three.wait(0.1)
     assert leader.log.committed == index
@@ -93,7 +93,7 @@ def test_follower_folds_what_nobody_waits_for_a_little_later(
     three.wait(0.001)
     assert committed[-1] == (index - 1, [])  # `two` told of the commit of `one`
     assert follower.reader.payloads == []
-    three.wait(SPARE_S)
+    three.wait(BACKGROUND_DELAY_S)
     assert follower.reader.payloads == [b"one"]
 
 
@@ -118,7 +118,7 @@ def test_answers_may_leave_before_anything_else_is_heard(
 
 def test_others_have_their_turn_between_many_reads(three: Cluster) -> None:
     leader = three.wait_for_leader()
-    asked = 20 * READS_PER_TURN
+    asked = 20 * CALLBACKS_PER_ITERATION
     turns: list[int] = []
     answers: list[bool] = []
 
@@ -139,7 +139,7 @@ def test_others_have_their_turn_between_many_reads(three: Cluster) -> None:
     three.run(ask(), leader)
     three.wait(0.5)
     assert answers == [True] * asked
-    assert max(after - before for before, after in pairwise(turns)) <= 2 * READS_PER_TURN
+    assert max(after - before for before, after in pairwise(turns)) <= 2 * CALLBACKS_PER_ITERATION
 
 
 def test_callback_of_a_read_that_raises_harms_nobody(cluster: Cluster) -> None:

@@ -8,8 +8,8 @@ from rlog.admin.handlers import list_members
 from rlog.messages import AppendEntries, Entry, InstallSnapshot, RaftMessage
 from rlog.raft.membership import payload_command
 from rlog.storage.lmdb_store import Store
-from rlog.storage.log_buffer import Job
-from rlog.storage.readonly import open_archive
+from rlog.storage.log_buffer import WriteJob
+from rlog.storage.readonly import open_readonly
 from rlog.transport import check_message
 from tests.unit.rlog.sites import NAMES, Cluster, append, read
 
@@ -51,7 +51,7 @@ def committed_on_disk(cluster: Cluster) -> list[int]:
     """Return what each directory, looked at by itself, surely has."""
     found = []
     for name in cluster.sites:
-        with open_archive(str(cluster.directory / name)) as archive:
+        with open_readonly(str(cluster.directory / name)) as archive:
             found.append(archive.committed)
     return found
 
@@ -115,7 +115,7 @@ def test_failed_write_stops_the_log_and_acknowledges_nothing(
     site = cluster.add("m1:7000", ("m1:7000",))
     cluster.wait(0.05)
 
-    def refuse(self: Store, job: Job) -> None:
+    def refuse(self: Store, job: WriteJob) -> None:
         raise StorageLost("/data: no space left (0 bytes free)")
 
     monkeypatch.setattr(Store, "write", refuse)
@@ -135,7 +135,7 @@ def test_member_with_a_full_disk_leaves_and_returns(
     three.wait(0.5)
     write, directory = Store.write, str(three.directory / leader.name)
 
-    def refuse(self: Store, job: Job) -> None:
+    def refuse(self: Store, job: WriteJob) -> None:
         if self._directory.path == directory:
             raise DiskFull(f"{directory}: no space left (0 bytes free)")
         write(self, job)
@@ -167,7 +167,7 @@ def test_lone_member_goes_on_leading_when_its_disk_has_room_again(
     cluster.wait(0.05)
     write = Store.write
 
-    def refuse(self: Store, job: Job) -> None:
+    def refuse(self: Store, job: WriteJob) -> None:
         raise DiskFull("/data: no space left (0 bytes free)")
 
     monkeypatch.setattr(Store, "write", refuse)
@@ -189,7 +189,7 @@ def test_log_that_cannot_be_opened_again_after_a_full_disk_stops_for_good(
     cluster.wait(0.05)
     failures = [DiskFull("no space left"), StorageLost("input/output error")]
 
-    def refuse(self: Store, job: Job) -> None:
+    def refuse(self: Store, job: WriteJob) -> None:
         raise failures.pop(0)
 
     monkeypatch.setattr(Store, "write", refuse)
@@ -205,7 +205,7 @@ def test_write_under_way_is_not_pulled_from_under_a_broken_log(cluster: Cluster)
 
     async def append_and_break() -> None:
         site.log.append(b"x")
-        site.log._turn()
+        site.log._step()
         site.log._break(Broken("for a test"))
 
     cluster.run(append_and_break(), site)

@@ -1,4 +1,4 @@
-"""`quorate log backup|restore`: a cluster's log into a file, a file into data directories."""
+"""Implementation of `quorate log backup` and `quorate log restore`."""
 
 import asyncio
 import os
@@ -17,27 +17,27 @@ from quorate.cli.output.progress import progress
 from quorate.cli.target import CommandError, MisuseError, Target
 from rlog.admin.backup import BackupWriter, Header, check_backup, read_backup
 from rlog.admin.restore import restore as restore_log
-from rlog.storage.readonly import Archive
+from rlog.storage.readonly import ReadOnlyLog
 from rlog.storage.rows import Snapshot
 
-TRIES_MAX = 5  # a snapshot that is replaced while it is copied makes us begin again
+TRIES_MAX = 5  # The copy restarts if the snapshot is replaced while it is being read.
 TRY_S = 1.0
 ANSWER_S_MAX = 10.0
 
 
 def back_up(target: Target, path: str) -> None:
-    """Copy the log of a running cluster. Raises: CommandError, OSError."""
+    """Back up the log of a running cluster. Raises: CommandError, OSError."""
     header = run(_back_up(target, path))
     _report(path, header)
 
 
 def back_up_directory(directory: str, path: str, *, is_all: bool = False) -> None:
-    """Copy the log in a master's data directory: what is surely committed, or all that is there.
+    """Back up a data directory's committed entries, or all its entries with `is_all`.
 
-    Raises: CommandError, Fault, OSError.
+    Raises: CommandError, QuorateError, OSError.
     """
     with open_masters_log(directory) as archive:
-        last = archive.outline.last
+        last = archive.summary.last
         header = _header_of(archive, last if is_all else archive.committed)
         writer = BackupWriter(path, header)
         try:
@@ -49,13 +49,13 @@ def back_up_directory(directory: str, path: str, *, is_all: bool = False) -> Non
     _report(path, header)
     if last > header.committed:
         sys.stderr.write(
-            f"quorate: the log goes on to entry {last}; this master was not told yet whether a "
-            "majority has that, and so whether anybody was answered: --all copies it too\n"
+            f"quorate: the log continues to entry {last}, but this master does not know whether "
+            "the later entries are committed; pass --all to include them\n"
         )
 
 
 def restore(path: str, directory: str, name: str, voters: str) -> None:
-    """Make the data directory of one master from a backup.
+    """Create one master's data directory from a backup.
 
     Raises: CommandError, OSError.
     """
@@ -66,7 +66,7 @@ def restore(path: str, directory: str, name: str, voters: str) -> None:
         except ValueError as error:
             raise MisuseError(str(error)) from None
     if name not in addresses:
-        raise MisuseError(f"--peers: {voters} does not name this master, {name}")
+        raise MisuseError(f"--peers: {voters} does not include this master, {name}")
     try:
         with open(path, "rb") as file:
             header = check_backup(read_backup(file))
@@ -80,15 +80,15 @@ def restore(path: str, directory: str, name: str, voters: str) -> None:
     )
     if now_ns() < header.stamp_ns:
         sys.stderr.write(
-            "quorate: the clock of this machine is behind the time of the backup; unless it is set "
-            "and the log restored again, whoever knew a later one may not follow this one\n"
+            "quorate: this host's clock is behind the time of the backup; set the clock and "
+            "restore again, or agents and clients that saw a later term may reject this log\n"
         )
     others = [address for address in addresses if address != name]
     if others:
         sys.stderr.write(
             f"quorate: restore the same backup for {', '.join(others)}, or start them with empty "
-            "directories and the same --peers; they begin when all of them run. Let none of the "
-            "old data directories run again\n"
+            "directories and the same --peers; the cluster starts once all of them are running. "
+            "Never start a master on an old data directory\n"
         )
 
 
@@ -99,11 +99,11 @@ def _report(path: str, header: Header) -> None:
     )
 
 
-# From a directory
+# Backup from a data directory.
 
 
-def _header_of(archive: Archive, committed: int) -> Header:
-    outline = archive.outline
+def _header_of(archive: ReadOnlyLog, committed: int) -> Header:
+    outline = archive.summary
     return Header(
         cluster=outline.identity.cluster,
         source=outline.identity.name,
@@ -114,7 +114,7 @@ def _header_of(archive: Archive, committed: int) -> Header:
     )
 
 
-def _copy(archive: Archive, header: Header, writer: BackupWriter) -> None:
+def _copy(archive: ReadOnlyLog, header: Header, writer: BackupWriter) -> None:
     for chunk in archive.snapshot_chunks() if header.snapshot.index else ():
         writer.add_chunk(chunk)
     first = header.snapshot.index + 1
@@ -124,7 +124,7 @@ def _copy(archive: Archive, header: Header, writer: BackupWriter) -> None:
             advance(entry.index)
 
 
-# From a running cluster
+# Backup from a running cluster.
 
 
 async def _back_up(target: Target, path: str) -> Header:
@@ -138,19 +138,19 @@ async def _back_up(target: Target, path: str) -> Header:
         finally:
             await client.close()
     raise CommandError(
-        f"the log was compacted {TRIES_MAX} times while it was copied; try again when there is "
-        "less to do, or on a master's machine with --data-dir"
+        f"the log was compacted {TRIES_MAX} times while it was copied; retry under less load, or "
+        "use --data-dir on a master's host"
     )
 
 
 def _choose(views: list[MasterView]) -> MasterView:
-    """Return a follower that has all that is committed, or the leader.
+    """Return a follower that has all committed entries, or else the leader.
 
-    Raises: CommandError when no master leads.
+    Raises: CommandError if there is no leader.
     """
     leader = next((view for view in views if view.role == "leader"), None)
     if leader is None:
-        raise CommandError("no master leads, so nobody knows what is committed; use --data-dir")
+        raise CommandError("there is no leader, so the commit index is unknown; use --data-dir")
     followers = [view for view in views if view.is_reachable and view.role == "follower"]
     complete = [view for view in followers if view.committed >= leader.committed]
     return next(iter(complete), leader)

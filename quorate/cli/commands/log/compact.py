@@ -1,4 +1,4 @@
-"""`quorate log compact`: short logs while masters work, small files while they do not."""
+"""Implementation of `quorate log compact`, for running masters and for a stopped one."""
 
 import os
 import sys
@@ -14,13 +14,13 @@ from rlog.admin.compact_offline import compact, rewrite
 from rlog.storage.data_dir import DATA, LogDirectory
 
 CONNECT_S_MAX = 10.0
-ANSWER_S_MAX = 610.0  # longer than a master waits for its own snapshot
+ANSWER_S_MAX = 610.0  # Longer than a master's own snapshot timeout.
 
 
 def compact_masters(target: Target, address: str) -> None:
-    """Let a master, or one after the other, drop what a new snapshot covers.
+    """Compact the log of one master, or of all masters in sequence.
 
-    Raises: CommandError when one could not.
+    Raises: CommandError if a master fails to compact.
     """
     run(_compact_masters(target, address))
 
@@ -29,10 +29,10 @@ async def _compact_masters(target: Target, address: str) -> None:
     views = [view for view in await ask_every_master(target) if view.is_reachable]
     chosen = [view for view in views if address in ("", view.address)]
     if not chosen:
-        raise CommandError(f"no master answers at {address}" if address else "no master answers")
+        raise CommandError(f"no master responds at {address}" if address else "no master responds")
     failed = []
     with progress("masters", 1, len(chosen)) as advance:
-        # The leader comes last: it has the most to do, and may need its entries for the others.
+        # Compact the leader last. It is the busiest, and followers may still need its entries.
         for done, view in enumerate(sorted(chosen, key=lambda view: view.role == "leader"), 1):
             answer = await _ask(target, view)
             if isinstance(answer, LogCompacted):
@@ -53,27 +53,33 @@ async def _ask(target: Target, view: MasterView) -> LogCompacted | str:
         await client.close()
     if isinstance(answer, Failed):
         return answer.text or answer.reason
-    return answer if isinstance(answer, LogCompacted) else f"answered {type(answer).__name__}"
+    return (
+        answer
+        if isinstance(answer, LogCompacted)
+        else f"unexpected response {type(answer).__name__}"
+    )
 
 
 def _describe(address: str, answer: LogCompacted) -> str:
     return (
         f"{address}: snapshot at {answer.index} of {size(answer.size_bytes)}; "
         f"{answer.dropped} entries dropped, {answer.kept} kept; "
-        f"the file keeps its {size(answer.used_bytes)} for what comes "
-        "(--data-dir of a stopped master gives them back)\n"
+        f"the file keeps its {size(answer.used_bytes)} for new entries "
+        "(to shrink it, stop the master and use --data-dir)\n"
     )
 
 
 def compact_directory(directory: str) -> None:
-    """Make the data file of a stopped master as small as its content.
+    """Shrink a stopped master's data file to the size of its content.
 
-    Raises: Fault, CommandError, OSError; the file is as it was, or compacted, at any moment.
+    The file is valid at every moment, so the command can be interrupted safely.
+
+    Raises: QuorateError, CommandError, OSError.
     """
     LogDirectory(directory).release()
     path = os.path.join(directory, DATA)
     with open_masters_log(directory) as archive:
-        outline = archive.outline
+        outline = archive.summary
         index, before = outline.position.committed, os.stat(path).st_size
         with progress("entries", outline.snapshot.index + 1, index) as advance:
             replayed = Replay.of_archive(archive)

@@ -1,4 +1,4 @@
-"""Entries of the log for people and programs: a line of JSON, or of words, for each event."""
+"""Format the events in log entries as JSON objects or as lines of text."""
 
 import dataclasses
 import json
@@ -10,7 +10,7 @@ from enum import Enum
 from typing import Any
 
 from protocol.messages.values import Image, Uri
-from protocol.model.uris import conceal_secrets
+from protocol.model.uris import redact_secrets
 from protocol.resources import Resources, format_resources
 from quorate.cli.commands.log.log_types import Kind
 from quorate.cli.output.durations import SECOND_NS, format_time
@@ -18,11 +18,11 @@ from quorate.cli.output.json_views import plain_resources
 from rlog.kv.messages import KeysStored, Packed
 from rlog.kv.packed import LINE, unpack, unpack_names
 from rlog.messages import Entry
-from rlog.raft.membership import CONFIGURATION, FOUNDING, NOOP, kind_of, members_of
+from rlog.raft.membership import BOOTSTRAP, CONFIGURATION, NOOP, kind_of, members_of
 
 
 def plain(value: Any) -> Any:
-    """Return a record and all it holds as dicts, lists, text and numbers."""
+    """Convert a record recursively to JSON values."""
     if isinstance(value, Resources):
         return plain_resources(value)
     if isinstance(value, Enum):
@@ -45,36 +45,36 @@ def plain(value: Any) -> Any:
 
 
 def shown(record: Any) -> Any:
-    """Return a record without what lets others fetch what a task has fetched."""
+    """Return the record with the credentials in its URI or image name redacted."""
     if isinstance(record, Uri):
-        return dataclasses.replace(record, value=conceal_secrets(record.value))
+        return dataclasses.replace(record, value=redact_secrets(record.value))
     if isinstance(record, Image):
-        return dataclasses.replace(record, name=conceal_secrets(record.name))
+        return dataclasses.replace(record, name=redact_secrets(record.name))
     return record
 
 
 def _text_of(value: bytes) -> str | dict[str, str]:
-    """Return text as it is, to be searched for, and other bytes marked as what they are."""
+    """Return UTF-8 bytes as searchable text, and other bytes as an object with a base64 field."""
     try:
         return value.decode()
     except UnicodeDecodeError:
         return {"base64": b64encode(value).decode()}
 
 
-TEXT_CHARS_MAX = 120  # of one value in a line of words
-ITEMS_MAX = 3  # of one list in a line of words
-SECRETS = ("token",)  # a framework is known by it
-OWNERS = ("framework_id", "agent_id")  # whose name stands before others', as in `fw-1/web-0`
+TEXT_CHARS_MAX = 120  # The longest value in a line of text.
+ITEMS_MAX = 3  # The number of list items shown in a line of text.
+SECRETS = ("token",)  # A framework's token lets its holder take over the framework.
+OWNERS = ("framework_id", "agent_id")  # These IDs can qualify a name, as in `fw-1/web-0`.
 MOMENTS = ("begin_ns", "end_ns", "expires_ns", "kill_ns", "stamp_ns", "start_ns", "until_ns")
 _PLAIN_WORD = re.compile(r"[\w.:/@%+,-]+")
 _WORDS = re.compile(r"[A-Z][a-z]*")
 
 
 def lines_of(entry: Entry, committed: int, logged: Kind) -> Iterator[dict[str, Any]]:
-    """Yield what an entry holds as JSON has it: one line for each event."""
+    """Yield a JSON object for each event in an entry."""
     place: dict[str, Any] = {"index": entry.index, "term": entry.term}
     if entry.index > committed:
-        place["is_committed"] = False  # as far as this copy knows; its last entries may well be
+        place["is_committed"] = False  # The entry may be committed without this replica knowing it.
     kind = kind_of(entry.command)
     if kind == NOOP:
         yield {"kind": "noop", **place}
@@ -82,7 +82,7 @@ def lines_of(entry: Entry, committed: int, logged: Kind) -> Iterator[dict[str, A
         voters, learners = members_of(entry.command)
         members = {"voters": list(voters), "learners": list(learners)}
         yield {"kind": "configuration", **place, **members}
-    elif kind == FOUNDING:
+    elif kind == BOOTSTRAP:
         yield {"kind": "founding", **place, "cluster_id": entry.command[1:].decode()}
     else:
         stamp_ns, events = logged.machine.decode(entry.command[1:])
@@ -99,13 +99,13 @@ def lines_of(entry: Entry, committed: int, logged: Kind) -> Iterator[dict[str, A
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Told:
-    """One event of the log in words."""
+    """The text form of one event."""
 
     index: int
-    stamp_ns: int  # 0: of the log itself, which has no time
-    name: str  # as in `task launched`
+    stamp_ns: int  # 0 for Raft's own entries, which have no timestamp.
+    name: str  # For example, `task launched`.
     values: tuple[tuple[str, str], ...]
-    event: object = None  # None: the log's own
+    event: object = None  # None for Raft's own entries.
 
     def __str__(self) -> str:
         when = format_time(self.stamp_ns)[:23] + "Z" if self.stamp_ns else "-"
@@ -113,15 +113,15 @@ class Told:
         return f"{self.index:>8}  {when:<24}  {self.name:<22}  {values}".rstrip()
 
     def is_of(self, kinds: tuple[str, ...]) -> bool:
-        """Whether its name begins with one of these words, or has one of these names."""
+        """Return whether the event's name starts with one of `kinds`, or `kinds` is empty."""
         wanted = [kind.replace(" ", "").lower() for kind in kinds]
         name = self.name.replace(" ", "")
         return any(name.startswith(each) for each in wanted) if wanted else True
 
     def is_about(self, names: tuple[str, ...]) -> bool:
-        """Whether it has each of these; `fw-1/web-0`: what is called so of that framework or agent.
+        """Return whether the event mentions all of `names`.
 
-        None: whatever it is about.
+        A name such as `fw-1/web-0` matches only within that framework or agent.
         """
         if not names:
             return True
@@ -135,7 +135,7 @@ class Told:
 
 
 def tell(entry: Entry, logged: Kind) -> Iterator[Told]:
-    """Yield what an entry holds in words: one for each event."""
+    """Yield the text form of each event in an entry."""
     kind = kind_of(entry.command)
     if kind == NOOP:
         yield Told(entry.index, 0, "leader began", (("term", str(entry.term)),))
@@ -144,7 +144,7 @@ def tell(entry: Entry, logged: Kind) -> Iterator[Told]:
         members = {"voters": ",".join(voters), "learners": ",".join(learners)}
         found = tuple((name, value) for name, value in members.items() if value)
         yield Told(entry.index, 0, "members changed", found)
-    elif kind == FOUNDING:
+    elif kind == BOOTSTRAP:
         yield Told(entry.index, 0, "log founded", (("cluster_id", entry.command[1:].decode()),))
     else:
         stamp_ns, events = logged.machine.decode(entry.command[1:])
@@ -154,7 +154,7 @@ def tell(entry: Entry, logged: Kind) -> Iterator[Told]:
 
 
 def _names_in(value: Any) -> Iterator[str]:
-    """Yield all text in a record, in full, and that of lists one by one."""
+    """Yield every string in a record, untruncated, including the items of lists."""
     if isinstance(value, str):
         yield from unpack_names(value)
     elif isinstance(value, tuple):
@@ -167,7 +167,7 @@ def _names_in(value: Any) -> Iterator[str]:
 
 
 def _values_of(record: Any) -> Iterator[tuple[str, str]]:
-    """Yield names and values of a record and of those in it, without what is not set."""
+    """Yield the name and value of each field that is set, including those of nested records."""
     record = shown(record)
     for each in dataclasses.fields(record):
         value = getattr(record, each.name)
@@ -205,7 +205,7 @@ def _named(name: str, value: object) -> tuple[str, str]:
 
 
 def _list(name: str, items: tuple[Any, ...]) -> str:
-    """Return a list as one word: a command as a shell has it, of others the first few items."""
+    """Format a list as one value: a command with shell quoting, or else the first few items."""
     return _word(shlex.join(items) if name == "command" else ", ".join(_items_of(items)))
 
 
@@ -220,7 +220,7 @@ def _items_of(items: tuple[Any, ...]) -> Iterator[str]:
 
 
 def _word(text: str) -> str:
-    """Return a text as one word that a shell would take as one."""
+    """Truncate the text, and quote it unless it is a single plain word."""
     if len(text) > TEXT_CHARS_MAX:
         text = text[: TEXT_CHARS_MAX - 1] + "…"
     return text if _PLAIN_WORD.fullmatch(text) else json.dumps(text, ensure_ascii=False)

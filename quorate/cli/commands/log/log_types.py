@@ -1,4 +1,4 @@
-"""What lies in a log: the masters' cluster, or what a log by itself keeps."""
+"""Detect whether a log belongs to the masters or to a standalone log server."""
 
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, fields
@@ -11,19 +11,19 @@ from master.state_machine import Registrar
 from rlog.kv import invariants as space_invariants
 from rlog.standalone.core import state as lone
 from rlog.standalone.state_machine import LoneRegistrar
-from rlog.storage.readonly import Archive
+from rlog.storage.readonly import ReadOnlyLog
 
 AnyState: TypeAlias = State | lone.State
 
 
 @dataclass(frozen=True, slots=True)
 class Kind:
-    """How a log of one kind is folded and proven."""
+    """The operations needed to replay and verify one type of log."""
 
-    machine: Any  # its `rlog.core.state_machine.Machine`
-    check: Callable[[Any], None]  # asserts everything that must hold of a state
+    machine: Any  # The log's state machine; see `rlog.core.state_machine`.
+    check: Callable[[Any], None]  # Asserts the invariants of a state.
     digest: Callable[[Any], str]
-    durable: Sequence[str]  # the fields of a state that snapshots hold
+    durable: Sequence[str]  # The state fields that snapshots store.
 
 
 def _durable(kind: type) -> Sequence[str]:
@@ -44,18 +44,18 @@ LONE = Kind(
 )
 
 
-def kind_of_archive(archive: Archive) -> Kind:
-    """Return the kind of a log in a directory; an empty one is as good as the masters'.
+def kind_of_archive(archive: ReadOnlyLog) -> Kind:
+    """Return the type of the log in a directory. An empty log counts as the masters'.
 
     Raises: CorruptLog.
     """
-    outline = archive.outline
+    outline = archive.summary
     if outline.snapshot.index:
         return kind_of_contents(archive.snapshot_chunks())
     return kind_of_contents(entry.payload for entry in archive.payloads(outline.last))
 
 
 def kind_of_contents(contents: Iterable[bytes]) -> Kind:
-    """Return the kind by the first snapshot's chunk or payload that there is."""
+    """Detect the log's type from its first snapshot chunk or payload."""
     first = next(iter(contents), b"")
     return LONE if lone.is_ours(first) else MASTERS

@@ -1,4 +1,4 @@
-"""`quorate replay`: the masters' state at any point that a log still reaches back to."""
+"""Implementation of `quorate replay`, which rebuilds the state at any retained log position."""
 
 import json
 import sys
@@ -46,9 +46,10 @@ from quorate.cli.output.tables import show
 from quorate.cli.target import CommandError, MisuseError
 from rlog.kv.reads import SpaceView, view_spaces
 from rlog.log import Committed
-from rlog.storage.readonly import Archive, open_archive
+from rlog.storage.readonly import ReadOnlyLog, open_readonly
 
-List = tuple[type, Callable[[Any], Sequence[Any]]]  # what is in it, and how it is made of a state
+# A view type and the function that builds its views from a state.
+List = tuple[type, Callable[[Any], Sequence[Any]]]
 SPACES: Mapping[str, List] = {"spaces": (SpaceView, lambda state: view_spaces(state.spaces))}
 LISTS: Mapping[str, List] = {
     "frameworks": (FrameworkView, lambda state: view_frameworks(state, is_all=True)),
@@ -67,41 +68,41 @@ LISTS: Mapping[str, List] = {
 
 
 @contextmanager
-def open_masters_log(directory: str) -> Iterator[Archive]:
-    """Give the log in a master's data directory. Raises: CorruptLog, MisuseError."""
-    with open_archive(directory) as archive:
-        if not archive.outline.last:
+def open_masters_log(directory: str) -> Iterator[ReadOnlyLog]:
+    """Open the log in a master's data directory. Raises: CorruptLog, MisuseError."""
+    with open_readonly(directory) as archive:
+        if not archive.summary.last:
             raise MisuseError(f"{directory} holds no entries yet")
-        if not archive.outline.is_replicated:
+        if not archive.summary.is_replicated:
             raise MisuseError(
-                f"{directory} holds the log of {archive.outline.identity.name}, not of a master"
+                f"{directory} holds the log of {archive.summary.identity.name}, not of a master"
             )
         yield archive
 
 
 class Replay:
-    """A state folded entry by entry from a snapshot on, or from nothing."""
+    """Applies entries to a state that starts from a snapshot or is empty."""
 
     def __init__(self, kind: Kind, content: bytes | None, index: int) -> None:
-        """`content` is what the snapshot of entry `index` holds."""
+        """`content` is the snapshot taken at entry `index`, or None to start with an empty state."""
         self.kind = kind
         self._machine = kind.machine
         self.state: AnyState = (
             self._machine.empty() if content is None else self._machine.load(content)
         )
         self.index = index
-        self.events = 0  # folded by this replay
-        self.until_ns: int | None = None  # entries stamped later are left out
-        self.digest_every = 0  # events from one printed digest to the next
+        self.events = 0  # The number of events applied so far.
+        self.until_ns: int | None = None  # Entries with a later timestamp are not applied.
+        self.digest_every = 0  # The number of events between printed digests.
 
     @classmethod
-    def of_archive(cls, archive: Archive) -> "Replay":
-        """Begin with the snapshot of a directory. Raises: CorruptLog."""
+    def of_archive(cls, archive: ReadOnlyLog) -> "Replay":
+        """Start from a data directory's snapshot. Raises: CorruptLog."""
         content = archive.snapshot_content()
-        return cls(kind_of_archive(archive), content, archive.outline.snapshot.index)
+        return cls(kind_of_archive(archive), content, archive.summary.snapshot.index)
 
     def run(self, payloads: Iterable[Committed], on_entry: Advance) -> None:
-        """Fold payloads, which go on from the snapshot. Raises: CorruptLog."""
+        """Apply the payloads that follow the snapshot. Raises: CorruptLog."""
         for entry in payloads:
             if not self._fold(entry):
                 return
@@ -109,7 +110,7 @@ class Replay:
             on_entry(entry.index)
 
     def dump(self) -> bytes:
-        """Return the state as snapshots hold it."""
+        """Serialize the state in the snapshot format."""
         content: bytes = self._machine.dump(self.state)
         return content
 
@@ -122,7 +123,7 @@ class Replay:
             for event in events:
                 self._machine.apply(self.state, event)
         except Exception as error:
-            raise CorruptLog(f"entry {entry.index} cannot be folded: {error!r}") from error
+            raise CorruptLog(f"entry {entry.index} cannot be applied: {error!r}") from error
         before, self.events = self.events, self.events + len(events)
         if self.digest_every and before // self.digest_every < self.events // self.digest_every:
             sys.stdout.write(f"{entry.index} {self.events} {self.kind.digest(self.state)}\n")
@@ -130,7 +131,7 @@ class Replay:
 
 
 def replay(past: Past, until: str, digest_every: int, form: str) -> None:
-    """Fold a log to a point, and show the state there. Raises: CommandError, CorruptLog."""
+    """Replay a log up to a point and print the state. Raises: CommandError, CorruptLog."""
     last, until_ns = _parse_until(until, past)
     replayed = Replay(past.kind, past.content, past.index)
     replayed.until_ns, replayed.digest_every = until_ns, digest_every
@@ -141,13 +142,13 @@ def replay(past: Past, until: str, digest_every: int, form: str) -> None:
     _show_state(replayed, form)
     if past.last > past.committed and not until:
         sys.stderr.write(
-            f"quorate: this copy does not know whether what follows is committed; "
-            f"--until {past.last} folds it too\n"
+            f"quorate: this replica does not know whether the later entries are committed; "
+            f"--until {past.last} applies them too\n"
         )
 
 
 def _parse_until(until: str, past: Past) -> tuple[int, int | None]:
-    """Return the last entry to fold, and the time in ns after which not to.
+    """Return the index of the last entry to apply and the time limit, if any.
 
     Raises: CommandError.
     """

@@ -1,4 +1,4 @@
-"""Where a log can be read from: a directory, a backup, a running cluster."""
+"""Load a log for replay from a data directory, a backup file or a running cluster."""
 
 import asyncio
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -14,9 +14,9 @@ from rlog.admin.backup import Header, check_backup, read_backup
 from rlog.log import Committed
 from rlog.messages import Entry
 from rlog.raft.membership import PAYLOAD, kind_of
-from rlog.storage.readonly import Archive
+from rlog.storage.readonly import ReadOnlyLog
 
-TRIES_MAX = 5  # a snapshot that is replaced while it is read makes us begin again
+TRIES_MAX = 5  # The read restarts if the snapshot is replaced during it.
 TRY_S = 1.0
 
 
@@ -25,16 +25,17 @@ class Past:
     """A snapshot and the entries after it."""
 
     kind: Kind
-    content: bytes | None  # of the snapshot; None: the log has none, and all entries
-    index: int  # of the snapshot
+    content: bytes | None  # The snapshot, or None if the log still has all its entries.
+    index: int  # The snapshot's index.
     committed: int
-    last: int  # entries after `committed` may come to nothing
-    payloads: Callable[[int], Iterable[Committed]]  # those after the snapshot, up to an index
+    last: int  # Entries after `committed` may never be committed.
+    # Returns the payloads after the snapshot, up to an index.
+    payloads: Callable[[int], Iterable[Committed]]
 
 
-def past_of_archive(archive: Archive) -> Past:
-    """Return what a data directory holds. Raises: CorruptLog."""
-    outline = archive.outline
+def past_of_archive(archive: ReadOnlyLog) -> Past:
+    """Read the log in a data directory. Raises: CorruptLog."""
+    outline = archive.summary
     return Past(
         kind_of_archive(archive),
         archive.snapshot_content(),
@@ -46,7 +47,7 @@ def past_of_archive(archive: Archive) -> Past:
 
 
 def past_of_backup(path: str) -> Past:
-    """Return what a backup holds. Raises: CommandError, OSError."""
+    """Read the log in a backup file. Raises: CommandError, OSError."""
     chunks: list[bytes] = []
     entries: list[Entry] = []
     try:
@@ -64,7 +65,7 @@ def past_of_backup(path: str) -> Past:
 
 
 def past_of_cluster(target: Target) -> Past:
-    """Return what the masters keep. Raises: CommandError."""
+    """Read the log of a running cluster. Raises: CommandError."""
     return run(_read_cluster(target))
 
 
@@ -79,8 +80,8 @@ async def _read_cluster(target: Target) -> Past:
     finally:
         await client.close()
     raise CommandError(
-        f"the log was compacted {TRIES_MAX} times while it was read; try again when there is "
-        "less to do, or on a master's machine with --data-dir"
+        f"the log was compacted {TRIES_MAX} times while it was read; retry under less load, or "
+        "use --data-dir on a master's host"
     )
 
 
@@ -96,7 +97,7 @@ async def _read(reader: EntryReader) -> Past:
 
 
 async def read_snapshot(reader: EntryReader) -> tuple[bytes, int]:
-    """Return the newest snapshot's content and index; nothing and 0 when there is none.
+    """Return the latest snapshot's content and index, or `(b"", 0)` if there is none.
 
     Raises: Compacted, CommandError.
     """

@@ -1,4 +1,4 @@
-"""`quorate log verify|export`: what lies in a master's data directory, masters up or down."""
+"""Implementation of `quorate log verify` and `export`, which also work while the master runs."""
 
 import json
 import os
@@ -14,22 +14,23 @@ from quorate.cli.output.progress import progress
 from quorate.cli.target import CommandError
 from rlog.storage.data_dir import DATA
 from rlog.storage.integrity.lmdb_meta import check_headers
-from rlog.storage.readonly import FINDINGS_MAX, Archive, Outline, open_archive
+from rlog.storage.readonly import FINDINGS_MAX, LogSummary, ReadOnlyLog, open_readonly
 from rlog.storage.tables import require_log
 
 REMEDY = (
-    "this copy must not serve: stop its master, move the directory away and start the master with "
-    "an empty one while the others run; it is filled from the leader"
+    "do not use this replica: stop its master, move the directory away, and restart the master "
+    "with an empty directory while the others run; the leader then sends it the log"
 )
 
-UNREADABLE = 3  # exit status of the child that reads: the log is newer than this program
+UNREADABLE = 3  # The child's exit status if a newer release wrote the log.
 
 
 def verify(directory: str) -> None:
-    """Read everything, say what is wrong and what to do.
+    """Check the whole data directory, and print each problem and the remedy.
 
-    A file can be so damaged that reading it crashes; a process of its own takes the blow.
-    Raises: CommandError when anything is wrong; Broken when there is no log.
+    The check runs in a child process, because reading a corrupt LMDB file can crash the reader.
+
+    Raises: CommandError if there is a problem; the error of `require_log` if there is no log.
     """
     require_log(directory)
     sys.stdout.flush()
@@ -42,7 +43,7 @@ def verify(directory: str) -> None:
         raise CommandError(f"{directory}: reading it crashes (signal {number}); {REMEDY}")
     code = os.waitstatus_to_exitcode(status)
     if code == UNREADABLE:
-        raise CommandError(f"{directory}: every checksum is right, but its state was not read")
+        raise CommandError(f"{directory}: all checksums are valid, but the state could not be read")
     if code != 0:
         raise CommandError(f"{directory}: {REMEDY}")
 
@@ -51,10 +52,10 @@ def _verify_here(directory: str) -> int:
     try:
         return _count_findings(directory)
     except NewerLog as error:
-        print(f"{directory}: {error}", flush=True)  # noqa: T201 – the finding
+        print(f"{directory}: {error}", flush=True)  # noqa: T201
         return UNREADABLE
     except (QuorateError, OSError) as error:
-        print(error, flush=True)  # noqa: T201 – the finding
+        print(error, flush=True)  # noqa: T201
         return 1
     except BaseException as error:
         print(f"{directory}: reading it failed: {error!r}", flush=True)  # noqa: T201
@@ -64,15 +65,15 @@ def _verify_here(directory: str) -> int:
 def _count_findings(directory: str) -> int:
     findings = 0
     if found := check_headers(os.path.join(directory, DATA)):
-        print(f"{directory}: {found}")  # noqa: T201 – the finding
+        print(f"{directory}: {found}")  # noqa: T201
         return 1
-    with open_archive(directory) as archive:
-        outline = archive.outline
+    with open_readonly(directory) as archive:
+        outline = archive.summary
         with progress("entries", outline.first, outline.last) as advance:
             for finding in islice(archive.check(advance), FINDINGS_MAX):
-                print(f"{directory}: {finding}")  # noqa: T201 – the finding
+                print(f"{directory}: {finding}")  # noqa: T201
                 findings += 1
-        what = "not folded: it is no master's"
+        what = "not replayed: not a master's log"
         if not findings and outline.is_replicated:
             with progress("states", outline.snapshot.index + 1, archive.committed) as on:
                 replayed = Replay.of_archive(archive)
@@ -84,7 +85,7 @@ def _count_findings(directory: str) -> int:
     return min(findings, 1)
 
 
-def _describe(outline: Outline) -> str:
+def _describe(outline: LogSummary) -> str:
     identity, snapshot = outline.identity, outline.snapshot
     parts = [
         f"{identity.name} of cluster {identity.cluster!r}",
@@ -97,12 +98,12 @@ def _describe(outline: Outline) -> str:
 
 
 def export(directory: str, first: int, last: int, output: str, *, is_with_state: bool) -> None:
-    """Write the log as JSON lines, one an event.
+    """Write the log as JSON, one event per line.
 
-    Raises: CommandError, Fault, OSError.
+    Raises: CommandError, QuorateError, OSError.
     """
     with open_masters_log(directory) as archive:
-        outline, kind = archive.outline, kind_of_archive(archive)
+        outline, kind = archive.summary, kind_of_archive(archive)
         first, last = max(first, outline.first), min(last or outline.last, outline.last)
         sink = sys.stdout if output == "-" else open(output, "w", encoding="utf-8")  # noqa: SIM115
         try:
@@ -123,15 +124,15 @@ def write_line(sink: IO[str], line: dict[str, Any]) -> None:
     sink.write("\n")
 
 
-def _plain_snapshot(archive: Archive, *, is_with_state: bool) -> dict[str, Any]:
-    outline = archive.outline
+def _plain_snapshot(archive: ReadOnlyLog, *, is_with_state: bool) -> dict[str, Any]:
+    outline = archive.summary
     snapshot = outline.snapshot
     line: dict[str, Any] = {
         "kind": "snapshot",
         "index": snapshot.index,
         "term": snapshot.term,
         "size_bytes": snapshot.size,
-        "voters": list(snapshot.voters or outline.founded),
+        "voters": list(snapshot.voters or outline.initial_voters),
         "name": outline.identity.name,
         "cluster": outline.identity.cluster,
     }

@@ -7,7 +7,7 @@ from typing import Any
 from rlog.messages import Entry, InstallSnapshot, Vote
 from rlog.raft.progress import Progress
 from rlog.storage.lmdb_store import Store
-from rlog.storage.log_buffer import READ_BYTES, Job, Journal
+from rlog.storage.log_buffer import READ_BYTES, LogBuffer, WriteJob
 from rlog.storage.rows import pack_written
 
 
@@ -19,11 +19,11 @@ def count_votes(self: Any, vote: Vote, voter: str) -> bool:
 
 def stand_at_once(self: Any, *, is_forced: bool = False) -> None:
     """Ask for votes in a new term without knowing whether anybody would give one."""
-    self._put_off_election()
-    if self._may_stand():
-        self._stand(is_forced=is_forced)
+    self._reset_election_timer()
+    if self._may_campaign():
+        self._become_candidate(is_forced=is_forced)
     else:
-        self._sit_out()
+        self._skip_election()
 
 
 def believe_all_answer(self: Any) -> list[str]:
@@ -34,8 +34,8 @@ def believe_all_answer(self: Any) -> list[str]:
 def acknowledge_unloaded(self: Any, name: str, message: InstallSnapshot, offset: int) -> None:
     """Say that a snapshot is in place that turned out to be spoiled."""
     is_spoiled = message.index > self.committed
-    answer = self._match_of if is_spoiled else self._received_of
-    self._hold(name, answer(message, message.index if is_spoiled else offset))
+    answer = self._make_ack if is_spoiled else self._make_received
+    self._send_when_durable(name, answer(message, message.index if is_spoiled else offset))
 
 
 def back_off_for_each(self: Progress, previous: int, hint: int) -> None:
@@ -46,10 +46,12 @@ def back_off_for_each(self: Progress, previous: int, hint: int) -> None:
     self._in_flight_bytes = 0
 
 
-def compact_in_place(original: Callable[[Store, Job], None]) -> Callable[[Store, Job], None]:
+def compact_in_place(
+    original: Callable[[Store, WriteJob], None],
+) -> Callable[[Store, WriteJob], None]:
     """Empty the journal, and add again what is to stay."""
 
-    def write(self: Store, job: Job) -> None:
+    def write(self: Store, job: WriteJob) -> None:
         if job.position.base_index != self._written_base:
             entries = self._tables.entries
             with self._env.begin(write=True) as txn:
@@ -67,10 +69,10 @@ def apply_again(original: Callable[[Any], None]) -> Callable[[Any], None]:
     """Move on only when all clients took their answers; here each raises over its own."""
 
     def apply(self: Any) -> None:
-        applied, waiting = self._SyncObj__raftLastApplied, len(self.reader.waiting)
+        applied, waiting = self.applied, len(self.reader.waiting)
         original(self)
         if len(self.reader.waiting) < waiting:
-            self._SyncObj__raftLastApplied = applied
+            self.applied = applied
 
     return apply
 
@@ -78,7 +80,7 @@ def apply_again(original: Callable[[Any], None]) -> Callable[[Any], None]:
 def cut_short(original: Callable[..., list[Entry]]) -> Callable[..., list[Entry]]:
     """Send the first part of an entry that is longer than a message, and no other."""
 
-    def read(self: Journal, first: int, end: int, bytes_max: int = READ_BYTES) -> list[Entry]:
+    def read(self: LogBuffer, first: int, end: int, bytes_max: int = READ_BYTES) -> list[Entry]:
         found = original(self, first, end, bytes_max)
         return [replace(entry, command=entry.command[:bytes_max]) for entry in found]
 

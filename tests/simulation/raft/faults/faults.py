@@ -4,8 +4,8 @@ import random
 from collections.abc import Callable
 
 from rlog.messages import Appended, AppendEntries, RaftMessage, RequestVote, Vote
-from rlog.raft.base import Role
 from rlog.raft.node import Raft
+from rlog.raft.syncobj_adapter import Role
 from tests.simulation.raft.agenda import Agenda
 from tests.simulation.raft.faults import partitions
 from tests.simulation.raft.faults.membership import Roster

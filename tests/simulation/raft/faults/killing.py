@@ -3,7 +3,7 @@
 from typing import Any
 
 from rlog.storage.lmdb_store import Store
-from rlog.storage.log_buffer import Job
+from rlog.storage.log_buffer import WriteJob
 
 
 class _Killed(BaseException):
@@ -27,7 +27,7 @@ class _LastTransaction:
         return self._env.begin(**how)
 
 
-def write_until_killed(store: Store, job: Job) -> None:
+def write_until_killed(store: Store, job: WriteJob) -> None:
     """Write a job as far as one transaction goes."""
     env = store._env
     store._env = _LastTransaction(env)

@@ -3,10 +3,10 @@
 import random
 
 from protocol.errors import NotLeader, Overloaded
-from rlog.raft.base import Role
-from rlog.raft.cluster_id import is_founded
+from rlog.raft.cluster_id import is_bootstrapped
 from rlog.raft.conf_change import LAG_MAX, ChangeRefused
 from rlog.raft.membership import Configuration
+from rlog.raft.syncobj_adapter import Role
 from tests.simulation.raft.ledger import Ledger, Violation
 from tests.simulation.raft.member import Member
 from tests.simulation.raft.wire import Wire
@@ -40,7 +40,7 @@ class Roster:
             self._ledger.seen["added"] += 1
         elif self._rng.random() < 0.3:
             leader.raft.check_successor(name)
-            leader.raft.hand_over(name)
+            leader.raft.transfer_leadership(name)
             self._ledger.seen["transfers"] += 1
         elif name in known.learners or self._may_shrink(known, name):
             leader.raft.remove(name)
@@ -54,18 +54,18 @@ class Roster:
     def _remembers(self, voters: tuple[str, ...], *lost: str) -> bool:
         """Whether a majority of these is sure to remember its promises."""
         members = self._wire.members.values()
-        forgetful = {m.config.name for m in members if m.is_forgetful or m.raft.is_amnesiac}
+        forgetful = {m.config.name for m in members if m.is_forgetful or m.raft.is_recovering}
         forgetful |= set(lost)
         return Configuration(0, voters).is_quorum([n for n in voters if n not in forgetful])
 
     def _promote(self, leader: Member, name: str) -> None:
-        last = leader.raft.journal.last
+        last = leader.raft.storage.last
         leader.raft.promote(name)
         self._ledger.seen["promoted"] += 1
         learner = self._wire.members[name]
         is_comparable = learner.is_open and learner.raft.term == leader.raft.term
-        if is_comparable and not learner.is_lost and learner.raft.journal.last < last - LAG_MAX:
-            raise Violation(f"{name} is promoted {last - learner.raft.journal.last} entries behind")
+        if is_comparable and not learner.is_lost and learner.raft.storage.last < last - LAG_MAX:
+            raise Violation(f"{name} is promoted {last - learner.raft.storage.last} entries behind")
 
     def may_lose_disk(self, member: Member) -> bool:
         """Whether enough others remember their promises, whoever of them decides.
@@ -76,7 +76,7 @@ class Roster:
         members = list(self._wire.members.values())
         lost = {m.config.name for m in members if m.is_forgetful} | {member.config.name}
         founders = [m for m in members if m.config.voters]
-        is_begun = all(is_founded(m.raft.cluster_id) or m.is_forgetful for m in founders)
+        is_begun = all(is_bootstrapped(m.raft.cluster_id) or m.is_forgetful for m in founders)
         if not is_begun or lost.issuperset(members[0].config.voters):
             return False
         in_force = [c for m in members for c in _in_force(m)]

@@ -12,7 +12,7 @@ from rlog.log import Committed
 from rlog.messages import Entry
 from rlog.raft.membership import noop_command, payload_command
 from rlog.raft.node import Raft
-from rlog.snapshots.dump import WholeDump
+from rlog.snapshots.dump import InMemoryDump
 from rlog.storage.rows import Snapshot
 from tests.simulation.raft.faults import partitions
 from tests.simulation.raft.ledger import is_taking
@@ -97,13 +97,13 @@ def _put_back_again(path: str, member: Member) -> None:
 
 def back_up(raft: Raft, path: str) -> None:
     """Copy what a member knows to be committed."""
-    journal = raft.journal
-    snapshot, committed = journal.snapshot, raft.committed
+    storage = raft.storage
+    snapshot, committed = storage.snapshot, raft.committed
     writer = BackupWriter(path, Header("", raft.name, raft.term, committed, 0, snapshot))
-    for chunk in WholeDump(journal.load_snapshot() or b"").take(1 << 20):
+    for chunk in InMemoryDump(storage.load_snapshot() or b"").take(1 << 20):
         writer.add_chunk(chunk)
     if committed > snapshot.index:
-        writer.add_entries(journal.range(snapshot.index + 1, committed + 1, 1 << 30))
+        writer.add_entries(storage.range(snapshot.index + 1, committed + 1, 1 << 30))
     writer.close()
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from rlog.raft.base import Role
+from rlog.raft.syncobj_adapter import Role
 from tests.simulation.raft.faults import partitions
 from tests.simulation.raft.ledger import Violation
 from tests.simulation.raft.member import Member
@@ -41,8 +41,8 @@ def let_rivals_stand(storm: Storm) -> None:
 
 def _find_rivals(storm: Storm, until_s: float) -> None:
     for leader in find_leaders(storm):
-        leader.raft.is_yielding = True  # or something would always be on its way
-        storm.agenda.after(0.1, setattr, leader.raft, "is_yielding", False)
+        leader.raft.is_transferring = True  # or something would always be on its way
+        storm.agenda.after(0.1, setattr, leader.raft, "is_transferring", False)
         if len(ready := _able_to_lead(leader)) > 1:
             _let_stand(storm, leader, *storm.rng.sample(ready, 2))
             return
@@ -54,7 +54,7 @@ def _able_to_lead(leader: Member) -> list[str]:
     """Return the other voters who hold all that a leader holds."""
     raft = leader.raft
     others = [name for name in raft.configuration.voters if name in raft.peers]
-    return [n for n in others if raft._progress[n].trusted.match == raft.journal.last]
+    return [n for n in others if raft._progress[n].trusted.match == raft.storage.last]
 
 
 def _let_stand(storm: Storm, leader: Member, one: str, other: str) -> None:
@@ -66,7 +66,7 @@ def _let_stand(storm: Storm, leader: Member, one: str, other: str) -> None:
     if len(rest) > 1 and storm.rng.random() < 0.5:
         _split_votes(storm, one, other, rest)
     for name in (one, other):
-        leader.raft.hand_over(name)
+        leader.raft.transfer_leadership(name)
 
 
 def _split_votes(storm: Storm, one: str, other: str, rest: list[str]) -> None:
@@ -261,9 +261,9 @@ def delay_answers(storm: Storm) -> None:
 def _hand_back(storm: Storm, near: list[str], until_s: float) -> None:
     leaders = find_leaders(storm)
     for leader in leaders:
-        leader.raft.is_yielding = True
-        storm.agenda.after(0.1, setattr, leader.raft, "is_yielding", False)
-    if any(leader.raft.hand_over(near[0]) for leader in leaders):
+        leader.raft.is_transferring = True
+        storm.agenda.after(0.1, setattr, leader.raft, "is_transferring", False)
+    if any(leader.raft.transfer_leadership(near[0]) for leader in leaders):
         storm.wire.stall(near[0], near[1], storm.agenda.now_s + 1.5)  # nothing new gets there
     elif storm.agenda.now_s < until_s:
         storm.agenda.after(STEP_S, _hand_back, storm, near, until_s)

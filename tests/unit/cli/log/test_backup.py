@@ -20,7 +20,7 @@ def directory(tmp_path: Path) -> Path:
     """The directory of one of three members."""
     path = tmp_path / "r1"
     store = Store(str(path), NAME, "rlog")
-    store.found((NAME, *OTHERS))
+    store.init_voters((NAME, *OTHERS))
     store.set_term(1, NAME)
     for index in (1, 2, 3):
         store.add(Entry(index, 1, noop_command()))

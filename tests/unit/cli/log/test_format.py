@@ -12,8 +12,8 @@ from rlog.kv.messages import KeysStored, RecordsAppended
 from rlog.kv.packed import pack
 from rlog.messages import Entry
 from rlog.raft.membership import (
+    bootstrap_command,
     configuration_command,
-    founding_command,
     noop_command,
     payload_command,
 )
@@ -109,7 +109,7 @@ def test_tokens_are_not_shown() -> None:
 
 def test_the_logs_own_entries_are_told() -> None:
     own = [
-        Entry(1, 1, founding_command("id")),
+        Entry(1, 1, bootstrap_command("id")),
         Entry(2, 1, noop_command()),
         Entry(3, 1, configuration_command(("a:1", "b:1"), ("c:1",))),
     ]

@@ -19,9 +19,9 @@ from quorate.cli.commands.log.verify_export import export, verify
 from quorate.cli.target import CommandError, MisuseError
 from rlog.messages import Entry
 from rlog.raft.membership import configuration_command, noop_command, payload_command
-from rlog.snapshots.dump import WholeDump
+from rlog.snapshots.dump import InMemoryDump
 from rlog.storage.lmdb_store import Store
-from rlog.storage.readonly import open_archive
+from rlog.storage.readonly import open_readonly
 from rlog.storage.rows import Snapshot
 from tests.unit.master.core.test_machine import busy_leader
 from tests.unit.master.leader import Leader
@@ -47,7 +47,7 @@ def snapshotted(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 def write_log(directory: Path, leader: Leader, snapshot_at: int) -> None:
     store = Store(str(directory), "m1:7000", "red")
-    store.found(("m1:7000",))
+    store.init_voters(("m1:7000",))
     store.set_term(1, "m1:7000")
     store.add(Entry(1, 1, noop_command()))
     store.add(Entry(2, 1, configuration_command(("m1:7000",))))
@@ -59,8 +59,8 @@ def write_log(directory: Path, leader: Leader, snapshot_at: int) -> None:
         folded.log = folded.log[: snapshot_at - 2]
         content = dump(folded.replay())
         outside = Snapshot(snapshot_at, 1, 2, ("m1:7000",), len(content), zlib.crc32(content))
-        whole = WholeDump(content)
-        store.put_snapshot(outside, whole.outline, whole)
+        whole = InMemoryDump(content)
+        store.put_snapshot(outside, whole.metadata, whole)
     while store.is_dirty:
         job = store.take()
         store.write(job)
@@ -107,9 +107,9 @@ def test_export_keeps_to_the_entries_asked_for(
 
 def test_replay_reaches_the_leaders_state(sound: Path, capsys: pytest.CaptureFixture[str]) -> None:
     leader = busy_leader()
-    with open_archive(str(sound)) as archive:
+    with open_readonly(str(sound)) as archive:
         whole = Replay.of_archive(archive)
-        whole.run(archive.payloads(archive.outline.last), lambda index: None)
+        whole.run(archive.payloads(archive.summary.last), lambda index: None)
     assert isinstance(whole.state, State)
     assert dump(whole.state) == dump(leader.replay())
 
@@ -197,10 +197,10 @@ def read_in_child(directory: Path) -> bytes | None:
     child = os.fork()
     if child == 0:
         try:
-            with open_archive(str(directory)) as archive:
-                outline = archive.outline
+            with open_readonly(str(directory)) as archive:
+                outline = archive.summary
                 entries = list(archive.entries(outline.first, outline.last))
-                outside = (outline.identity, outline.founded, outline.position)
+                outside = (outline.identity, outline.initial_voters, outline.position)
                 said = repr((outside, archive.snapshot_content(), entries))
             os.write(writing, zlib.crc32(said.encode()).to_bytes(4, "big"))
         finally:

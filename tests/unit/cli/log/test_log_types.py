@@ -13,10 +13,10 @@ from quorate.cli.commands.log.sources import past_of_archive, past_of_backup
 from quorate.cli.commands.log.verify_export import verify
 from rlog.messages import Entry
 from rlog.raft.membership import configuration_command, payload_command
-from rlog.snapshots.dump import WholeDump
+from rlog.snapshots.dump import InMemoryDump
 from rlog.standalone.core.state import digest, dump
 from rlog.storage.lmdb_store import Store
-from rlog.storage.readonly import open_archive
+from rlog.storage.readonly import open_readonly
 from rlog.storage.rows import Snapshot
 from tests.unit.rlog.standalone.test_machine import busy_leader
 
@@ -28,7 +28,7 @@ def directory(request: pytest.FixtureRequest, tmp_path: Path) -> str:
     """The directory of a member of a log by itself, with or without a snapshot of its all."""
     path, leader = tmp_path / "r1", busy_leader()
     store = Store(str(path), NAME, "rlog")
-    store.found((NAME,))
+    store.init_voters((NAME,))
     store.set_term(1, NAME)
     store.add(Entry(1, 1, configuration_command((NAME,))))
     for payload in leader.log:
@@ -37,8 +37,8 @@ def directory(request: pytest.FixtureRequest, tmp_path: Path) -> str:
     if request.param:
         content = dump(leader.replay())
         outside = Snapshot(store.last, 1, 1, (NAME,), len(content), zlib.crc32(content))
-        whole = WholeDump(content)
-        store.put_snapshot(outside, whole.outline, whole)
+        whole = InMemoryDump(content)
+        store.put_snapshot(outside, whole.metadata, whole)
     while store.is_dirty:
         job = store.take()
         store.write(job)
@@ -50,7 +50,7 @@ def directory(request: pytest.FixtureRequest, tmp_path: Path) -> str:
 def test_log_by_itself_is_known_proven_and_replayed(
     directory: str, capfd: pytest.CaptureFixture[str]
 ) -> None:
-    with open_archive(directory) as archive:
+    with open_readonly(directory) as archive:
         assert kind_of_archive(archive) is LONE
     verify(directory)
     assert "no findings" in capfd.readouterr().out
@@ -67,17 +67,17 @@ def test_backup_of_a_log_by_itself_is_restored_as_one(directory: str, tmp_path: 
     assert past_of_backup(backup).kind is LONE
     restore(backup, restored, NAME, "")
     verify(restored)
-    with open_archive(restored) as archive:
+    with open_readonly(restored) as archive:
         assert kind_of_archive(archive) is LONE
 
 
 def test_log_without_any_payload_is_as_good_as_the_masters(tmp_path: Path) -> None:
     store = Store(str(tmp_path), NAME, "rlog")
-    store.found((NAME,))
+    store.init_voters((NAME,))
     while store.is_dirty:
         job = store.take()
         store.write(job)
         store.done(job)
     store.close()
-    with open_archive(str(tmp_path)) as archive:
+    with open_readonly(str(tmp_path)) as archive:
         assert kind_of_archive(archive) is MASTERS

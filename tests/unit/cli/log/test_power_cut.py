@@ -11,7 +11,7 @@ from quorate.cli.commands.log.verify_export import export, verify
 from rlog.messages import Entry
 from rlog.raft.membership import configuration_command, payload_command
 from rlog.storage.lmdb_store import Store
-from rlog.storage.readonly import open_archive
+from rlog.storage.readonly import open_readonly
 from tests.simulation.engine.power import Disk
 from tests.unit.master.core.test_machine import busy_leader
 
@@ -28,7 +28,7 @@ def last() -> int:
 def cut(tmp_path: Path) -> str:
     """What a power cut left of a lone master's directory; it has not started since."""
     store = Store(str(tmp_path / "m1"), NAME, "red")
-    store.found((NAME,))
+    store.init_voters((NAME,))
     store.set_term(1, NAME)
     store.add(Entry(1, 1, configuration_command((NAME,))))
     *before, newest = busy_leader().log
@@ -48,7 +48,7 @@ def cut(tmp_path: Path) -> str:
 
 
 def last_payload(directory: str, index: int) -> bytes:
-    with open_archive(directory) as archive:
+    with open_readonly(directory) as archive:
         return next(archive.entries(index, index)).command[1:]
 
 
@@ -74,5 +74,5 @@ def test_backup_brings_it_back(cut: str, last: int, tmp_path: Path) -> None:
 
 def test_compaction_keeps_it(cut: str, last: int) -> None:
     compact_directory(cut)
-    with open_archive(cut) as archive:
-        assert archive.outline.snapshot.index == last
+    with open_readonly(cut) as archive:
+        assert archive.summary.snapshot.index == last

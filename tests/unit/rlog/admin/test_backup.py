@@ -14,18 +14,18 @@ from rlog.admin.recovery import inspect
 from rlog.admin.restore import restore
 from rlog.admin.restore_term import NS_PER_TERM
 from rlog.messages import Entry
-from rlog.raft.cluster_id import is_founded, is_other
+from rlog.raft.cluster_id import is_bootstrapped, is_other
 from rlog.raft.membership import (
     NOOP,
     PAYLOAD,
+    bootstrap_command,
     configuration_command,
-    founding_command,
     kind_of,
     noop_command,
     payload_command,
 )
-from rlog.snapshots.dump import WholeDump
-from rlog.storage.readonly import open_archive
+from rlog.snapshots.dump import InMemoryDump
+from rlog.storage.readonly import open_readonly
 from rlog.storage.rows import CHUNK_BYTES, Snapshot
 
 NOW_NS = 1_700_000_000 * 10**9
@@ -41,7 +41,7 @@ ENTRIES = [
 
 def write_backup(path: Path, snapshot: Snapshot = SNAPSHOT, committed: int = 44) -> Path:
     writer = BackupWriter(str(path), Header("red", "a:1", 4, committed, 10**18, snapshot))
-    for chunk in WholeDump(CONTENT).take(1 << 20) if snapshot.index else ():
+    for chunk in InMemoryDump(CONTENT).take(1 << 20) if snapshot.index else ():
         writer.add_chunk(chunk)
     writer.add_entries(ENTRIES[:2])
     writer.add_entries(ENTRIES[2:])
@@ -121,14 +121,14 @@ def test_abandoned_backup_leaves_nothing(tmp_path: Path) -> None:
 def test_restored_member_has_the_log_and_new_voters(tmp_path: Path) -> None:
     backup = write_backup(tmp_path / "b")
     restore(str(backup), str(tmp_path / "m"), "c:1", ("c:1", "d:1"), NOW_NS)
-    with open_archive(str(tmp_path / "m")) as archive:
-        outline = archive.outline
+    with open_readonly(str(tmp_path / "m")) as archive:
+        outline = archive.summary
         assert list(archive.check()) == []
         assert archive.snapshot_content() == CONTENT
         payloads = [each.payload for each in archive.payloads(outline.last)]
     assert payloads == [b"one", b"two"]
     assert (outline.identity.name, outline.identity.cluster) == ("c:1", "red")
-    assert (outline.founded, outline.snapshot.voters) == (("c:1", "d:1"),) * 2
+    assert (outline.initial_voters, outline.snapshot.voters) == (("c:1", "d:1"),) * 2
     assert (outline.last, outline.position.committed) == (44, 44)
     assert outline.position.term == NOW_NS // NS_PER_TERM
     assert not inspect(str(tmp_path / "m")).is_amnesiac
@@ -137,22 +137,22 @@ def test_restored_member_has_the_log_and_new_voters(tmp_path: Path) -> None:
 def id_of_restored(backup: Path, directory: Path, *voters: str) -> str:
     """Restore a backup for the first of the voters, and return of which cluster that is."""
     restore(str(backup), str(directory), voters[0], voters, NOW_NS)
-    with open_archive(str(directory)) as archive:
-        return archive.outline.standing.cluster_id
+    with open_readonly(str(directory)) as archive:
+        return archive.summary.member_state.cluster_id
 
 
 def test_restored_members_are_a_cluster_of_their_own(tmp_path: Path) -> None:
     """Whoever is left of the old one must not be taken for a member, nor take them for any."""
-    founding = Entry(1, 1, founding_command("of-the-old-one"))
+    founding = Entry(1, 1, bootstrap_command("of-the-old-one"))
     writer = BackupWriter(str(tmp_path / "b"), Header("red", "a:1", 1, 2, 10**18, Snapshot()))
     writer.add_entries([founding, Entry(2, 1, payload_command(b"one"))])
     writer.close()
     cluster_id = id_of_restored(tmp_path / "b", tmp_path / "c", "c:1", "d:1")
     assert cluster_id == id_of_restored(tmp_path / "b", tmp_path / "d", "d:1", "c:1")
-    assert not is_founded(cluster_id)
+    assert not is_bootstrapped(cluster_id)
     assert is_other(cluster_id, "of-the-old-one")
-    with open_archive(str(tmp_path / "c")) as archive:
-        commands = [entry.command for entry in archive.entries(1, archive.outline.last)]
+    with open_readonly(str(tmp_path / "c")) as archive:
+        commands = [entry.command for entry in archive.entries(1, archive.summary.last)]
     assert [kind_of(command) for command in commands] == [NOOP, PAYLOAD]
 
 
@@ -161,7 +161,7 @@ def test_clusters_restored_from_other_backups_or_for_others_are_not_the_same(
 ) -> None:
     one, other = write_backup(tmp_path / "b"), tmp_path / "later"
     writer = BackupWriter(str(other), Header("red", "a:1", 4, 40, 10**18 + 1, SNAPSHOT))
-    for chunk in WholeDump(CONTENT).take(1 << 20):
+    for chunk in InMemoryDump(CONTENT).take(1 << 20):
         writer.add_chunk(chunk)
     writer.close()
     found = {
@@ -177,8 +177,8 @@ def test_members_restored_from_one_backup_hold_the_same_entries(tmp_path: Path) 
     found = []
     for name in ("c:1", "d:1"):
         restore(backup, str(tmp_path / name), name, ("c:1", "d:1"), NOW_NS)
-        with open_archive(str(tmp_path / name)) as archive:
-            found.append(list(archive.entries(41, archive.outline.last)))
+        with open_readonly(str(tmp_path / name)) as archive:
+            found.append(list(archive.entries(41, archive.summary.last)))
     assert found[0] == found[1]
     assert len(found[0]) == 4
 
@@ -188,7 +188,7 @@ def test_log_without_a_snapshot_is_restored_too(tmp_path: Path) -> None:
     writer.add_entries([Entry(1, 1, noop_command()), Entry(2, 2, payload_command(b"x"))])
     writer.close()
     restore(str(tmp_path / "b"), str(tmp_path / "m"), "c:1", ("c:1",), NOW_NS)
-    with open_archive(str(tmp_path / "m")) as archive:
+    with open_readonly(str(tmp_path / "m")) as archive:
         assert list(archive.check()) == []
         assert [each.payload for each in archive.payloads(2)] == [b"x"]
 

@@ -11,10 +11,10 @@ from rlog.admin.compact_offline import compact, rewrite
 from rlog.admin.compact_online import Cleared, Clearing
 from rlog.messages import Entry
 from rlog.raft.membership import configuration_command, payload_command
-from rlog.storage.integrity.verify import examine
+from rlog.storage.integrity.verify import verify_directory
 from rlog.storage.lmdb_store import Store
-from rlog.storage.readonly import Outline, open_archive
-from rlog.storage.rows import Standing
+from rlog.storage.readonly import LogSummary, open_readonly
+from rlog.storage.rows import MemberState
 from tests.unit.rlog.sites import NAMES, Cluster, Site, append
 
 STATE = bytes(range(256)) * 40
@@ -58,7 +58,7 @@ def test_member_drops_what_a_new_snapshot_covers_and_works_on(
     (cleared,) = clear(three, site)
     assert isinstance(cleared, Cleared)
     assert site.log.raft is not None
-    assert cleared.index == site.log.applied == site.log.raft.journal.base_index
+    assert cleared.index == site.log.applied == site.log.raft.storage.base_index
     assert (cleared.dropped, cleared.kept) == (cleared.index, 0)
     three.run(append(leader, b"after"), leader)
     three.wait(0.5)
@@ -85,11 +85,11 @@ def test_one_compaction_at_a_time(three: Cluster) -> None:
 # Of a stopped member
 
 
-def write_log(directory: Path, entries: int) -> Outline:
+def write_log(directory: Path, entries: int) -> LogSummary:
     """Return what a directory holds in which all but the last two entries are committed."""
     store = Store(str(directory), "a", "red")
-    store.found(("a", "b", "c"))
-    store.set_standing(Standing("red-1"))
+    store.init_voters(("a", "b", "c"))
+    store.set_member_state(MemberState("red-1"))
     store.set_term(2, "")
     for index in range(1, entries + 1):
         command = payload_command(b"x" * 4000)
@@ -100,14 +100,14 @@ def write_log(directory: Path, entries: int) -> Outline:
         store.add(Entry(index, 2, command))
         store.write_all()
     store.set_committed(entries - 2)
-    store.prove_room()
+    store.check_writable()
     store.close()
-    return outline_of(directory)
+    return metadata_of(directory)
 
 
-def outline_of(directory: Path) -> Outline:
-    with open_archive(str(directory)) as archive:
-        return archive.outline
+def metadata_of(directory: Path) -> LogSummary:
+    with open_readonly(str(directory)) as archive:
+        return archive.summary
 
 
 def test_stopped_member_keeps_its_state_and_what_is_not_committed(tmp_path: Path) -> None:
@@ -116,13 +116,13 @@ def test_stopped_member_keeps_its_state_and_what_is_not_committed(tmp_path: Path
     file_bytes = (directory / "data.mdb").stat().st_size
     assert compact(str(directory), before, STATE) == 298
     rewrite(str(directory))
-    examine(str(directory))
-    after = outline_of(directory)
+    verify_directory(str(directory))
+    after = metadata_of(directory)
     assert (after.position.term, after.position.committed, after.last) == (2, 298, 300)
     assert (after.snapshot.index, after.snapshot.cluster_id) == (298, "red-1")
     known = (after.snapshot.configuration_index, after.snapshot.voters, after.snapshot.learners)
     assert known == (297, ("a", "b", "c"), ("d",))
-    assert (after.identity, after.founded) == (before.identity, before.founded)
+    assert (after.identity, after.initial_voters) == (before.identity, before.initial_voters)
     assert (directory / "data.mdb").stat().st_size < file_bytes / 5
     assert sorted(path.name for path in directory.iterdir()) == ["data.mdb", "lock", "lock.mdb"]
     store = Store(str(directory), "a", "red")
@@ -131,9 +131,9 @@ def test_stopped_member_keeps_its_state_and_what_is_not_committed(tmp_path: Path
     store.set_term(3, "b")
     store.write_all()
     store.close()
-    examine(str(directory))
+    verify_directory(str(directory))
     rewrite(str(directory))
-    examine(str(directory))
+    verify_directory(str(directory))
 
 
 def test_directory_that_changed_since_it_was_read_is_left_alone(tmp_path: Path) -> None:
@@ -141,11 +141,11 @@ def test_directory_that_changed_since_it_was_read_is_left_alone(tmp_path: Path) 
     before = write_log(directory, 10)
     store = Store(str(directory), "a", "red")
     store.set_committed(9)
-    store.prove_room()
+    store.check_writable()
     store.close()
     with pytest.raises(Broken, match="has changed since it was read"):
         compact(str(directory), before, STATE)
-    assert outline_of(directory).snapshot.index == 0
+    assert metadata_of(directory).snapshot.index == 0
 
 
 def test_directory_in_use_is_not_rewritten(tmp_path: Path) -> None:

@@ -38,7 +38,7 @@ def test_master_of_another_cluster_of_the_same_name_is_refused_on_both_sides(
     third = three.sites.pop(NAMES[2])
     three.run(third.stop(), third)
     store = Store(str(three.directory / NAMES[2]), NAMES[2], "red")
-    store.set_standing(replace(store.standing, cluster_id="of-another"))
+    store.set_member_state(replace(store.member_state, cluster_id="of-another"))
     store.write(store.take())
     store.close()
     with capture_logs() as lines:

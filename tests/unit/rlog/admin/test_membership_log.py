@@ -26,8 +26,8 @@ class Member:
     leader: str = "m1:7000"
     cluster_id: str = "id"
     is_removed: bool = False
-    is_amnesiac: bool = False
-    objection: tuple[str, tuple[str, ...]] | None = None
+    is_recovering: bool = False
+    bootstrap_conflict: tuple[str, tuple[str, ...]] | None = None
     configuration: Configuration = Configuration(0, ("m1:7000",))  # noqa: RUF009 – frozen
 
 
@@ -65,7 +65,7 @@ def test_member_whose_disk_went_back_says_so_once_and_when_it_is_filled() -> Non
     member, notices = Member(), Notices(CONFIG)
     notices.begin(cast(Raft, member))
     with capture_logs() as lines:
-        for member.is_amnesiac in (False, True, True, False, False):
+        for member.is_recovering in (False, True, True, False, False):
             notices.look(cast(Raft, member))
     assert [line["log_level"] for line in lines] == ["error", "info"]
     assert "is an older copy" in lines[0]["event"]
@@ -76,7 +76,7 @@ def test_member_says_once_of_each_other_that_it_was_told_of_other_voters() -> No
     notices.begin(cast(Raft, member))
     with capture_logs() as lines:
         for name in ("m2:7000", "m3:7000") * 3:  # they ask for votes in turns
-            member.objection = (name, ("m1:7000", name))
+            member.bootstrap_conflict = (name, ("m1:7000", name))
             notices.look(cast(Raft, member))
     told = [("error", "m1:7000,m2:7000"), ("error", "m1:7000,m3:7000")]
     assert [(line["log_level"], line["theirs"]) for line in lines] == told

@@ -9,8 +9,8 @@ from protocol.errors import Broken
 from rlog.admin.recovery import inspect, recover
 from rlog.admin.restore_term import NS_PER_TERM
 from rlog.config import LogConfig
-from rlog.raft.base import Role
 from rlog.raft.membership import Configuration
+from rlog.raft.syncobj_adapter import Role
 from rlog.storage.lmdb_store import Store
 from tests.unit.rlog.raft.harness import BenchMember, RaftBench
 
@@ -20,7 +20,7 @@ NOW_NS = 1_700_000_000 * 10**9
 @pytest.fixture
 def bench(tmp_path: Path) -> Iterator[RaftBench]:
     """A founded cluster of three, led by a, with one payload."""
-    made = RaftBench(tmp_path, is_founded=False)
+    made = RaftBench(tmp_path, is_bootstrapped=False)
     leader = made.elect("a")
     leader.raft.append(b"kept")
     made.heartbeat()

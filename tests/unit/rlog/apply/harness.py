@@ -4,7 +4,7 @@ from typing import Any
 
 from rlog.apply.command_queue import LoopLimits
 from rlog.apply.loop import Loop
-from rlog.metrics_hooks import SilentLoopProbe
+from rlog.metrics_hooks import NullLoopHooks
 from tests.unit.rlog.apply.counter import Command, Count, Counter, Event
 from tests.unit.rlog.apply.memory_log import MemoryLog
 from tests.unit.rlog.virtual_loop import VirtualLoop
@@ -12,7 +12,7 @@ from tests.unit.rlog.virtual_loop import VirtualLoop
 NS = 1_000_000_000
 
 
-class Recorder(SilentLoopProbe):
+class Recorder(NullLoopHooks):
     def __init__(self) -> None:
         self.batches: list[tuple[int, int]] = []
         self.faults: list[str] = []

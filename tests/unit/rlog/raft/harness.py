@@ -11,14 +11,14 @@ from rlog.config import LogConfig
 from rlog.fast_codec import decode_message, encode_message
 from rlog.log import Capture, Committed
 from rlog.messages import AppendEntries, Entry, RaftMessage
-from rlog.raft.base import Role
 from rlog.raft.membership import payload_command
 from rlog.raft.node import Raft
+from rlog.raft.syncobj_adapter import Role
 from rlog.snapshots.dump import InlineDumper
-from rlog.snapshots.snapshotter import SnapshotTaking
+from rlog.snapshots.snapshotter import Snapshotter
 from rlog.storage.lmdb_store import Store
-from rlog.storage.log_buffer import Job
-from rlog.storage.rows import Standing
+from rlog.storage.log_buffer import WriteJob
+from rlog.storage.rows import MemberState
 
 
 class RecordingReader:
@@ -57,26 +57,30 @@ class BenchMember:
         self.config = config
         self._bench = bench
         self.sent: list[tuple[str, RaftMessage]] = []
-        self.is_founded = bench.is_founded
+        self.is_bootstrapped = bench.is_bootstrapped
         self.open()
 
     def open(self) -> None:
         """Start from what is on disk."""
         config, bench = self.config, self._bench
         self.store = Store(config.directory, config.name, map_bytes=4 << 20, tail_max=8)
-        if self.is_founded and not self.store.version and not self.store.standing.cluster_id:
-            self.store.set_standing(Standing("bench"))
+        if (
+            self.is_bootstrapped
+            and not self.store.version
+            and not self.store.member_state.cluster_id
+        ):
+            self.store.set_member_state(MemberState("bench"))
             self.store.done(self._write())
         self.raft = Raft(
             config,
             self.store,
-            self.store.found(config.voters),
+            self.store.init_voters(config.voters),
             self,
             clock_s=lambda: bench.now_s,
             rng=random.Random(1),
         )
         self.raft.reader = self.reader = RecordingReader()
-        self.raft.taking = SnapshotTaking(
+        self.raft.snapshotter = Snapshotter(
             self.store, InlineDumper(), lambda: None, lambda: bench.now_s
         )
         self.reader.restore(self.store.load_snapshot(), self.store.snapshot.index)
@@ -90,10 +94,10 @@ class BenchMember:
         self.sent.clear()
         self.open()
 
-    def reach(self, name: str) -> None:
+    def add_peer(self, name: str) -> None:
         return
 
-    def leave(self, name: str) -> None:
+    def remove_peer(self, name: str) -> None:
         return
 
     def send(self, name: str, message: RaftMessage) -> None:
@@ -104,7 +108,7 @@ class BenchMember:
 
     def wipe(self) -> None:
         """Lose the disk, and start again."""
-        self.is_founded = False
+        self.is_bootstrapped = False
         self.store.close()
         shutil.rmtree(self.config.directory)
         self.sent.clear()
@@ -113,19 +117,19 @@ class BenchMember:
     def flush(self) -> None:
         """Write everything."""
         while self.store.is_dirty:
-            self.raft.written(self._write())
+            self.raft.on_written(self._write())
 
-    def _write(self) -> Job:
+    def _write(self) -> WriteJob:
         job = self.store.take()
         self.store.write(job)
         return job
 
     def work(self) -> None:
         """Take turns and write until nothing changes."""
-        self.raft.turn()
+        self.raft.step()
         while self.store.is_dirty:
             self.flush()
-            self.raft.turn()
+            self.raft.step()
 
     def take_sent(self, kind: type[Any] | None = None) -> list[Any]:
         """Return and forget what was sent, of one kind."""
@@ -142,11 +146,11 @@ class RaftBench:
     """All members of one log."""
 
     def __init__(
-        self, directory: Path, count: int = 3, *, is_founded: bool = True, **config: Any
+        self, directory: Path, count: int = 3, *, is_bootstrapped: bool = True, **config: Any
     ) -> None:
-        """`is_founded`: the members know their cluster, so that any majority may begin."""
+        """`is_bootstrapped`: the members know their cluster, so that any majority may begin."""
         self.now_s = 100.0
-        self.is_founded = is_founded
+        self.is_bootstrapped = is_bootstrapped
         self.directory = directory
         self.names = tuple("abcdefg"[:count])
         self.members: dict[str, BenchMember] = {}

@@ -13,7 +13,7 @@ from rlog.messages import (
     RequestVote,
     Vote,
 )
-from rlog.raft.base import Role
+from rlog.raft.syncobj_adapter import Role
 from tests.unit.rlog.raft.harness import BenchMember, RaftBench, append, entries
 
 
@@ -44,7 +44,7 @@ def test_acknowledgement_leaves_only_when_entries_are_on_disk(bench: RaftBench) 
     b.work()
     b.take_sent()
     b.hear("a", append(1, (0, 0), *entries(1, 3, 1)))
-    b.raft.turn()
+    b.raft.step()
     assert b.take_sent(Appended) == []
     b.work()
     assert [answer.match for answer in b.take_sent(Appended)] == [2]
@@ -56,7 +56,7 @@ def test_heartbeat_is_answered_while_the_disk_is_slow(bench: RaftBench) -> None:
     b.work()
     b.take_sent()
     b.hear("a", append(1, (0, 0), *entries(1, 3, 1)), append(1, (2, 1)))
-    b.raft.turn()
+    b.raft.step()
     assert [(a.is_match, a.match) for a in b.take_sent(Appended)] == [(True, 0)]
 
 
@@ -168,12 +168,12 @@ def test_own_slow_disk_bounds_appends_too(tmp_path: Path) -> None:
     for _ in range(3):
         leader.raft.append(b"x")
     for _ in range(4):
-        leader.raft.turn()
+        leader.raft.step()
         bench.deliver()
         bench["b"].work()
         bench["c"].work()
         bench.deliver()
-    leader.raft.turn()
+    leader.raft.step()
     assert leader.reader.payloads == [b"x"] * 3  # a majority without the leader's disk
     assert leader.raft.window_free == 0
     bench.close()
@@ -215,9 +215,9 @@ def test_read_is_proven_by_a_round_begun_after_it(bench: RaftBench) -> None:
     answers: list[bool] = []
     leader.raft.read_barrier(answers.append)
     leader.work()
-    assert leader.raft.take_answers() == []
+    assert leader.raft.take_read_results() == []
     bench.settle()
-    assert [proven for _, proven in leader.raft.take_answers()] == [True]
+    assert [proven for _, proven in leader.raft.take_read_results()] == [True]
 
 
 def test_isolated_leader_answers_no_read_and_stops_leading(bench: RaftBench) -> None:
@@ -225,12 +225,12 @@ def test_isolated_leader_answers_no_read_and_stops_leading(bench: RaftBench) -> 
     leader.raft.read_barrier(lambda proven: None)
     bench.now_s += 0.11
     leader.work()
-    assert leader.raft.take_answers() == []
+    assert leader.raft.take_read_results() == []
     bench.now_s += 0.5
     leader.raft.tick()
     leader.work()
     assert leader.raft.role == Role.FOLLOWER
-    assert [proven for _, proven in leader.raft.take_answers()] == [False]
+    assert [proven for _, proven in leader.raft.take_read_results()] == [False]
 
 
 def test_import_leaves_addresses_readable() -> None:
@@ -248,4 +248,4 @@ def test_new_leader_answers_no_read_before_its_own_entry_is_committed(bench: Raf
     for name in "bc":
         a.hear(name, Appended(1, 99, is_match=True, match=0))
     a.work()
-    assert a.raft.take_answers() == []
+    assert a.raft.take_read_results() == []

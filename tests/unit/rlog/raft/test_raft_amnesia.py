@@ -8,14 +8,14 @@ from pathlib import Path
 import pytest
 
 from rlog.messages import Appended, AppendEntries, InstallSnapshot, RequestVote, Vote
-from rlog.raft.base import Role
+from rlog.raft.syncobj_adapter import Role
 from rlog.storage.rows import (
+    MemberState,
     Snapshot,
-    Standing,
+    pack_member_state,
     pack_snapshot,
-    pack_standing,
+    unpack_member_state,
     unpack_snapshot,
-    unpack_standing,
 )
 from tests.unit.rlog.raft.harness import BenchMember, RaftBench, append, beat, entries
 
@@ -23,7 +23,7 @@ from tests.unit.rlog.raft.harness import BenchMember, RaftBench, append, beat, e
 @pytest.fixture
 def fresh(tmp_path: Path) -> Iterator[RaftBench]:
     """Three empty directories."""
-    made = RaftBench(tmp_path, is_founded=False)
+    made = RaftBench(tmp_path, is_bootstrapped=False)
     yield made
     made.close()
 
@@ -50,7 +50,7 @@ def test_everybody_founds_a_cluster(fresh: RaftBench) -> None:
     beat(fresh)
     ids = {member.raft.cluster_id for member in fresh.members.values()}
     assert ids == {leader.config.proposed_id}
-    assert not any(member.raft.is_amnesiac for member in fresh.members.values())
+    assert not any(member.raft.is_recovering for member in fresh.members.values())
 
 
 def test_majority_of_empty_disks_founds_nothing(fresh: RaftBench) -> None:
@@ -61,7 +61,7 @@ def test_majority_of_empty_disks_founds_nothing(fresh: RaftBench) -> None:
 
 
 def test_single_voter_founds_its_cluster_alone(tmp_path: Path) -> None:
-    bench = RaftBench(tmp_path, 1, is_founded=False)
+    bench = RaftBench(tmp_path, 1, is_bootstrapped=False)
     bench["a"].raft.campaign()
     bench["a"].work()
     assert bench["a"].raft.cluster_id == bench["a"].config.proposed_id
@@ -110,11 +110,11 @@ def test_id_outlives_a_restart(bench: RaftBench) -> None:
 
 
 def test_log_from_before_ids_is_given_one(tmp_path: Path) -> None:
-    bench = RaftBench(tmp_path, is_founded=False)
+    bench = RaftBench(tmp_path, is_bootstrapped=False)
     for member in bench.members.values():
         member.hear("a" if member.config.name != "a" else "b", append(1, (0, 0), *entries(1, 4, 1)))
         member.work()
-        member.store.set_standing(Standing())  # as a version without standings left it
+        member.store.set_member_state(MemberState())  # as a version without standings left it
         member.work()
         member.take_sent()
     leader = bench.elect("a", among="ab")
@@ -181,7 +181,7 @@ def test_lost_disk_is_filled_and_counts_again(bench: RaftBench) -> None:
     c = wipe(bench, "c")
     beat(bench, 6)
     assert c.reader.payloads == [b"x"]
-    assert not c.raft.is_amnesiac
+    assert not c.raft.is_recovering
     assert c.raft.cluster_id == leader.raft.cluster_id
     index = leader.raft.append(b"y")
     bench.settle(among="ac")
@@ -193,12 +193,12 @@ def test_lost_disk_is_noted_before_anything_is_acknowledged(bench: RaftBench) ->
     leader = bench["a"]
     message = append(leader.raft.term, (0, 0), *entries(1, 2, leader.raft.term))
     c.hear("a", message)
-    c.raft.turn()
+    c.raft.step()
     assert c.take_sent(Appended) == []
     c.work()
     assert [answer.until for answer in c.take_sent(Appended)] == [message.last + 1]
     c.crash()
-    assert c.raft.is_amnesiac
+    assert c.raft.is_recovering
 
 
 def test_acknowledgement_of_a_lost_disk_commits_nothing(bench: RaftBench) -> None:
@@ -217,12 +217,12 @@ def test_read_is_not_proven_by_a_lost_disk(bench: RaftBench) -> None:
     wipe(bench, "c")
     leader.raft.read_barrier(lambda is_proven: None)
     beat(bench, 3, among="ac")
-    assert leader.raft.take_answers() == []
+    assert leader.raft.take_read_results() == []
 
 
 def test_read_is_not_proven_by_a_lost_disk_that_is_sent_a_snapshot(tmp_path: Path) -> None:
     """Who has all chunks but did not write them yet has forgotten as much as before."""
-    bench = RaftBench(tmp_path, is_founded=False, snapshot_entries=10, keep_entries=2)
+    bench = RaftBench(tmp_path, is_bootstrapped=False, snapshot_entries=10, keep_entries=2)
     leader = bench.elect("a")
     for _ in range(30):
         leader.raft.append(b"x")
@@ -231,7 +231,7 @@ def test_read_is_not_proven_by_a_lost_disk_that_is_sent_a_snapshot(tmp_path: Pat
     leader.raft.read_barrier(lambda is_proven: None)
     beat(bench, 6, among="ac")
     assert c.reader.told[0][0] == "restore"
-    assert leader.raft.take_answers() == []
+    assert leader.raft.take_read_results() == []
     leader.raft.tick()
     assert leader.raft.role == Role.FOLLOWER
     bench.close()
@@ -255,9 +255,9 @@ def test_lost_disk_waits_for_an_entry_that_its_leader_appends_afterwards(bench: 
         beat(bench, 1, among="ac")
     assert leader.store.last == last + 1
     assert c.raft.committed == last
-    assert c.raft.is_amnesiac
+    assert c.raft.is_recovering
     beat(bench, 4)
-    assert not c.raft.is_amnesiac
+    assert not c.raft.is_recovering
 
 
 def test_another_leader_begins_the_waiting_anew(bench: RaftBench) -> None:
@@ -265,7 +265,7 @@ def test_another_leader_begins_the_waiting_anew(bench: RaftBench) -> None:
     c.hear("a", append(1, (0, 0), *entries(1, 4, 1)))
     c.hear("b", AppendEntries(2, 1, 4, 3, 1, entries(4, 9, 2), 500))
     c.work()
-    assert c.store.standing == Standing("", 2, 501)
+    assert c.store.member_state == MemberState("", 2, 501)
 
 
 def test_entry_of_another_leader_does_not_end_the_waiting(bench: RaftBench) -> None:
@@ -275,7 +275,7 @@ def test_entry_of_another_leader_does_not_end_the_waiting(bench: RaftBench) -> N
     c.hear("b", AppendEntries(5, 1, 4, 3, 1, entries(4, 5, 2), 40))
     c.work()
     assert c.raft.committed == 4
-    assert c.raft.is_amnesiac
+    assert c.raft.is_recovering
 
 
 def test_lost_disk_is_filled_by_the_same_leader_that_counted_on_it(bench: RaftBench) -> None:
@@ -289,7 +289,7 @@ def test_lost_disk_is_filled_by_the_same_leader_that_counted_on_it(bench: RaftBe
 
 
 def test_lost_disk_is_filled_by_a_snapshot(tmp_path: Path) -> None:
-    bench = RaftBench(tmp_path, is_founded=False, snapshot_entries=10, keep_entries=2)
+    bench = RaftBench(tmp_path, is_bootstrapped=False, snapshot_entries=10, keep_entries=2)
     leader = bench.elect("a")
     for _ in range(30):
         leader.raft.append(b"x")
@@ -297,7 +297,7 @@ def test_lost_disk_is_filled_by_a_snapshot(tmp_path: Path) -> None:
     c = wipe(bench, "c")
     beat(bench, 8)
     assert c.reader.told[0][0] == "restore"
-    assert not c.raft.is_amnesiac
+    assert not c.raft.is_recovering
     assert c.raft.cluster_id == leader.raft.cluster_id
     bench.close()
 
@@ -306,18 +306,18 @@ def test_lost_disk_with_the_votes_of_a_majority_leads(bench: RaftBench) -> None:
     """Whoever holds all that a majority holds has nothing left to remember."""
     c = wipe(bench, "c")
     beat(bench, 4, among="ac")
-    assert c.raft.is_amnesiac
+    assert c.raft.is_recovering
     bench["a"].raft.step_down()
     bench.now_s += 5
     c.raft.campaign(is_forced=True)
     bench.settle()
     assert c.raft.role == Role.LEADER
-    assert not c.raft.is_amnesiac
+    assert not c.raft.is_recovering
 
 
 def test_standing_is_read_as_it_was_written() -> None:
-    standing = Standing("0123456789abcdef", 7, 1 << 40)
-    assert unpack_standing(pack_standing(standing)) == standing
+    standing = MemberState("0123456789abcdef", 7, 1 << 40)
+    assert unpack_member_state(pack_member_state(standing)) == standing
 
 
 def test_snapshot_from_before_learners_and_ids_is_read() -> None:

@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from rlog.messages import RequestVote, Vote
-from rlog.raft.base import Role
 from rlog.raft.membership import PATIENCE
+from rlog.raft.syncobj_adapter import Role
 from tests.unit.rlog.raft.harness import BenchMember, RaftBench, beat
 
 

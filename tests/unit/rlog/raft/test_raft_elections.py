@@ -10,7 +10,7 @@ from rlog.messages import (
     TimeoutNow,
     Vote,
 )
-from rlog.raft.base import Role
+from rlog.raft.syncobj_adapter import Role
 from rlog.raft.timeout_backoff import CALM_S
 from tests.unit.rlog.raft.harness import BenchMember, RaftBench, append, entries
 
@@ -47,7 +47,7 @@ def test_single_voter_leads_at_once(tmp_path: Path) -> None:
 def test_vote_leaves_only_when_it_is_on_disk(bench: RaftBench) -> None:
     b = bench["b"]
     b.hear("a", RequestVote(term=5))
-    b.raft.turn()
+    b.raft.step()
     assert b.take_sent(Vote) == []
     b.work()
     assert [vote.is_granted for vote in b.take_sent(Vote)] == [True]
@@ -66,7 +66,7 @@ def test_vote_is_remembered_after_a_crash(bench: RaftBench) -> None:
 def test_own_vote_counts_only_when_it_is_on_disk(tmp_path: Path) -> None:
     bench = RaftBench(tmp_path, 1)
     bench["a"].raft.campaign()
-    bench["a"].raft.turn()
+    bench["a"].raft.step()
     assert bench["a"].raft.role == Role.CANDIDATE
     bench.close()
 
@@ -123,7 +123,7 @@ def test_member_that_hears_a_leader_votes_for_nobody_else(bench: RaftBench) -> N
 def test_leader_hands_over_at_an_orderly_stop(bench: RaftBench) -> None:
     leader = bench.elect("a")
     bench.heartbeat()
-    assert leader.raft.hand_over()
+    assert leader.raft.transfer_leadership()
     bench.settle()
     assert bench["b"].raft.role == Role.LEADER
     assert leader.reader.told[-1] == ("follow", "b")
@@ -247,7 +247,7 @@ def test_leaders_who_hand_over_make_nobody_more_patient(tmp_path: Path) -> None:
     leader = bench.elect("a")
     for name in "bcab":
         bench.heartbeat()
-        assert leader.raft.hand_over(name)
+        assert leader.raft.transfer_leadership(name)
         bench.settle()
         leader = bench[name]
         assert leader.raft.is_leading

@@ -7,16 +7,16 @@ from pathlib import Path
 import pytest
 
 from rlog.messages import AppendEntries, Entry, InstallSnapshot, RequestVote
-from rlog.raft.base import Role
-from rlog.raft.cluster_id import begin_id, is_founded, is_other
-from rlog.raft.membership import founding_command
+from rlog.raft.cluster_id import is_bootstrapped, is_other, make_id_prefix
+from rlog.raft.membership import bootstrap_command
+from rlog.raft.syncobj_adapter import Role
 from tests.unit.rlog.raft.harness import BenchMember, RaftBench, append, entries
 
 
 @pytest.fixture
 def fresh(tmp_path: Path) -> Iterator[RaftBench]:
     """Five empty directories."""
-    made = RaftBench(tmp_path, 5, is_founded=False)
+    made = RaftBench(tmp_path, 5, is_bootstrapped=False)
     yield made
     made.close()
 
@@ -24,7 +24,7 @@ def fresh(tmp_path: Path) -> Iterator[RaftBench]:
 @pytest.fixture
 def newcomer(tmp_path: Path) -> Iterator[BenchMember]:
     """One that any cluster may add."""
-    bench = RaftBench(tmp_path, is_founded=False)
+    bench = RaftBench(tmp_path, is_bootstrapped=False)
     yield bench.join("d")
     bench.close()
 
@@ -44,7 +44,7 @@ def said_by(cluster_id: str, message: AppendEntries) -> AppendEntries:
 
 def test_newcomer_keeps_to_the_cluster_that_it_heard_first(newcomer: BenchMember) -> None:
     """Its founding comes much later, after those of the past."""
-    founding = Entry(1, 1, founding_command("long ago"))
+    founding = Entry(1, 1, bootstrap_command("long ago"))
     newcomer.hear("a", said_by("one", append(1, (0, 0), founding, committed=1)))
     newcomer.work()
     for message in (
@@ -71,13 +71,13 @@ def test_newcomer_keeps_to_its_cluster_over_a_restart(newcomer: BenchMember) -> 
 
 
 def test_ids_may_be_of_one_cluster_until_both_are_founded() -> None:
-    begun = begin_id("5678")
+    begun = make_id_prefix("5678")
     one, other = f"{begun}1", f"{begun}2"
-    assert [is_founded(each) for each in ("", begun, one)] == [False, False, True]
+    assert [is_bootstrapped(each) for each in ("", begun, one)] == [False, False, True]
     alike = [("", ""), ("", one), ("", begun), (begun, begun), (begun, one), (one, one)]
     apart = [
         (one, other),
-        (begun, begin_id("567")),
+        (begun, make_id_prefix("567")),
         (begun, "5678"),
         (one, "5678"),
         (one, f"{one}1"),
@@ -102,8 +102,8 @@ def test_founders_that_were_told_of_others_found_nothing(fresh: RaftBench) -> No
         fresh[name].raft.campaign(is_forced=True)
         fresh.settle()
         assert fresh[name].raft.role == Role.CANDIDATE
-    assert fresh["a"].raft.objection == ("b", ("a", "b", "c", "d", "e"))
-    assert fresh["b"].raft.objection == ("a", ("a", "b", "c"))
+    assert fresh["a"].raft.bootstrap_conflict == ("b", ("a", "b", "c", "d", "e"))
+    assert fresh["b"].raft.bootstrap_conflict == ("a", ("a", "b", "c"))
 
 
 def test_founder_that_lost_its_disk_decides_with_those_of_the_log(fresh: RaftBench) -> None:
@@ -115,6 +115,6 @@ def test_founder_that_lost_its_disk_decides_with_those_of_the_log(fresh: RaftBen
     returned = begin_empty(fresh, "b", "a", "b", "c", "d", "e")
     for _ in range(6):
         fresh.heartbeat()
-    assert (returned.raft.is_amnesiac, returned.reader.payloads) == (False, [b"x"])
+    assert (returned.raft.is_recovering, returned.reader.payloads) == (False, [b"x"])
     assert returned.raft.configuration == leader.raft.configuration
     assert leader.raft.configuration.voters == ("a", "b", "c")

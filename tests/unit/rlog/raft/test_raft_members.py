@@ -7,9 +7,9 @@ import pytest
 
 from protocol.errors import NotLeader, Overloaded
 from rlog.messages import Appended, Entry, RequestVote, Vote
-from rlog.raft.base import Role
 from rlog.raft.conf_change import LAG_MAX, ChangeRefused
 from rlog.raft.membership import Configuration, Membership, configuration_command, noop_command
+from rlog.raft.syncobj_adapter import Role
 from tests.unit.rlog.raft.harness import BenchMember, RaftBench, append, beat, entries
 
 
@@ -197,7 +197,7 @@ def test_member_that_is_being_filled_is_no_majority_for_who_stays(bench: RaftBen
         filled.work()
         bench.deliver(among="ac")
         leader.work()
-    assert "c" in leader.raft._answering_now()  # it was heard a moment ago
+    assert "c" in leader.raft._active_members()  # it was heard a moment ago
     with pytest.raises(ChangeRefused, match="c do not answer"):
         leader.raft.check_removal("b")
     bench.heartbeat()
@@ -208,9 +208,9 @@ def test_member_that_is_being_filled_is_no_majority_for_who_stays(bench: RaftBen
 def test_removal_is_tried_without_a_change(bench: RaftBench) -> None:
     leader = bench.elect("a")
     beat(bench)
-    last = leader.raft.journal.last
+    last = leader.raft.storage.last
     assert leader.raft.check_removal("b") <= leader.raft.committed
-    assert leader.raft.journal.last == last
+    assert leader.raft.storage.last == last
     assert leader.raft.configuration.voters == ("a", "b", "c")
     pass_time(bench, without="c")
     with pytest.raises(ChangeRefused, match="no majority"):
@@ -333,7 +333,7 @@ def test_leadership_goes_to_the_voter_that_is_named(bench: RaftBench) -> None:
     leader = bench.elect("a")
     beat(bench)
     leader.raft.check_successor("c")
-    assert leader.raft.hand_over("c")
+    assert leader.raft.transfer_leadership("c")
     bench.settle()
     assert bench["c"].raft.role == Role.LEADER
 
@@ -353,7 +353,7 @@ def test_leader_knows_how_far_each_member_is(bench: RaftBench) -> None:
     add_learner(bench, leader, "d")
     leader.raft.append(b"x")
     bench.settle(among="abd")
-    lags = {view.name: (view.is_voter, view.lag) for view in leader.raft.view_members()}
+    lags = {view.name: (view.is_voter, view.lag) for view in leader.raft.member_statuses()}
     assert lags == {"a": (True, 0), "b": (True, 0), "c": (True, 1), "d": (False, 0)}
 
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from rlog.raft.base import Role
+from rlog.raft.syncobj_adapter import Role
 from tests.unit.rlog.raft.harness import BenchMember, RaftBench, append, beat, entries
 
 
@@ -51,7 +51,7 @@ def put_back(bench: RaftBench, name: str, forgotten: Callable[[], None]) -> Benc
 def test_older_copy_of_a_disk_is_noticed_by_the_leader_that_counted_on_it(bench: RaftBench) -> None:
     c = go_back(bench, "c")
     bench.heartbeat(among="ac")
-    assert c.raft.is_amnesiac
+    assert c.raft.is_recovering
     bench.now_s += 5
     bench["b"].raft.campaign(is_forced=True)
     bench.settle(among="bc")
@@ -61,7 +61,7 @@ def test_older_copy_of_a_disk_is_noticed_by_the_leader_that_counted_on_it(bench:
 def test_older_copy_of_a_disk_is_filled_and_counts_again(bench: RaftBench) -> None:
     c, leader = go_back(bench, "c", 3), bench["a"]
     beat(bench, 6)
-    assert (c.store.last, c.raft.is_amnesiac) == (leader.store.last, False)
+    assert (c.store.last, c.raft.is_recovering) == (leader.store.last, False)
     index = leader.raft.append(b"y")
     bench.settle(among="ac")
     assert leader.raft.committed == index
@@ -76,10 +76,10 @@ def test_older_copy_of_a_disk_is_noticed_when_a_snapshot_fills_it(bench: RaftBen
     leader.raft.connected("c")
     leader.raft.read_barrier(lambda is_proven: None)
     bench.heartbeat(among="ac")
-    assert c.raft.is_amnesiac
-    assert leader.raft.take_answers() == []
+    assert c.raft.is_recovering
+    assert leader.raft.take_read_results() == []
     beat(bench, 8)
-    assert (c.store.last, c.raft.is_amnesiac) == (leader.store.last, False)
+    assert (c.store.last, c.raft.is_recovering) == (leader.store.last, False)
 
 
 # Beside entries of a former leader that b, which leads now, does not have
@@ -97,13 +97,13 @@ def hear_b_after_a(bench: RaftBench) -> tuple[BenchMember, int]:
 def test_tail_of_a_former_leader_is_no_loss(bench: RaftBench) -> None:
     c, held = hear_b_after_a(bench)
     c.hear("b", replace(append(2, (held + 3, 2)), held=held))
-    assert not c.raft.is_amnesiac
+    assert not c.raft.is_recovering
 
 
 def test_other_entry_in_the_place_of_an_acknowledged_one_is_a_loss(bench: RaftBench) -> None:
     c, held = hear_b_after_a(bench)
     c.hear("b", replace(append(2, (held + 1, 2)), held=held + 1))
-    assert c.raft.is_amnesiac
+    assert c.raft.is_recovering
 
 
 def test_older_copy_with_a_tail_of_a_former_leader_is_noticed_when_a_snapshot_fills_it(
@@ -125,7 +125,7 @@ def test_older_copy_with_a_tail_of_a_former_leader_is_noticed_when_a_snapshot_fi
     assert new.store.base_index > held
     new.raft.connected("c")
     bench.heartbeat(among="bcde")
-    assert c.raft.is_amnesiac
+    assert c.raft.is_recovering
     beat(bench, 8, among="bcde")
-    assert (c.store.last, c.raft.is_amnesiac) == (new.store.last, False)
+    assert (c.store.last, c.raft.is_recovering) == (new.store.last, False)
     bench.close()

@@ -9,7 +9,7 @@ import pytest
 from rlog.admin.recovery import inspect
 from rlog.admin.restore import restore
 from rlog.admin.restore_term import NS_PER_TERM
-from rlog.raft.base import Role
+from rlog.raft.syncobj_adapter import Role
 from tests.simulation.raft.faults.restoring import back_up
 from tests.unit.rlog.raft.harness import BenchMember, RaftBench, beat
 
@@ -19,7 +19,7 @@ NOW_NS = 1_700_000_000 * 10**9
 @pytest.fixture
 def bench(tmp_path: Path) -> Iterator[RaftBench]:
     """A cluster of three led by a, that has gone on since its backup was taken."""
-    made = RaftBench(tmp_path, is_founded=False)
+    made = RaftBench(tmp_path, is_bootstrapped=False)
     leader = made.elect("a")
     leader.raft.append(
         b"before",
@@ -40,7 +40,7 @@ def restore_for(bench: RaftBench, name: str) -> BenchMember:
     backup, voters = str(bench.directory / "backup"), member.config.voters
     restore(backup, member.config.directory, name, voters, NOW_NS)
     member.sent.clear()
-    member.is_founded = False
+    member.is_bootstrapped = False
     member.open()
     bench.reconnect(name)
     return member
@@ -109,7 +109,7 @@ def test_beginning_that_reached_nobody_is_taken_up_again(bench: RaftBench) -> No
     leader = bench.elect("a")
     beat(bench)
     assert {member.raft.cluster_id for member in bench.members.values()} == {leader.raft.cluster_id}
-    assert not any(member.raft.is_amnesiac for member in bench.members.values())
+    assert not any(member.raft.is_recovering for member in bench.members.values())
 
 
 def test_others_may_begin_empty_beside_one_restored_member(bench: RaftBench) -> None:
@@ -161,7 +161,7 @@ def test_part_of_what_was_restored_founds_nothing(bench: RaftBench) -> None:
 def test_operator_is_told_that_a_directory_holds_a_part_of_what_was_restored(
     tmp_path: Path,
 ) -> None:
-    bench = RaftBench(tmp_path, is_founded=False, batch_bytes=1)
+    bench = RaftBench(tmp_path, is_bootstrapped=False, batch_bytes=1)
     bench.elect("a").raft.append(b"before")
     beat(bench)
     back_up(bench["a"].raft, str(tmp_path / "backup"))
@@ -201,7 +201,7 @@ def test_member_restored_again_commits_nothing_until_it_is_filled(bench: RaftBen
         bench.heartbeat(among="ab")
     assert (again.store.last >= index, leader.raft.committed < index) == (True, True)
     beat(bench, 4)
-    assert (again.raft.is_amnesiac, again.raft.cluster_id) == (False, leader.raft.cluster_id)
+    assert (again.raft.is_recovering, again.raft.cluster_id) == (False, leader.raft.cluster_id)
     assert again.reader.payloads == [b"before", b"x"]
     index = leader.raft.append(b"y")
     bench.settle(among="ab")
@@ -213,7 +213,7 @@ def test_member_restored_again_remembers_that_over_a_power_cut(bench: RaftBench)
     again = restore_for(bench, "b")
     bench.heartbeat(among="ab")
     again.crash()
-    assert again.raft.is_amnesiac
+    assert again.raft.is_recovering
 
 
 def test_two_lives_of_one_backup_are_two_clusters(bench: RaftBench) -> None:

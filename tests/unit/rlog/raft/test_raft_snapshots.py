@@ -13,7 +13,7 @@ from rlog.log import Capture
 from rlog.messages import InstallSnapshot, SnapshotReceived
 from rlog.raft import node
 from rlog.raft.node import HOLD_SNAPSHOTS
-from rlog.snapshots.dump import WholeDump
+from rlog.snapshots.dump import InMemoryDump
 from rlog.snapshots.transfer import AHEAD_BYTES, PATIENCE_MIN
 from rlog.storage.rows import CHUNK_BYTES, chunk_key
 from tests.unit.rlog.raft.harness import BenchMember, RaftBench, append, entries
@@ -94,7 +94,7 @@ def test_transfer_goes_on_where_a_broken_link_left_it(tmp_path: Path) -> None:
         bench.deliver(among="ac")
         bench["c"].work()
     bench.deliver(among="ac")
-    arriving = bench["c"].raft._arriving
+    arriving = bench["c"].raft._receiver
     assert arriving is not None
     received = arriving.offset
     assert 0 < received < len(leader.reader.state)
@@ -209,7 +209,7 @@ def test_restarted_member_gives_its_reader_what_is_committed_bit_by_bit(
     leader.work()
     monkeypatch.setattr(node, "APPLY_BYTES", 1000)
     leader.crash()
-    leader.raft.turn()
+    leader.raft.step()
     assert (len(leader.reader.payloads), leader.raft.is_behind) == (5, True)
     leader.raft.campaign()
     while not leader.raft.is_leading:
@@ -229,7 +229,7 @@ def test_snapshot_of_a_head_waits_until_that_is_committed(tmp_path: Path) -> Non
     leader.work()
     leader.raft.append(b"y")
     head = leader.store.last
-    leader.raft.taking.begin(Capture(head, lambda: b"head"), leader.raft.applied, 0)
+    leader.raft.snapshotter.begin(Capture(head, lambda: b"head"), leader.raft.applied, 0)
     leader.work()
     assert leader.store.snapshot.index == 0
     bench.settle()
@@ -244,14 +244,14 @@ def test_snapshot_of_a_head_that_another_leader_took_back_is_dropped(tmp_path: P
     leader.raft.append(b"x")
     leader.work()
     head, committed = leader.store.last, leader.raft.committed
-    assert leader.raft.taking.begin(Capture(head, lambda: b"head"), leader.raft.applied, 0)
+    assert leader.raft.snapshotter.begin(Capture(head, lambda: b"head"), leader.raft.applied, 0)
     term = leader.raft.term
     leader.hear(
         "b", append(term + 1, (committed, term), *entries(head, head + 3, term + 1), committed=head)
     )
     leader.work()
     assert leader.raft.committed >= head
-    assert not leader.raft.taking.is_under_way
+    assert not leader.raft.snapshotter.is_in_progress
     assert leader.store.snapshot.index == 0
     bench.close()
 
@@ -300,8 +300,8 @@ def test_slow_link_is_not_filled_with_the_same_chunks(tmp_path: Path) -> None:
 
 def test_chunk_that_takes_longer_than_an_election_timeout_is_waited_for(tmp_path: Path) -> None:
     bench = RaftBench(tmp_path)
-    b, whole = bench["b"], WholeDump(bytes(range(250)) * (2 * CHUNK_BYTES // 250))
-    crc, (first, second) = whole.outline.crc, whole.take(2)
+    b, whole = bench["b"], InMemoryDump(bytes(range(250)) * (2 * CHUNK_BYTES // 250))
+    crc, (first, second) = whole.metadata.crc, whole.take(2)
     head = InstallSnapshot(2, 1, 4, 2, 0, bench.names, 0, first, crc=crc)
     b.hear("a", head)
     b.work()

@@ -11,7 +11,7 @@ from collections.abc import Awaitable, Callable
 import pytest
 import uvloop
 
-from rlog.snapshots.dump import outline_of
+from rlog.snapshots.dump import metadata_of
 from rlog.snapshots.fork import AHEAD_CHUNKS, NICENESS, ForkedDump, ForkingDumper
 from rlog.storage.rows import CHUNK_BYTES
 
@@ -32,7 +32,7 @@ def run(work: Callable[[asyncio.Event], Awaitable[None]]) -> None:
 async def take_all(dumping: ForkedDump, woken: asyncio.Event) -> bytes:
     content = b""
     while not dumping.failure and (
-        dumping.outline is None or len(content) < dumping.outline.size or dumping.is_ready
+        dumping.metadata is None or len(content) < dumping.metadata.size or dumping.is_ready
     ):
         if not dumping.is_ready:
             woken.clear()
@@ -59,7 +59,7 @@ def test_child_sends_the_state_of_the_moment_in_chunks() -> None:
         state["n"] = 2
         content = await take_all(dumping, woken)
         assert content == b"1" + BIG
-        assert dumping.outline == outline_of(content)
+        assert dumping.metadata == metadata_of(content)
         await until_reaped(dumping, woken)
         assert not dumping.failure
 
@@ -70,7 +70,7 @@ def test_empty_state_can_be_written_down() -> None:
     async def work(woken: asyncio.Event) -> None:
         dumping = ForkedDump(lambda: b"", woken.set)
         assert await take_all(dumping, woken) == b""
-        assert dumping.outline is not None and dumping.outline.size == 0
+        assert dumping.metadata is not None and dumping.metadata.size == 0
         await until_reaped(dumping, woken)
 
     run(work)

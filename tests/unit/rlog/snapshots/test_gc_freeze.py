@@ -7,7 +7,13 @@ from collections.abc import Iterator
 import pytest
 
 from rlog.snapshots import gc_freeze
-from rlog.snapshots.gc_freeze import BIG_BYTES, THAWED_BYTES_MAX, Freezer, Looks, uncollected
+from rlog.snapshots.gc_freeze import (
+    BIG_BYTES,
+    THAWED_BYTES_MAX,
+    CollectionTimer,
+    Freezer,
+    gc_paused,
+)
 
 
 class Ring:
@@ -32,7 +38,7 @@ def test_state_made_within_is_never_looked_through() -> None:
 
     gc.callbacks.append(count)
     try:
-        with uncollected(BIG_BYTES):
+        with gc_paused(BIG_BYTES):
             state = [Ring() for _ in range(10_000)]
     finally:
         gc.callbacks.remove(count)
@@ -41,7 +47,7 @@ def test_state_made_within_is_never_looked_through() -> None:
 
 
 def test_small_state_is_left_to_the_collector() -> None:
-    with uncollected(BIG_BYTES - 1):
+    with gc_paused(BIG_BYTES - 1):
         assert gc.isenabled()
     assert gc.get_freeze_count() == 0
 
@@ -49,7 +55,7 @@ def test_small_state_is_left_to_the_collector() -> None:
 def test_collector_stays_off_for_who_had_it_off() -> None:
     gc.disable()
     try:
-        with uncollected(BIG_BYTES):
+        with gc_paused(BIG_BYTES):
             pass
         assert not gc.isenabled()
     finally:
@@ -88,13 +94,13 @@ def test_garbage_among_big_states_is_not_looked_for(monkeypatch: pytest.MonkeyPa
 
 
 def test_what_took_long_to_look_through_is_set_aside(monkeypatch: pytest.MonkeyPatch) -> None:
-    looks = Looks()
+    looks = CollectionTimer()
     gc.callbacks.append(looks)
     try:
-        monkeypatch.setattr(gc_freeze, "LOOK_S_MAX", 60.0)
+        monkeypatch.setattr(gc_freeze, "COLLECTION_S_MAX", 60.0)
         gc.collect()
         assert gc.get_freeze_count() == 0
-        monkeypatch.setattr(gc_freeze, "LOOK_S_MAX", 0.0)
+        monkeypatch.setattr(gc_freeze, "COLLECTION_S_MAX", 0.0)
         gc.collect(1)
         assert gc.get_freeze_count() == 0
         gc.collect()

@@ -16,7 +16,7 @@ from protocol.messages.link import LinkRole
 from protocol.security.handshake import LinkIdentity
 from rlog.config import LogConfig
 from rlog.log import Capture, Committed
-from rlog.metrics_hooks import SilentLogProbe
+from rlog.metrics_hooks import NullLogHooks
 from rlog.replicated_log import ReplicatedLog
 from rlog.snapshots import snapshotter
 from rlog.snapshots.fork import ForkingDumper
@@ -27,7 +27,7 @@ NAME = "m1:7000"
 PADDING = bytes(1 << 20)
 
 
-class Summing(RecordingReader, SilentLogProbe):
+class Summing(RecordingReader, NullLogHooks):
     """Counts what it is given; its state is the count and a megabyte."""
 
     def __init__(self) -> None:

@@ -4,9 +4,9 @@ import zlib
 from pathlib import Path
 
 from rlog.messages import Entry
-from rlog.snapshots.dump import Outline, WholeDump
+from rlog.snapshots.dump import InMemoryDump, Outline
 from rlog.storage.lmdb_store import Store
-from rlog.storage.log_buffer import Job
+from rlog.storage.log_buffer import WriteJob
 from rlog.storage.rows import Snapshot
 
 
@@ -19,7 +19,7 @@ def fill(store: Store, first: int, end: int, term: int = 1, size: int = 10) -> N
         store.add(Entry(index, term, bytes(size)))
 
 
-def write(store: Store) -> list[Job]:
+def write(store: Store) -> list[WriteJob]:
     jobs = []
     while store.is_dirty:
         jobs.append(store.take())
@@ -34,13 +34,13 @@ def snapshot_of(index: int, content: bytes, term: int = 1) -> Snapshot:
 
 def put(store: Store, index: int, content: bytes) -> None:
     """Have a snapshot of our own written."""
-    dumping = WholeDump(content)
+    dumping = InMemoryDump(content)
     store.put_snapshot(snapshot_of(index, content), dumping.outline, dumping)
 
 
 def spool(store: Store, index: int, content: bytes) -> Outline:
     """Put a leader's snapshot on disk."""
-    dumping, taken = WholeDump(content), 0
+    dumping, taken = InMemoryDump(content), 0
     while chunks := dumping.take(4):
         for number, chunk in enumerate(chunks, taken):
             store.spool(index, number, chunk)

@@ -15,7 +15,7 @@ LAYOUTS: dict[type, tuple[Callable[[Any], Any], Callable[[Any], Any]]] = {
     Entry: (rows.pack_entry, lambda row: rows.unpack_entry(rows.INDEX.unpack(row[0])[0], row[1])),
     rows.Position: (rows.pack_position, rows.unpack_position),
     rows.Snapshot: (rows.pack_snapshot, rows.unpack_snapshot),
-    rows.Standing: (rows.pack_standing, rows.unpack_standing),
+    rows.MemberState: (rows.pack_member_state, rows.unpack_member_state),
 }
 
 

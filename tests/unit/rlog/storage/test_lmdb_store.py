@@ -295,13 +295,13 @@ def test_directory_in_use_by_another_process_is_refused(store: Store, tmp_path: 
 
 
 def test_founding_voters_stay_those_of_the_first_start(store: Store) -> None:
-    assert store.found(("a:1", "b:1", "c:1")) == ("a:1", "b:1", "c:1")
-    assert store.found(("a:1",)) == ("a:1", "b:1", "c:1")
+    assert store.init_voters(("a:1", "b:1", "c:1")) == ("a:1", "b:1", "c:1")
+    assert store.init_voters(("a:1",)) == ("a:1", "b:1", "c:1")
 
 
 def test_directory_of_the_first_schema_is_sealed_when_it_is_opened(tmp_path: Path) -> None:
     store = open_store(tmp_path)
-    store.found(("a:1", "b:1"))
+    store.init_voters(("a:1", "b:1"))
     store.close()
     with lmdb.open(str(tmp_path / "log"), max_dbs=3) as env:
         meta = env.open_db(b"meta")
@@ -310,7 +310,7 @@ def test_directory_of_the_first_schema_is_sealed_when_it_is_opened(tmp_path: Pat
             txn.put(b"voters", b"a:1,b:1")
     for _ in range(2):
         store = open_store(tmp_path)
-        assert store.found(("c:1",)) == ("a:1", "b:1")
+        assert store.init_voters(("c:1",)) == ("a:1", "b:1")
         store.close()
     spoil(tmp_path, b"meta", b"voters", b"")
     with pytest.raises(CorruptLog, match="the list of its founders fails its checksum"):

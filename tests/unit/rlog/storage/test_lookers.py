@@ -11,7 +11,7 @@ import pytest
 
 from protocol.errors import Broken
 from rlog.storage.lmdb_store import Store
-from rlog.storage.tables import READERS_MAX, READERS_OWN, Tables, look_into
+from rlog.storage.tables import READERS_MAX, READERS_OWN, Tables, open_tables
 from tests.unit.rlog.storage.harness import fill, open_store, write
 
 LOOKS_S = 600.0
@@ -53,7 +53,7 @@ def crowd(path: str, count: int) -> Iterator[None]:
 
 def _try_to_look(path: str) -> str:
     try:
-        with look_into(path):
+        with open_tables(path):
             return ""
     except Broken as error:
         return str(error)

@@ -8,13 +8,13 @@ from structlog.testing import capture_logs
 
 from protocol.errors import CorruptLog
 from rlog.messages import Entry, RequestVote, Vote
-from rlog.raft.base import Role
 from rlog.raft.membership import configuration_command, payload_command
+from rlog.raft.syncobj_adapter import Role
 from rlog.storage.data_dir import LogDirectory
 from rlog.storage.integrity import quarantine
-from rlog.storage.integrity.quarantine import KEPT, KEPT_MAX, prepare
+from rlog.storage.integrity.quarantine import QUARANTINE_PREFIX, QUARANTINED_MAX, prepare
 from rlog.storage.lmdb_store import Store
-from rlog.storage.rows import SCHEMA, UNSEEN, Standing
+from rlog.storage.rows import RECOVERY_PENDING, SCHEMA, MemberState
 from tests.unit.rlog.raft.harness import BenchMember, RaftBench, beat
 
 TRIO = ("a", "b", "c")
@@ -25,9 +25,9 @@ LEAF = 2  # the flag of LMDB for pages that hold rows
 def write_log(directory: Path, *voters: str, cluster_id: str = "red-1") -> Path:
     """Make the directory of member a, as of a founding by `voters` and three entries."""
     store = Store(str(directory), "a", "red", map_bytes=1 << 20)
-    store.found(voters)
+    store.init_voters(voters)
     store.set_term(4, "b")
-    store.set_standing(Standing(cluster_id))
+    store.set_member_state(MemberState(cluster_id))
     for index in range(1, 4):
         store.add(Entry(index, 1, payload_command(b"<what entry %d holds>" % index)))
     store.set_committed(3)
@@ -36,7 +36,7 @@ def write_log(directory: Path, *voters: str, cluster_id: str = "red-1") -> Path:
 
 
 def finish(store: Store) -> None:
-    store.prove_room()
+    store.check_writable()
     store.close()
 
 
@@ -67,7 +67,7 @@ def refused(directory: Path) -> str:
     with pytest.raises(CorruptLog) as error:
         mend(directory)
     assert (directory / "data.mdb").read_bytes() == before
-    assert list(directory.glob(f"{KEPT}*")) == []
+    assert list(directory.glob(f"{QUARANTINE_PREFIX}*")) == []
     assert f"mv {directory} {directory}.damaged" in str(error.value)
     return str(error.value)
 
@@ -85,7 +85,7 @@ def test_damaged_file_is_kept_and_its_member_forgets_all_but_its_cluster(tmp_pat
     damaged = damage(directory)
     with capture_logs() as lines:
         assert mend(directory)
-    (kept,) = directory.glob(f"{KEPT}*")
+    (kept,) = directory.glob(f"{QUARANTINE_PREFIX}*")
     assert kept.read_bytes() == damaged
     (line,) = lines
     assert line["event"].startswith("the data file is damaged and was set aside")
@@ -93,8 +93,8 @@ def test_damaged_file_is_kept_and_its_member_forgets_all_but_its_cluster(tmp_pat
     assert "entry 3 fails its checksum" in line["damage"]
     store = Store(str(directory), "a", "red")
     assert (store.term, store.vote, store.last) == (0, "", 0)
-    assert store.standing == Standing("red-1", amnesia_until=UNSEEN)
-    assert store.found(("d", "e", "f")) == TRIO
+    assert store.member_state == MemberState("red-1", recovery_index=RECOVERY_PENDING)
+    assert store.init_voters(("d", "e", "f")) == TRIO
     store.close()
     assert sorted(path.name for path in directory.iterdir()) == sorted(
         ["data.mdb", kept.name, "lock", "lock.mdb"]
@@ -108,7 +108,7 @@ def test_member_remembers_who_belonged_last(tmp_path: Path) -> None:
     damage(directory)
     assert mend(directory)
     store = Store(str(directory), "a", "red")
-    assert store.found(()) == ("a", "d", "e")
+    assert store.init_voters(()) == ("a", "d", "e")
     store.close()
 
 
@@ -162,7 +162,7 @@ def test_file_in_use_is_not_set_aside(tmp_path: Path) -> None:
 
 def test_so_many_damaged_files_and_no_more_are_kept(tmp_path: Path) -> None:
     directory = write_log(tmp_path / "log", *TRIO)
-    for _ in range(KEPT_MAX):
+    for _ in range(QUARANTINED_MAX):
         damaged = write_log(tmp_path / f"again-{len(os.listdir(tmp_path))}", *TRIO)
         damage(damaged)
         os.replace(damaged / "data.mdb", directory / "data.mdb")
@@ -170,7 +170,7 @@ def test_so_many_damaged_files_and_no_more_are_kept(tmp_path: Path) -> None:
     damaged = write_log(tmp_path / "last", *TRIO)
     damage(damaged)
     os.replace(damaged / "data.mdb", directory / "data.mdb")
-    with pytest.raises(CorruptLog, match=f"{KEPT_MAX} damaged files are kept"):
+    with pytest.raises(CorruptLog, match=f"{QUARANTINED_MAX} damaged files are kept"):
         mend(directory)
 
 
@@ -202,11 +202,11 @@ def bench(tmp_path: Path) -> RaftBench:
 def test_repaired_member_is_filled_and_counts_again(bench: RaftBench) -> None:
     lead(bench)
     member = repaired(bench, "c")
-    assert (member.raft.is_amnesiac, member.raft.cluster_id) == (True, "bench")
+    assert (member.raft.is_recovering, member.raft.cluster_id) == (True, "bench")
     bench["a"].raft.connected("c")
     beat(bench, 3)
     assert member.reader.payloads == [b"kept"]
-    assert (member.raft.is_amnesiac, member.raft.cluster_id) == (False, "bench")
+    assert (member.raft.is_recovering, member.raft.cluster_id) == (False, "bench")
     bench.close()
 
 

@@ -7,7 +7,7 @@ import pytest
 from rlog.messages import Entry
 from rlog.raft.membership import configuration_command, noop_command
 from rlog.storage.lmdb_store import Store
-from rlog.storage.readonly import open_archive
+from rlog.storage.readonly import open_readonly
 
 ONE, TWO = ("m1:7000",), ("m1:7000", "m2:7000")
 
@@ -20,7 +20,7 @@ def test_all_is_committed_that_a_sole_voter_holds(
     founded: tuple[str, ...], changed: tuple[str, ...], committed: int, tmp_path: Path
 ) -> None:
     store = Store(str(tmp_path), "m1:7000", "red")
-    store.found(founded)
+    store.init_voters(founded)
     store.set_term(1, "m1:7000")
     for index in (1, 2, 3, 4):
         is_change = index == 3 and changed
@@ -32,5 +32,5 @@ def test_all_is_committed_that_a_sole_voter_holds(
         store.write(job)
         store.done(job)
     store.close()
-    with open_archive(str(tmp_path)) as archive:
+    with open_readonly(str(tmp_path)) as archive:
         assert archive.committed == committed

@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from rlog.snapshots.dump import WholeDump
+from rlog.snapshots.dump import InMemoryDump
 from rlog.storage.rows import CHUNK_BYTES, Snapshot
 from rlog.storage.snapshot_chunks import CHUNKS_MAX, ChunkQueue
 from tests.unit.rlog.raft.harness import RaftBench
@@ -27,7 +27,7 @@ def test_file_has_some_times_the_size_of_a_small_state(tmp_path: Path) -> None:
 
 def test_snapshot_has_half_as_much_room_as_heavy_entries_beside_it() -> None:
     """It is to be done before they have filled the disk."""
-    dump, queue = WholeDump(bytes(100 * CHUNK_BYTES)), ChunkQueue()
+    dump, queue = InMemoryDump(bytes(100 * CHUNK_BYTES)), ChunkQueue()
     assert dump.outline is not None
     queue.write(Snapshot(index=1), dump.outline, dump)
     sizes = (0, CHUNK_BYTES, 6 * CHUNK_BYTES, 100 * CHUNK_BYTES, None)

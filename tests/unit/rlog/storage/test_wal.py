@@ -13,16 +13,22 @@ import pytest
 
 from protocol.errors import DamagedLog
 from rlog.messages import Entry
-from rlog.storage.integrity.verify import examine
+from rlog.storage.integrity.verify import verify_directory
 from rlog.storage.lmdb_store import Store
-from rlog.storage.readonly import open_archive
+from rlog.storage.readonly import open_readonly
 from rlog.storage.rows import INDEX
-from rlog.storage.wal import BEGIN, NOTE_BYTES_MAX, PAGE_BYTES, Margins, Note
+from rlog.storage.wal import (
+    LEGACY_AREA_OFFSET,
+    PAGE_BYTES,
+    RECORD_BYTES_MAX,
+    WalRecord,
+    WriteAheadLog,
+)
 from tests.simulation.engine.power import SECTOR_BYTES, Disk
 from tests.unit.rlog.storage.harness import fill, open_store, put, write
 
 STEPS = 20
-EMPTY = Note([], b"position")
+EMPTY = WalRecord([], b"position")
 ROW, OTHER = (b"key", b"value"), (b"other", b"value")
 
 
@@ -34,8 +40,8 @@ def path(tmp_path: Path) -> Path:
 
 
 @pytest.fixture
-def margins(path: Path) -> Iterator[Margins]:
-    margins = Margins(str(path))
+def margins(path: Path) -> Iterator[WriteAheadLog]:
+    margins = WriteAheadLog(str(path))
     yield margins
     margins.close()
 
@@ -48,9 +54,9 @@ def restart(content: bytes, path: Path) -> list[Entry]:
     directory = path / "log"
     directory.mkdir(parents=True)
     (directory / "data.mdb").write_bytes(content)
-    examine(str(directory))
-    with open_archive(str(directory)) as archive:
-        outline = archive.outline
+    verify_directory(str(directory))
+    with open_readonly(str(directory)) as archive:
+        outline = archive.summary
         seen = list(archive.entries(outline.first, outline.last))
     store = open_store(path)
     held = store.range(store.first, store.last + 1) if store.last >= store.first else []
@@ -58,7 +64,7 @@ def restart(content: bytes, path: Path) -> list[Entry]:
     fill(store, store.last + 1, store.last + 2)
     write(store)
     store.close()
-    examine(str(directory))
+    verify_directory(str(directory))
     shutil.rmtree(path)
     return held
 
@@ -92,31 +98,31 @@ def test_power_cut_takes_nothing_that_was_on_disk(seed: int, tmp_path: Path) -> 
         assert held == store.range(store.first, store.last + 1)
 
 
-def test_notes_are_read_for_their_own_transaction_alone(margins: Margins) -> None:
-    assert margins.add(7, Note([ROW], b"first"))
-    assert margins.add(7, Note([OTHER], b"second"))
-    assert margins.read(7).note == Note([ROW, OTHER], b"second")
-    assert not margins.read(5).note
-    assert not margins.read(9).note
+def test_notes_are_read_for_their_own_transaction_alone(margins: WriteAheadLog) -> None:
+    assert margins.add(7, WalRecord([ROW], b"first"))
+    assert margins.add(7, WalRecord([OTHER], b"second"))
+    assert margins.read(7).record == WalRecord([ROW, OTHER], b"second")
+    assert not margins.read(5).record
+    assert not margins.read(9).record
 
 
-def test_margin_takes_no_more_than_it_has_room_for(margins: Margins) -> None:
-    assert not margins.add(7, Note([(b"", bytes(NOTE_BYTES_MAX))], b"first"))
+def test_margin_takes_no_more_than_it_has_room_for(margins: WriteAheadLog) -> None:
+    assert not margins.add(7, WalRecord([(b"", bytes(RECORD_BYTES_MAX))], b"first"))
     added = 0
-    while margins.add(7, Note([(bytes(8), bytes(300))], b"position")):
+    while margins.add(7, WalRecord([(bytes(8), bytes(300))], b"position")):
         added += 1
     print(added, "notes of 300 bytes")
-    assert len(margins.read(7).note.entries) == added > 5
+    assert len(margins.read(7).record.entries) == added > 5
     assert margins.add(8, EMPTY)
-    assert len(margins.read(7).note.entries) == added
+    assert len(margins.read(7).record.entries) == added
 
 
 @pytest.mark.parametrize("written", [30, None], ids=["a part", "an error"])
 def test_note_that_could_not_be_written_is_no_damage(
-    margins: Margins, path: Path, written: int | None
+    margins: WriteAheadLog, path: Path, written: int | None
 ) -> None:
     """The process ends then; the next finds what was noted before, and nothing broken."""
-    margins.add(4, Note([ROW], b"position"))
+    margins.add(4, WalRecord([ROW], b"position"))
     pwrite = os.pwrite
 
     def fail(file: int, row: bytes, place: int) -> int:
@@ -129,46 +135,48 @@ def test_note_that_could_not_be_written_is_no_damage(
     mended = mock.patch("os.pwrite", fail)
     mended.start()
     with pytest.raises(OSError):
-        margins.add(4, Note([OTHER], b"position"))
-    following = Margins(str(path))
-    assert following.resume(4) == Note([ROW], b"position")
+        margins.add(4, WalRecord([OTHER], b"position"))
+    following = WriteAheadLog(str(path))
+    assert following.resume(4) == WalRecord([ROW], b"position")
     following.close()
 
 
 def test_notes_of_a_later_transaction_replace_those_of_the_one_before_the_last(
-    margins: Margins,
+    margins: WriteAheadLog,
 ) -> None:
     for transaction in (7, 8, 9):
         for _ in range(3):
-            margins.add(transaction, Note([ROW], b"%d" % transaction))
+            margins.add(transaction, WalRecord([ROW], b"%d" % transaction))
     margins.add(10, EMPTY)
-    assert margins.read(9).note == Note([ROW] * 3, b"9")
-    assert margins.read(10).note == EMPTY
-    assert not margins.read(7).note
+    assert margins.read(9).record == WalRecord([ROW] * 3, b"9")
+    assert margins.read(10).record == EMPTY
+    assert not margins.read(7).record
 
 
-def test_who_goes_on_forgets_what_was_noted_for_a_transaction_too_late(margins: Margins) -> None:
+def test_who_goes_on_forgets_what_was_noted_for_a_transaction_too_late(
+    margins: WriteAheadLog,
+) -> None:
     margins.add(7, EMPTY)
     margins.add(8, EMPTY)
     assert margins.resume(7) == EMPTY
-    assert margins.add(7, Note([ROW], b"second"))
-    assert margins.read(7).note == Note([ROW], b"second")
-    assert not margins.read(8).note
+    assert margins.add(7, WalRecord([ROW], b"second"))
+    assert margins.read(7).record == WalRecord([ROW], b"second")
+    assert not margins.read(8).record
 
 
 def test_note_of_which_a_bit_flipped_is_told_from_one_cut_short(
-    margins: Margins, path: Path
+    margins: WriteAheadLog, path: Path
 ) -> None:
     margins.add(8, EMPTY)
     first = len(path.read_bytes().rstrip(b"\0")) + 1  # the note ends with one
-    margins.add(8, Note([ROW], b"second"))
+    margins.add(8, WalRecord([ROW], b"second"))
     margins._boot += 1  # the power was cut
     content = path.read_bytes()
     for place in range(first, len(content.rstrip(b"\0"))):
         path.write_bytes(content[:place] + bytes([content[place] ^ 4]) + content[place + 1 :])
         assert margins.read(8).is_damaged
         path.write_bytes(content[:place] + bytes(len(content) - place))
-        assert margins.read(8).note == EMPTY
+        assert margins.read(8).record == EMPTY
 
 
 def test_small_jobs_are_noted_until_there_is_no_room(tmp_path: Path) -> None:
@@ -186,7 +194,7 @@ def test_small_jobs_are_noted_until_there_is_no_room(tmp_path: Path) -> None:
 
 
 def test_note_that_was_damaged_since_the_last_start_of_the_machine_is_found(
-    margins: Margins, path: Path
+    margins: WriteAheadLog, path: Path
 ) -> None:
     margins.add(8, EMPTY)
     content = path.read_bytes()
@@ -198,7 +206,7 @@ def test_note_that_was_damaged_since_the_last_start_of_the_machine_is_found(
     assert not margins.read(8).is_damaged
 
 
-def test_what_is_noted_is_written_anew_with_the_headers(margins: Margins) -> None:
+def test_what_is_noted_is_written_anew_with_the_headers(margins: WriteAheadLog) -> None:
     """All of it: where blocks are smaller than pages, each goes to the disk by itself."""
     written, write_file = set[int](), os.pwrite
 
@@ -207,7 +215,7 @@ def test_what_is_noted_is_written_anew_with_the_headers(margins: Margins) -> Non
         return write_file(file, content, place)
 
     with mock.patch.object(os, "pwrite", note_place):
-        margins.renew()
+        margins.mark_dirty()
     assert written == set(range(2 * PAGE_BYTES))
 
 
@@ -216,17 +224,17 @@ def test_who_looks_while_notes_are_taken_up_and_written_over_misses_none(tmp_pat
     write(store)
     fill(store, 1, 4)
     write(store)
-    tables, take = store._tables, Margins.take
+    tables, take = store._tables, WriteAheadLog.take
 
-    def take_late(self: Margins, transaction: int) -> bytes:
+    def take_late(self: WriteAheadLog, transaction: int) -> bytes:
         if store.last == 3:
             for _ in range(2):
-                store.settle()
+                store.checkpoint()
             fill(store, 4, 5)
             write(store)
         return take(self, transaction)
 
-    with mock.patch.object(Margins, "take", take_late):
+    with mock.patch.object(WriteAheadLog, "take", take_late):
         txn, is_whole = tables.look()
     with txn:
         assert is_whole
@@ -250,7 +258,7 @@ def test_process_killed_amid_a_note_leaves_no_damage(tmp_path: Path) -> None:
     with mock.patch.object(os, "pwrite", die), pytest.raises(KeyboardInterrupt):
         write(store)
     store.close()
-    examine(str(tmp_path / "log"))
+    verify_directory(str(tmp_path / "log"))
     store = open_store(tmp_path)
     assert store.last == 2
     store.close()
@@ -258,13 +266,13 @@ def test_process_killed_amid_a_note_leaves_no_damage(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("damaged", [0, 1])
 def test_note_lost_before_others_is_found_though_the_power_was_cut(
-    damaged: int, margins: Margins, path: Path
+    damaged: int, margins: WriteAheadLog, path: Path
 ) -> None:
     for _ in range(3):
-        margins.add(8, Note([(b"key", bytes(600))], b"position"))
+        margins.add(8, WalRecord([(b"key", bytes(600))], b"position"))
     margins._boot += 1
     size = margins.read(8).size_bytes // 3
-    content, place = path.read_bytes(), BEGIN + damaged * size
+    content, place = path.read_bytes(), LEGACY_AREA_OFFSET + damaged * size
     path.write_bytes(content[:place] + bytes(SECTOR_BYTES) + content[place + SECTOR_BYTES :])
     assert margins.read(8).is_damaged
 
@@ -295,12 +303,12 @@ def test_damage_that_notes_have_replaced_keeps_nobody_from_starting(tmp_path: Pa
     fill(store, 3, 5)
     write(store)
     store.close()
-    examine(str(tmp_path / "log"))
+    verify_directory(str(tmp_path / "log"))
     store = open_store(tmp_path)
     assert [entry.index for entry in store.range(1, 5)] == [1, 2, 3, 4]
     fill(store, 5, 6)
     write(store)
-    store.settle()
+    store.checkpoint()
     store.close()
-    with open_archive(str(tmp_path / "log")) as archive:
-        assert (archive.outline.last, list(archive.check())) == (5, [])
+    with open_readonly(str(tmp_path / "log")) as archive:
+        assert (archive.summary.last, list(archive.check())) == (5, [])

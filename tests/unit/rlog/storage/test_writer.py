@@ -8,14 +8,14 @@ import pytest
 
 from protocol.errors import StorageLost
 from rlog.storage.lmdb_store import Store
-from rlog.storage.log_buffer import Job
-from rlog.storage.writer import BRIEF_BYTES, Pen, Scribe
+from rlog.storage.log_buffer import WriteJob
+from rlog.storage.writer import BRIEF_BYTES, LogWriter, WriterThread
 from tests.unit.rlog.storage.harness import fill, open_store, put
 
 
-def write_in_place(pen: Pen, store: Store) -> bool:
+def write_inline(pen: LogWriter, store: Store) -> bool:
     async def write() -> bool:
-        return pen.write_in_place(store, store.take())
+        return pen.write_inline(store, store.take())
 
     return asyncio.run(write())
 
@@ -32,26 +32,26 @@ def write_in_place(pen: Pen, store: Store) -> bool:
 def test_small_job_is_written_in_place_while_the_disk_is_quick(
     brief_s: float, took_s: float, size: int, is_written: bool, tmp_path: Path
 ) -> None:
-    store, pen = open_store(tmp_path), Pen(brief_s)
+    store, pen = open_store(tmp_path), LogWriter(brief_s)
     pen.took_s = took_s
     fill(store, 1, 2, size=size)
-    assert write_in_place(pen, store) is is_written
+    assert write_inline(pen, store) is is_written
     store.close()
     assert open_store(tmp_path).last == int(is_written)
 
 
 def test_snapshot_is_never_written_in_place(tmp_path: Path) -> None:
-    store, pen = open_store(tmp_path), Pen(60.0)
+    store, pen = open_store(tmp_path), LogWriter(60.0)
     fill(store, 1, 2)
     store.set_committed(1)
     put(store, 1, b"state")
-    assert not write_in_place(pen, store)
+    assert not write_inline(pen, store)
 
 
 def test_job_that_fails_in_place_raises_what_the_disk_said(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    store, pen = open_store(tmp_path), Pen(60.0)
+    store, pen = open_store(tmp_path), LogWriter(60.0)
     fill(store, 1, 2)
 
     def fail(job: object) -> None:
@@ -59,17 +59,17 @@ def test_job_that_fails_in_place_raises_what_the_disk_said(
 
     monkeypatch.setattr(store, "write", fail)
     with pytest.raises(StorageLost):
-        write_in_place(pen, store)
+        write_inline(pen, store)
 
 
 @pytest.mark.parametrize("fault", [None, StorageLost("no")])
 def test_thread_tells_the_event_loop_how_a_job_went(
     fault: StorageLost | None, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    store, pen = open_store(tmp_path), Pen()
+    store, pen = open_store(tmp_path), LogWriter()
     threads, told = list[int](), list[object]()
 
-    def write(job: Job) -> None:
+    def write(job: WriteJob) -> None:
         threads.append(threading.get_ident())
         if fault is not None:
             raise fault
@@ -80,7 +80,7 @@ def test_thread_tells_the_event_loop_how_a_job_went(
         fill(store, 1, 2)
         pen.begin(store, store.take(), lambda job, error: told.append((job.last, error)))
         assert pen.is_busy
-        await pen.rest()
+        await pen.wait_idle()
 
     asyncio.run(begin())
     assert told == [(1, fault)]
@@ -93,7 +93,7 @@ def test_work_that_outlives_its_event_loop_harms_nobody() -> None:
     may_end, has_ended = threading.Event(), threading.Event()
 
     async def begin() -> None:
-        scribe = Scribe()
+        scribe = WriterThread()
         scribe.submit(may_end.wait)
         scribe.submit(has_ended.set)
         scribe.shutdown()
