@@ -1,1 +1,1 @@
-"""The master: shares out the agents' resources and remembers every decision in a replicated log."""
+"""The master: allocates the agents' resources and records its decisions in a replicated log."""

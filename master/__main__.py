@@ -1,4 +1,4 @@
-"""`python -m master`."""
+"""Entry point of `python -m master`."""
 
 from master.main import main
 

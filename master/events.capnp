@@ -1,7 +1,8 @@
 @0x8e1d5fb3c6a90277;
 using V = import "/protocol/values.capnp";
 using S = import "/rlog/spaces.capnp";
-# What the masters' log holds. Structs and the union only grow: every log ever written stays readable.
+# The events in the masters' log. Structs and the union only grow, so every existing log stays
+# readable.
 
 struct LeadershipTaken { term @0 :UInt64; address @1 :Text; }
 struct FrameworkSubscribed {
@@ -9,11 +10,13 @@ struct FrameworkSubscribed {
   roles @6 :List(Text); failoverTimeoutNs @7 :Int64; labels @8 :List(V.Label); epoch @9 :UInt64;
 }
 struct FrameworkDisconnected { frameworkId @0 :Text; }
-struct FrameworkLeft { frameworkId @0 :Text; }          # until it subscribes again: it is removed with its last task
+# The scheduler left. Unless it subscribes again, the framework is removed when its last task ends.
+struct FrameworkLeft { frameworkId @0 :Text; }
 struct FrameworkRemoved { frameworkId @0 :Text; reason @1 :Text; }
 struct RolesSuppressed { frameworkId @0 :Text; roles @1 :List(Text); }
 struct RolesRevived { frameworkId @0 :Text; roles @1 :List(Text); }
-struct RolesSet { frameworkId @0 :Text; roles @1 :List(Text); }   # all that it is in from then on
+# Replaces the framework's complete list of roles.
+struct RolesSet { frameworkId @0 :Text; roles @1 :List(Text); }
 struct AgentAdmitted {
   agentId @0 :Text; hostname @1 :Text; address @2 :Text; principal @3 :Text;
   resources @4 :V.Resources; attributes @5 :List(V.Attribute); bootId @6 :Text; version @7 :Text; isolation @8 :List(Text);
@@ -25,34 +28,60 @@ struct TaskUpdated { status @0 :V.TaskStatus; isFromAgent @1 :Bool; }
 struct UpdateAcknowledged { frameworkId @0 :Text; taskId @1 :Text; launch @2 :UInt64; sequence @3 :UInt64; }
 struct KillRequested { frameworkId @0 :Text; taskId @1 :Text; graceNs @2 :Int64; reason @3 :V.TaskReason; }
 struct WeightSet { role @0 :Text; weightMilli @1 :Int64; }
-struct QuotaSet { role @0 :Text; guarantee @1 :List(V.Quantity); limit @2 :List(V.Quantity); }   # nothing of both: none
-struct ResourcesReserved { agentId @0 :Text; reservation @1 :V.Reservation; source @2 :Text; }   # its resources are what it gains
-struct ResourcesUnreserved { agentId @0 :Text; reservation @1 :Text; resources @2 :V.Resources; }   # back to what it was refined out of
-struct ReservationEnding { agentId @0 :Text; reservation @1 :Text; }   # what is in use of it is let go when that has ended
-struct PolicySet { role @0 :Text; least @1 :List(V.Quantity); sharers @2 :UInt32; isOpen @3 :Bool; reclaims @4 :Bool; }   # nothing: none
+# An empty guarantee and an empty limit remove the quota.
+struct QuotaSet { role @0 :Text; guarantee @1 :List(V.Quantity); limit @2 :List(V.Quantity); }
+# `reservation.resources` is the amount added to the reservation.
+struct ResourcesReserved { agentId @0 :Text; reservation @1 :V.Reservation; source @2 :Text; }
+# The resources return to the parent reservation, or become unreserved.
+struct ResourcesUnreserved { agentId @0 :Text; reservation @1 :Text; resources @2 :V.Resources; }
+# Resources of the reservation that are in use are unreserved as they become free.
+struct ReservationEnding { agentId @0 :Text; reservation @1 :Text; }
+# Default values remove the policy.
+struct PolicySet { role @0 :Text; least @1 :List(V.Quantity); sharers @2 :UInt32; isOpen @3 :Bool; reclaims @4 :Bool; }
 struct VolumeCreated { agentId @0 :Text; volume @1 :V.Volume; operationId @2 :Text; }
 struct VolumeResizing { agentId @0 :Text; volume @1 :Text; sizeBytes @2 :UInt64; operationId @3 :Text; }
 struct VolumeDoomed { agentId @0 :Text; volume @1 :Text; operationId @2 :Text; }
-struct VolumeSettled { agentId @0 :Text; volume @1 :Text; sizeBytes @2 :UInt64; fault @3 :Text; }   # by its agent; fault: it stays as it was, and why
-struct VolumeGone { agentId @0 :Text; volume @1 :Text; }           # its agent has nothing of it any more
+# The agent completed a volume change. If `fault` is set, the change failed and the volume is
+# unchanged.
+struct VolumeSettled { agentId @0 :Text; volume @1 :Text; sizeBytes @2 :UInt64; fault @3 :Text; }
+# The volume no longer exists on the agent.
+struct VolumeGone { agentId @0 :Text; volume @1 :Text; }
 struct OperationUpdated { status @0 :V.OperationStatus; }
 struct OperationAcknowledged { frameworkId @0 :Text; operationId @1 :Text; }
-struct BookingSet { booking @0 :V.Booking; }       # or the next window of one that is known
+# Creates or updates a booking, or advances it to its next window.
+struct BookingSet { booking @0 :V.Booking; }
 struct BookingRemoved { bookingId @0 :Text; }
-struct AgentRemoved { agentId @0 :Text; }      # forgotten; its tasks are gone
-struct AgentDeactivated { agentId @0 :Text; by @1 :Text; isForced @2 :Bool; }   # nothing of it is offered; its tasks run on. isForced, here and below: it was needed, and the operator insisted
-struct AgentActivated { agentId @0 :Text; by @1 :Text; }                 # neither deactivated nor draining any more
-struct DrainBegun { agentId @0 :Text; by @1 :Text; killNs @2 :Int64; graceNs @3 :Int64; marksGone @4 :Bool; isForced @5 :Bool; }   # killNs: when its tasks are killed
-struct AgentDeclaredGone { agentId @0 :Text; by @1 :Text; }              # its tasks are dead; it may not come back
-struct GuardLifted { by @0 :Text; untilNs @1 :Int64; }        # until then silent agents are given up however many they are
-struct WindowScheduled { name @0 :Text; agents @1 :List(Text); startNs @2 :Int64; endNs @3 :Int64; graceNs @4 :Int64; by @5 :Text; isForced @6 :Bool; }   # endNs 0: until it is ended
-struct WindowBegun { name @0 :Text; }                                    # its agents drain
-struct WindowEnded { name @0 :Text; by @1 :Text; }                       # by: who ended it early; those that drain for it are active again
-struct ResizeOrdered { frameworkId @0 :Text; taskId @1 :Text; number @2 :UInt64; resources @3 :V.Resources; }   # all of the task's, as they shall be
-struct ResizeSettled { frameworkId @0 :Text; taskId @1 :Text; number @2 :UInt64; isDone @3 :Bool; }              # by its agent
-struct LogRestored { launchesSkipped @0 :UInt64; frameworksSkipped @1 :UInt64; logId @2 :Text; floor @3 :UInt64; }   # its end is lost: where numbers go on (rlog/kv/restore_floor.py)
-struct ChangeAnswered { token @0 :Text; text @1 :Text; by @2 :Text; }   # whose change the one before it is, and what the operator was told
-struct ClusterFounded { origin @0 :Text; }     # what tells this cluster from others of its name, kept over recoveries
+# The agent is deleted from the state. Its tasks have been reported GONE.
+struct AgentRemoved { agentId @0 :Text; }
+# The agent is no longer offered, but its tasks keep running. In this and the following events,
+# `isForced` means that the operator overrode a safety check.
+struct AgentDeactivated { agentId @0 :Text; by @1 :Text; isForced @2 :Bool; }
+# Ends a deactivation or a drain.
+struct AgentActivated { agentId @0 :Text; by @1 :Text; }
+# `killNs` is the time at which the agent's tasks are killed.
+struct DrainBegun { agentId @0 :Text; by @1 :Text; killNs @2 :Int64; graceNs @3 :Int64; marksGone @4 :Bool; isForced @5 :Bool; }
+# The agent's tasks count as dead, and the agent cannot register again.
+struct AgentDeclaredGone { agentId @0 :Text; by @1 :Text; }
+# Suspends the mass-failure guard until `untilNs`.
+struct GuardLifted { by @0 :Text; untilNs @1 :Int64; }
+# If `endNs` is 0, the window lasts until an operator ends it.
+struct WindowScheduled { name @0 :Text; agents @1 :List(Text); startNs @2 :Int64; endNs @3 :Int64; graceNs @4 :Int64; by @5 :Text; isForced @6 :Bool; }
+# The window's agents start to drain.
+struct WindowBegun { name @0 :Text; }
+# The agents that were drained for the window become active. `by` is set if an operator ended it
+# early.
+struct WindowEnded { name @0 :Text; by @1 :Text; }
+# `resources` is the task's total after the resize.
+struct ResizeOrdered { frameworkId @0 :Text; taskId @1 :Text; number @2 :UInt64; resources @3 :V.Resources; }
+# The agent completed or refused the resize.
+struct ResizeSettled { frameworkId @0 :Text; taskId @1 :Text; number @2 :UInt64; isDone @3 :Bool; }
+# The log was restored and may have lost entries. The counters skip ahead
+# (rlog/kv/restore_floor.py).
+struct LogRestored { launchesSkipped @0 :UInt64; frameworksSkipped @1 :UInt64; logId @2 :Text; floor @3 :UInt64; }
+# Records the operator and the response for the change that precedes this event.
+struct ChangeAnswered { token @0 :Text; text @1 :Text; by @2 :Text; }
+# `origin` distinguishes this cluster from others of the same name. It survives recoveries.
+struct ClusterFounded { origin @0 :Text; }
 
 struct Event { union {
   unset @0 :Void;

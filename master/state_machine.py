@@ -1,4 +1,4 @@
-"""The core as a machine for the log: adds how its events become bytes and come back."""
+"""Adapts the core to the replicated log by adding event encoding and version checks."""
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
@@ -21,10 +21,10 @@ from rlog.core.versions import Slowest, mark, needed_by, nobody, object_to, unma
 
 @dataclass(frozen=True, slots=True)
 class Registrar(Machine):
-    """The master's `rlog.core.state_machine.Machine`.
+    """The master's implementation of `rlog.core.state_machine.Machine`.
 
-    `identify` tells the id of the log it is driven by, `slowest` which other master understands
-    least of it.
+    `identify` returns the id of the log. `slowest` returns the other master with the lowest log
+    version.
     """
 
     identify: Callable[[], str] = no_id
@@ -34,7 +34,10 @@ class Registrar(Machine):
         return TakeOver(term, address, self.identify())
 
     def decide(self, state: State, command: Command, now_ns: int) -> Outcome:
-        """Refuses: UPGRADE_UNFINISHED what not all masters would understand; as the core does."""
+        """Decide the command with the core, and check that every master can read its events.
+
+        Refuses: UPGRADE_UNFINISHED if a master is too old for them, and the core's refusals.
+        """
         outcome = Machine.decide(self, state, command, now_ns)
         if snapshot.SINCE and not isinstance(outcome, Refused):
             needed = needed_by(outcome.events, snapshot.SINCE)
@@ -47,16 +50,20 @@ class Registrar(Machine):
         return mark(content, needed_by(events, snapshot.SINCE))
 
     def decode(self, content: bytes) -> tuple[int, Sequence[Event]]:
-        """Raises: NewerLog, CorruptLog: an event that cannot be read must not be skipped."""
+        """Decode a log entry. An unreadable entry is an error, because skipping it would make the
+        replicas diverge.
+
+        Raises: NewerLog, CorruptLog.
+        """
         content = unmark(content, snapshot.VERSION)
         try:
             batch = decode_entry(content)
         except Malformed as error:
-            raise CorruptLog(f"an entry of the log cannot be read: {error}") from error
+            raise CorruptLog(f"a log entry cannot be read: {error}") from error
         return batch.stamp_ns, batch.events
 
     def load(self, content: bytes) -> State:
-        """Raises: NewerLog, CorruptLog."""
+        """Decode a snapshot. Raises: NewerLog, CorruptLog."""
         try:
             return Machine.load(self, content)
         except (ValueError, msgspec.MsgspecError) as error:

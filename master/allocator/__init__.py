@@ -1,1 +1,1 @@
-"""Which framework is offered which agent next: pure, over its own inputs."""
+"""The allocator: pure code that decides which framework is offered which resources next."""

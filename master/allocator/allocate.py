@@ -1,7 +1,7 @@
-"""Allocation passes: every free agent goes to the poorest framework that wants it.
+"""Allocates each agent's free resources to the interested framework with the lowest share.
 
-It goes whole to one that has not said what it wants, unless quotas leave less to it; of those that
-have, each is given what it asked for.
+A framework without a resource request gets the whole agent, unless quotas allow less. A framework
+with a request gets the requested amounts.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -14,32 +14,32 @@ from master.allocator.quota_tracker import Quota, Rations
 from master.allocator.role_tree import WEIGHT_MILLI, MakeOrder, Order, RoleTree, is_within
 from protocol.resources import EMPTY, Resources, sum_resources
 
-STEPS = 4  # in which an agent is divided among frameworks that each want as much as they can get
+STEPS = 4  # Steps in which an agent is divided among frameworks that have large requests.
 
 
 @dataclass(frozen=True, slots=True)
 class Claimant:
-    """A framework that wants offers in a role, with what it has there: in use and offered."""
+    """A framework that wants offers in a role, with its allocated and offered amounts there."""
 
     framework_id: str
     role: str
     amounts: Mapping[str, int]
-    is_resting: bool = False  # it is given nothing for now
-    turn: int = 0  # in which it was served last
+    is_resting: bool = False  # The allocator currently skips it.
+    turn: int = 0  # Sequence number of its last offer.
 
 
 @dataclass(frozen=True, slots=True)
 class Stock:
-    """A part of an agent that only one role and those below it may have."""
+    """The offerable part of one reservation, which only its role and sub-roles may use."""
 
     reservation: str
     role: str
     resources: Resources
     volumes: tuple[str, ...] = ()
-    volume_bytes: int = 0  # that these have together
+    volume_bytes: int = 0  # Total size of `volumes`.
 
     def less(self, part: "Stock | None") -> "Stock":
-        """Return what is left when a part of it is taken: volumes go with the first."""
+        """Return the remainder after `part` is taken. The volumes go with the first part."""
         if part is None:
             return self
         if part.volumes:
@@ -49,7 +49,7 @@ class Stock:
 
 @dataclass(frozen=True, slots=True)
 class Supply:
-    """What an agent has to give: to anybody, and what is reserved."""
+    """An agent's offerable resources, both unreserved and reserved."""
 
     agent_id: str
     resources: Resources
@@ -62,7 +62,7 @@ class Supply:
         return sum_resources((self.resources, *(stock.resources for stock in self.reserved)))
 
     def less(self, part: "Supply") -> "Supply":
-        """Return what is left when a part of it is taken."""
+        """Return the remainder after `part` is taken."""
         reserved = self.reserved
         if part.reserved:
             taken = {stock.reservation: stock for stock in part.reserved}
@@ -77,7 +77,7 @@ class Supply:
 
 @dataclass(frozen=True, slots=True)
 class Grant:
-    """The decision to offer an agent's resources, or a part of them."""
+    """A decision to offer some or all of an agent's resources to a framework."""
 
     framework_id: str
     role: str
@@ -86,12 +86,14 @@ class Grant:
 
 @dataclass(frozen=True, slots=True)
 class Standings:
-    """Who takes part in a pass.
+    """The input from which the allocator is built.
 
-    `total` is what shares are shares of, without what fairness does not count; `capacity` is all
-    there is. `held` is what each role has, its silent frameworks' part included, and `charged` what
-    quotas count of it; `weights_milli` of roles where it is not 1. Roles that are `open` help
-    themselves, and are given only what is reserved for them.
+    - `total` is the denominator of shares; it omits resources that are excluded from fairness.
+    - `capacity` is the cluster's entire capacity.
+    - `held` is each role's allocation, including that of frameworks which want no offers.
+    - `charged` is each role's quota consumption.
+    - `weights_milli` has the weights other than 1.
+    - `open` lists the roles that use transactions and are offered only their reservations.
     """
 
     total: Mapping[str, int]
@@ -100,43 +102,43 @@ class Standings:
     claimants: tuple[Claimant, ...]
     quotas: Mapping[str, Quota] = field(default_factory=dict)
     capacity: Mapping[str, int] = field(default_factory=dict)
-    charged: Mapping[str, Mapping[str, int]] | None = None  # the same as `held`
+    charged: Mapping[str, Mapping[str, int]] | None = None  # None means equal to `held`.
     open: frozenset[str] = frozenset()
 
 
 @dataclass(frozen=True, slots=True)
 class Allotment:
-    """What a pass decided; `withheld` are agents of which quotas kept something back."""
+    """The result of a pass. Quotas held back resources on the `withheld` agents."""
 
     grants: tuple[Grant, ...]
     withheld: tuple[str, ...] = ()
 
 
 class Wishes(Protocol):
-    """What callers of a pass know of the takers."""
+    """The interface through which the allocator learns which resources frameworks want."""
 
     def part_for(
         self, framework_id: str, role: str, supply: Supply, step: Mapping[str, int]
     ) -> Supply | None:
-        """Return what of it a framework would take now: all, or about a step; None: nothing."""
+        """Return the part of the supply that the framework takes: all, about one step, or None."""
 
     def grant(self, grant: Grant) -> None:
-        """Count what is given for what is asked for."""
+        """Count a grant towards its framework's request."""
 
     def is_worth_offering(self, resources: Resources) -> bool:
-        """Whether anybody could run anything on so little."""
+        """Return whether the resources are enough to run any task."""
 
 
 class Ledger:
-    """The standings of all who take part, kept in order from pass to pass.
+    """Keeps roles and frameworks in fair-share order from one allocation pass to the next.
 
-    What frameworks get and give back is charged as it happens. Whatever changes who takes part, or
-    what shares are shares of, needs a new ledger.
+    Allocations are charged and credited incrementally. A change to the participants or to the
+    cluster's capacity requires a new instance.
     """
 
     def __init__(self, standings: Standings, make_order: MakeOrder | None = None) -> None:
-        """Roles and frameworks go by their shares, or all by another order."""
-        self.lent: Ledger | None = None  # standings of those that take what is revocable
+        """Order roles and frameworks by DRF, unless `make_order` supplies another sorter."""
+        self.lent: Ledger | None = None  # The allocator for revocable resources.
         make_order = make_order or partial(Sorter, standings.total)
         self._frameworks: dict[str, Order] = {}
         self._claims: set[tuple[str, str]] = set()
@@ -165,9 +167,11 @@ class Ledger:
         unreserved: Mapping[str, int] | None = None,
         turn: int = 0,
     ) -> None:
-        """Count what a framework is offered, or uses, in a role; `turn`: it was served with it.
+        """Charge offered or allocated amounts to a framework. `turn` is the offer's sequence
+        number.
 
-        `unreserved` is what is not of reservations, all unless given: quotas count those anyway.
+        `unreserved` is the portion that is not from reservations (all by default). Only that is
+        charged to quotas, which already count whole reservations.
         """
         self._roles.charge(role, amounts, turn)
         if (framework_id, role) in self._claims:
@@ -182,27 +186,27 @@ class Ledger:
         amounts: Mapping[str, int],
         unreserved: Mapping[str, int] | None = None,
     ) -> None:
-        """Count what a framework has no more."""
+        """Undo `charge`."""
         less = None if unreserved is None else _negative(unreserved)
         self.charge(framework_id, role, _negative(amounts), less)
 
     def rest(self, framework_id: str, role: str, *, is_resting: bool) -> None:
-        """Pass a framework by for a while."""
+        """Exclude a framework from allocation, or include it again."""
         if (framework_id, role) in self._claims:
             self._frameworks[role].rest(framework_id, is_resting=is_resting)
 
     def order(self) -> list[tuple[str, str]]:
-        """Return roles and frameworks as they would be served now."""
+        """Return the (role, framework) pairs in the current offer order."""
         return list(self.in_order())
 
     def in_order(self) -> Iterator[tuple[str, str]]:
-        """Go through roles and frameworks as they would be served now."""
+        """Yield the (role, framework) pairs in the current offer order."""
         for role in self._roles:
             for framework_id in self._frameworks[role]:
                 yield role, framework_id
 
     def lacking(self) -> dict[str, int]:
-        """Return what all together lack of their guarantees."""
+        """Return the total of all unmet guarantees."""
         rations = self._rations
         lacking = {} if rations is None else rations.lacking_below("")
         return {name: amount for name, amount in lacking.items() if amount}
@@ -213,12 +217,14 @@ class Ledger:
         wishes: Wishes,
         only: tuple[str, str] | None = None,
     ) -> Allotment:
-        """Return grants for all of the supplies that anybody wants and may have, fairest first.
+        """Return grants for all supplies that frameworks want and quotas permit, in fair-share
+        order.
 
-        Roles go level by level of their tree, then frameworks within a role. Each grant counts for
-        the next ones; that none is charged for good leaves it to the caller what becomes of them.
-        With quotas, who lacks some of a guarantee goes first. A supply may be divided.
-        `only`: a framework and its role, when nobody else wants any of it.
+        Roles are ordered level by level in the role tree, then frameworks within a role. Roles with
+        unmet guarantees go first, and a supply may be divided. Each grant affects the order of the
+        next ones, but all charges are undone on return, so the caller decides which grants become
+        offers. `only` restricts the pass to one (framework, role), for supplies that no other
+        framework wants.
         """
         grants: list[Grant] = []
         roles: Iterable[str] = self._roles
@@ -235,7 +241,7 @@ class Ledger:
         return Allotment(_joined(grants), tuple(withheld))
 
     def _divide(self, supply: Supply, seeker: "_Seeker", grants: list[Grant]) -> bool:
-        """Add grants of a supply; return whether quotas kept a part of it back."""
+        """Append the grants for one supply. Returns whether quotas withheld part of it."""
         seeker.begin(supply)
         left = supply
         while grant := seeker.next(left):
@@ -249,7 +255,7 @@ class Ledger:
 
 
 class _Seeker:
-    """Finds takers of one supply after another."""
+    """Finds the next recipient for each supply in a pass."""
 
     def __init__(
         self,
@@ -264,18 +270,18 @@ class _Seeker:
         self._frameworks = frameworks
         self._rations = rations
         self.wishes = wishes
-        self.is_cut = False  # quotas kept something of the supply from somebody
+        self.is_cut = False  # Quotas withheld part of the current supply from some role.
         self._step: Mapping[str, int] = {}
-        self._full: set[str] = set()  # roles whose limits leave too little of any supply
+        self._full: set[str] = set()  # Roles whose limits leave too little for any offer.
 
     def begin(self, supply: Supply) -> None:
-        """Turn to a supply: who asks for many tasks is given so much of it at a time."""
+        """Start on a new supply, and compute the step in which it is divided."""
         self.is_cut = False
         amounts = supply.resources.quantities
         self._step = {name: amount // STEPS for name, amount in amounts.items()}
 
     def next(self, supply: Supply) -> Grant | None:
-        """Return who is given what of it next."""
+        """Return the next grant from the supply, or None if no framework takes any of it."""
         if self._rations is None:
             return self._find(supply, self._roles)
         if any(self._rations.lacking_below("").values()):
@@ -302,7 +308,7 @@ class _Seeker:
         return None
 
     def _part_for(self, role: str, supply: Supply, *, is_owed: bool) -> Supply | None:
-        """Return what a role may have of a supply, None when it is too little to be offered."""
+        """Return the part of the supply that the role may use, or None if it is too small."""
         reserved = tuple(stock for stock in supply.reserved if is_within(role, stock.role))
         if role in self._open:
             return Supply(supply.agent_id, EMPTY, reserved) if reserved else None
@@ -317,7 +323,7 @@ class _Seeker:
         return Supply(supply.agent_id, resources, reserved)
 
     def _note_full(self, role: str, whole: Resources) -> None:
-        """Pass a role by from now on if it is its limits that leave too little of enough."""
+        """Skip the role for the rest of the pass if its limits leave too little for an offer."""
         if self._rations is None or not self.wishes.is_worth_offering(whole):
             return
         if not self.wishes.is_worth_offering(whole.capped(self._rations.room(role))):
@@ -325,7 +331,7 @@ class _Seeker:
 
 
 def _joined(grants: Iterable[Grant]) -> tuple[Grant, ...]:
-    """Return one grant for all parts of an agent that a framework is given in a role."""
+    """Merge the grants for the same framework, role and agent."""
     joined: dict[tuple[str, str, str], Grant] = {}
     for grant in grants:
         key = grant.framework_id, grant.role, grant.supply.agent_id
@@ -339,7 +345,7 @@ def _joined(grants: Iterable[Grant]) -> tuple[Grant, ...]:
 
 
 def _together(stocks: Iterable[Stock]) -> tuple[Stock, ...]:
-    """Return one stock for all parts of a reservation."""
+    """Merge the parts of the same reservation."""
     found: dict[str, Stock] = {}
     for stock in stocks:
         known, whole = found.get(stock.reservation), stock
@@ -351,7 +357,7 @@ def _together(stocks: Iterable[Stock]) -> tuple[Stock, ...]:
 
 
 def _amounts_of(supply: Supply) -> tuple[Mapping[str, int], Mapping[str, int] | None]:
-    """Return the quantities of all of it, and of what is not reserved if that is not all."""
+    """Return the supply's total quantities, and its unreserved ones if any are reserved."""
     if not supply.reserved:
         return supply.resources.quantities, None
     return supply.everything.quantities, supply.resources.quantities

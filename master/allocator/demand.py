@@ -1,9 +1,9 @@
-"""Demand: what a framework has said that it would run, and which part of an agent serves it."""
+"""A framework's resource request, and the matching of supplies against it."""
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from protocol.constraints import Described, is_admitted
+from protocol.constraints import HostDescription, is_admitted
 from protocol.messages.values import Constraint
 from protocol.resources import Resources
 
@@ -12,61 +12,63 @@ NOTHING: Mapping[str, int] = {}
 
 @dataclass(frozen=True, slots=True)
 class Want:
-    """So many tasks of one size; amounts as `Resources.quantities`, none is 0."""
+    """A request for `count` tasks of one size. Amounts are nonzero `Resources.quantities`."""
 
     amounts: Mapping[str, int]
     count: int
     constraints: tuple[Constraint, ...] = ()
 
     def fits(self, supply: Mapping[str, int]) -> int:
-        """Return how many of its tasks a supply holds."""
+        """Return how many tasks of this size fit in the supply."""
         return min(supply.get(name, 0) // amount for name, amount in self.amounts.items())
 
 
 class Demand:
-    """Wants in the order of their importance, less what open offers cover."""
+    """A framework's wants in priority order, and the part of them that open offers cover."""
 
     def __init__(self, wants: Iterable[Want]) -> None:
         self.wants = tuple(wants)
-        self.counts = [want.count for want in self.wants]  # less what was launched
-        self._sums = [0] * len(self.wants)  # covered by all offers
-        self._covered: dict[str, tuple[int, ...]] = {}  # by each
+        self.counts = [want.count for want in self.wants]  # Tasks not yet launched.
+        self._sums = [0] * len(self.wants)  # Tasks covered by all offers.
+        self._covered: dict[str, tuple[int, ...]] = {}  # Tasks covered by each offer.
 
     @property
     def all_left(self) -> list[tuple[Want, int]]:
-        """The wants, and how many tasks of each are not launched."""
+        """Each want with its number of tasks not yet launched."""
         return list(zip(self.wants, self.counts, strict=True))
 
     @property
     def left(self) -> list[int]:
-        """How many tasks of each want no open offer covers."""
+        """For each want, the number of tasks that no open offer covers."""
         return [max(0, all_ - some) for all_, some in zip(self.counts, self._sums, strict=True)]
 
     @property
     def covered(self) -> set[str]:
-        """The offers that count."""
+        """The ids of the offers that are counted."""
         return set(self._covered)
 
     def is_same(self, other: "Demand") -> bool:
-        """Whether another says what is left of this one."""
+        """Return whether `other` equals the unlaunched remainder of this request."""
         mine = [(want.amounts, want.constraints, count) for want, count in self.all_left if count]
         theirs = [(want.amounts, want.constraints, want.count) for want in other.wants]
         return mine == theirs
 
     def may_use(self, supply: Mapping[str, int]) -> bool:
-        """Whether a supply holds a task of any size that is wanted, wherever it is."""
+        """Return whether the supply fits a task of any wanted size, ignoring constraints."""
         return any(want.fits(supply) for want in self.wants)
 
     @property
     def is_met(self) -> bool:
-        """Whether nothing is wanted beyond what is offered."""
+        """Whether open offers cover the whole request."""
         return not any(self.left)
 
-    def cover(self, offer_id: str, agent: tuple[str, Described], resources: Resources) -> None:
-        """Count what an offer is good for."""
+    def cover(
+        self, offer_id: str, agent: tuple[str, HostDescription], resources: Resources
+    ) -> None:
+        """Count the tasks that an offer can hold as covered."""
         left, counts = self.left, [0] * len(self.wants)
 
-        def may_serve(want: Want) -> bool:  # once offered, it may be used for anything
+        def may_serve(want: Want) -> bool:  # Only constraints apply to an existing offer.
             return is_admitted(want.constraints, *agent)
 
         supply = dict(resources.quantities)
@@ -80,12 +82,12 @@ class Demand:
         self._sums = [some + more for some, more in zip(self._sums, counts, strict=True)]
 
     def uncover(self, offer_id: str) -> None:
-        """Count an offer no more."""
+        """Stop counting an offer."""
         counts = self._covered.pop(offer_id)
         self._sums = [some - less for some, less in zip(self._sums, counts, strict=True)]
 
     def launched(self, amounts: Mapping[str, int]) -> None:
-        """Count one task less of those that are of this size."""
+        """Deduct one launched task from the first want of the same size."""
         for place, want in enumerate(self.wants):
             if self.counts[place] and want.amounts == amounts:
                 self.counts[place] -= 1
@@ -99,10 +101,10 @@ def take(
     supply: Mapping[str, int],
     step: Mapping[str, int],
 ) -> tuple[int, int] | None:
-    """Return which want a supply serves first, and how many of its tasks.
+    """Return the index of the first want that the supply can serve, and the number of tasks.
 
-    `may_serve`: whether its agent is for a want, however much is free.
-    Not more than there are in a `step`, but one in any case; no step: as many as fit.
+    `may_serve` checks the agent's eligibility for a want. The count is limited to the tasks that
+    fit in `step`, but is at least one. An empty `step` sets no limit.
     """
     for place, want in enumerate(wants):
         if left[place] and (count := want.fits(supply)) and may_serve(want):

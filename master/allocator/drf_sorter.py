@@ -1,7 +1,7 @@
-"""The order of fairness: names by dominant share over weight, poorest first.
+"""The DRF sorter: orders names by ascending weighted dominant share.
 
-Of those with equal shares whoever was served longest ago goes first: else who uses something for a
-short while only, or gives it back, would have it again at once, and the others never.
+Ties go to the name that was served least recently. Otherwise a framework that declines or runs only
+short tasks would be served again at once and starve the others.
 
 Source: Ghodsi et al., Dominant Resource Fairness (NSDI 2011), section 4.1.
 """
@@ -9,23 +9,24 @@ Source: Ghodsi et al., Dominant Resource Fairness (NSDI 2011), section 4.1.
 from bisect import bisect_left, insort
 from collections.abc import Iterator, Mapping
 
-SHARE_UNITS = 10**12  # a share of 1; finer than one task of the largest cluster
+# Represents a share of 1. One unit is less than one task in the largest cluster.
+SHARE_UNITS = 10**12
 
 
 class Sorter:
-    """Keeps names sorted while amounts are charged to them."""
+    """Keeps names sorted as amounts are charged to them."""
 
     def __init__(self, total: Mapping[str, int]) -> None:
         self._total = total
         self._amounts: dict[str, dict[str, int]] = {}
         self._weights_milli: dict[str, int] = {}
-        self._turns: dict[str, int] = {}  # when each was served last
+        self._turns: dict[str, int] = {}  # Sequence number of each name's last offer.
         self._keys: dict[str, tuple[int, int, str]] = {}
         self._order: list[tuple[int, int, str]] = []
         self._resting: dict[str, None] = {}
 
     def add(self, name: str, amounts: Mapping[str, int], weight_milli: int, turn: int = 0) -> None:
-        """Let a name take part with what it has already."""
+        """Add a name with its current allocation."""
         assert name not in self._keys
         assert weight_milli > 0
         self._amounts[name] = dict(amounts)
@@ -34,7 +35,7 @@ class Sorter:
         self._place(name)
 
     def charge(self, name: str, amounts: Mapping[str, int], turn: int = 0) -> None:
-        """Give a name more, which moves it back in the order; `turn`: it was its turn."""
+        """Add amounts to a name and reposition it. A nonzero `turn` records that it was served."""
         account = self._amounts[name]
         self._turns[name] = turn or self._turns[name]
         for each, amount in amounts.items():
@@ -43,7 +44,7 @@ class Sorter:
         self._place(name)
 
     def rest(self, name: str, *, is_resting: bool) -> None:
-        """Let a name take no part for a while; what it has goes on to count."""
+        """Exclude a name from the order or include it again. Its allocation is still tracked."""
         if is_resting and name not in self._resting:
             self._take_out(name)
             self._resting[name] = None
@@ -56,7 +57,7 @@ class Sorter:
         return self._keys[name][0]
 
     def __iter__(self) -> Iterator[str]:
-        """Go from the poorest to the richest; equal shares by turns, then by names."""
+        """Yield the names by ascending share, then least recently served, then alphabetically."""
         for _, _, name in self._order:
             yield name
 

@@ -1,16 +1,16 @@
-"""Entitlements: which part of the cluster is each role's, of those that want or have anything."""
+"""Computes each active role's fair share of the cluster from the role weights."""
 
 from collections.abc import Iterable, Mapping
 
 from master.allocator.role_tree import HERE, WEIGHT_MILLI, lineage
 
-WHOLE = 10**12  # as `SHARE_UNITS` of the sorter
+WHOLE = 10**12  # Equal to the sorter's `SHARE_UNITS`.
 
 
 def entitle(roles: Iterable[str], weights_milli: Mapping[str, int]) -> dict[str, int]:
-    """Return the part of each role in `WHOLE`: at every level by weight among siblings.
+    """Return each role's fraction of `WHOLE`, divided by weight among siblings at every level.
 
-    A role that has sub-roles stands beside them with what is its own.
+    A role's own frameworks count as one more sibling of its sub-roles.
     """
     children: dict[str, dict[str, None]] = {}
     wanted = list(dict.fromkeys(roles))

@@ -1,7 +1,7 @@
-"""Rations: what roles may still be given under their quotas, and what is kept for others.
+"""Tracks quota headroom: how much each role may be given, and how much is held for guarantees.
 
-A guarantee that is not used up keeps so much of the cluster free for its role, or lets it have that
-first; a limit bounds what a role and all below it have. Both hold at every level of the tree.
+An unmet guarantee keeps that amount of the cluster free for its role, which is also served first. A
+limit bounds the total of a role and its sub-roles. Both apply at every level of the role tree.
 """
 
 from collections.abc import Iterable, Mapping
@@ -15,14 +15,14 @@ NOTHING: Mapping[str, int] = {}
 
 @dataclass(frozen=True, slots=True)
 class Quota:
-    """What a role is promised, and the most that it may have; names that are absent are free."""
+    """A role's guarantee and limit. A resource that is not listed is unconstrained."""
 
     guarantee: Amounts = field(default_factory=dict)
     limit: Amounts = field(default_factory=dict)
 
 
 class Rations:
-    """Keeps account while a pass gives; amounts as `Resources.quantities`."""
+    """Tracks quota consumption as resources are granted. Amounts are `Resources.quantities`."""
 
     def __init__(
         self,
@@ -30,7 +30,7 @@ class Rations:
         held: Mapping[str, Mapping[str, int]],
         capacity: Mapping[str, int],
     ) -> None:
-        """`held` is what each role itself has in use or is offered."""
+        """`held` is each role's own allocated and offered amounts, without its sub-roles."""
         self._quotas = quotas
         self._held = sum_up(held)
         self._free = dict(capacity)
@@ -38,15 +38,15 @@ class Rations:
             if "/" not in role:
                 for name, amount in amounts.items():
                     self._free[name] = self._free.get(name, 0) - amount
-        self._owed: dict[str, Amounts] = {}  # what branches with quotas in them lack
-        self._below: dict[str, Amounts] = {}  # what the branches right below one lack together
+        self._owed: dict[str, Amounts] = {}  # Unmet guarantees of each subtree that has quotas.
+        self._below: dict[str, Amounts] = {}  # Sum of `_owed` over each role's direct children.
         for branch in _deepest_first(branch for role in quotas for branch in lineage(role)):
             self._settle(branch)
 
     def owed(self, role: str) -> Amounts:
-        """Return what a role may have of what its branches lack of their guarantees.
+        """Return the unmet guarantees of the role and its ancestors that this role may use.
 
-        What is promised to other branches beside its path, and below itself, is theirs.
+        Guarantees of sibling subtrees and of the role's own sub-roles are excluded.
         """
         most: Amounts = {}
         theirs: Amounts = {}
@@ -61,36 +61,36 @@ class Rations:
         return most
 
     def held(self, role: str) -> Mapping[str, int]:
-        """Return what a role and all below it have."""
+        """Return the consumption of a role and its sub-roles."""
         return self._held.get(role, NOTHING)
 
     def is_over(self, role: str) -> bool:
-        """Whether a role has more than its own limit."""
+        """Return whether a role exceeds its own limit."""
         held = self.held(role)
         limit = self._quotas[role].limit if role in self._quotas else NOTHING
         return any(held.get(name, 0) > amount for name, amount in limit.items())
 
     def is_short_of(self, amounts: Mapping[str, int]) -> bool:
-        """Whether less than is kept for guarantees is free of any of these."""
+        """Return whether the free amount of any of these resources is below the unmet guarantees."""
         kept = self.lacking_below("")
         return any(kept.get(name, 0) > self._free.get(name, 0) for name in amounts)
 
     def shortage(self) -> Amounts:
-        """Return how much less is free than all together lack of their guarantees."""
+        """Return the amounts by which the unmet guarantees exceed the free resources."""
         kept = self.lacking_below("")
         short = {name: min(kept[name], kept[name] - self._free.get(name, 0)) for name in kept}
         return {name: amount for name, amount in short.items() if amount > 0}
 
     def lacking_below(self, role: str) -> Mapping[str, int]:
-        """Return what the branches right below one lack together."""
+        """Return the total unmet guarantees of a role's direct children ("" for the root)."""
         return self._below.get(role, NOTHING)
 
     def caps(self, role: str, supply: Mapping[str, int], *, is_owed: bool) -> Amounts:
-        """Return the most that a role may be given of a supply, of each name that is bounded.
+        """Return the maximum that a role may be given from a supply, for each bounded resource.
 
-        `is_owed`: only what it lacks of a guarantee is given of names that it has guarantees of.
-        Where a guarantee keeps a part of a supply, it keeps such a part of all that is in it: cpus
-        without memory would be of no use to whom they are kept for.
+        With `is_owed`, a guaranteed resource is capped at the role's unmet guarantee. If guarantees
+        withhold a fraction of one resource, the same fraction of the others is withheld, because
+        CPUs without memory would be useless to the guaranteed role.
         """
         caps = self._kept_back(self.owed(role), supply, is_owed=is_owed)
         for name, room in self.room(role).items():
@@ -98,7 +98,7 @@ class Rations:
         return caps
 
     def room(self, role: str) -> Amounts:
-        """Return how much more the limits let a role have, of each name that one is set for."""
+        """Return the role's headroom under its own and its ancestors' limits."""
         rooms: Amounts = {}
         for branch in lineage(role):
             quota = self._quotas.get(branch)
@@ -113,9 +113,9 @@ class Rations:
     def _kept_back(
         self, owed: Mapping[str, int], supply: Mapping[str, int], *, is_owed: bool
     ) -> Amounts:
-        """Return what guarantees leave of a supply for a role that is owed so much."""
+        """Return the caps that guarantees put on a supply, for a role that is owed `owed`."""
         caps: Amounts = {}
-        cut, whole = 1, 1  # the smallest part that is left of anything
+        cut, whole = 1, 1  # The smallest permitted fraction of any resource.
         for name, kept in self.lacking_below("").items():
             there = supply.get(name, 0)
             own = owed.get(name, 0)
@@ -129,7 +129,7 @@ class Rations:
         return caps
 
     def charge(self, role: str, amounts: Mapping[str, int]) -> None:
-        """Count what a role is given."""
+        """Charge amounts to a role."""
         for name, amount in amounts.items():
             self._free[name] = self._free.get(name, 0) - amount
         for branch in _deepest_first(lineage(role)):
@@ -140,11 +140,13 @@ class Rations:
                 self._settle(branch)
 
     def take_back(self, role: str, amounts: Mapping[str, int]) -> None:
-        """Count what a role is given no more."""
+        """Undo `charge`."""
         self.charge(role, {name: -amount for name, amount in amounts.items()})
 
     def _settle(self, branch: str) -> None:
-        """Find out what a branch lacks: its own guarantee, or more if all below it lack more."""
+        """Recompute a subtree's unmet guarantee: its own, or its children's total if that is
+        larger.
+        """
         lacking = dict(self._below.get(branch, NOTHING))
         quota = self._quotas.get(branch)
         if quota is not None:
@@ -159,7 +161,7 @@ class Rations:
 
 
 def guaranteed(quotas: Mapping[str, Quota], parent: str = "") -> Amounts:
-    """Return what is guaranteed below a role altogether; without one, in the whole cluster."""
+    """Return the total guarantees below a role, or in the whole cluster by default."""
     rations = Rations(quotas, {}, {})
     return dict(rations.lacking_below(parent))
 

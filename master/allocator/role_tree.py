@@ -1,18 +1,18 @@
-"""The order of fairness in a tree of roles: at every level the poorest branch goes first.
+"""Hierarchical fair sharing: at each level of the role tree, the lowest share goes first.
 
-A role is a path such as `eng/search`; what a branch has is what all below it have. The frameworks
-of a role that has sub-roles in the running stand beside these as one branch more, of weight 1.
+A role is a path such as `eng/search`, and its allocation includes its sub-roles. A role's own
+frameworks compete with its sub-roles as one more child of weight 1.
 """
 
 from collections.abc import Callable, Iterator, Mapping
 from typing import Protocol
 
-HERE = "/."  # ends the name of the branch of a role's own frameworks
-WEIGHT_MILLI = 1000  # where nobody chose another
+HERE = "/."  # Suffix of the virtual child that holds a role's own frameworks.
+WEIGHT_MILLI = 1000  # The default weight.
 
 
 class Order(Protocol):
-    """Names in the order in which they are served."""
+    """A sorter, which yields names in the order in which they are served."""
 
     def add(
         self, name: str, amounts: Mapping[str, int], weight_milli: int, turn: int = 0
@@ -29,7 +29,7 @@ MakeOrder = Callable[[], Order]
 
 
 class RoleTree:
-    """Roles that want offers, in the order of fairness, while amounts are charged to them."""
+    """Keeps the roles that want offers in fair-share order as amounts are charged to them."""
 
     def __init__(
         self,
@@ -38,8 +38,11 @@ class RoleTree:
         weights_milli: Mapping[str, int],
         make_order: MakeOrder,
     ) -> None:
-        """`roles` have the turn in which each was served last; `held` is what every role itself
-        holds, those that want nothing included.
+        """Build the tree from `roles`, which maps each role to the sequence number of its last
+        offer.
+
+        `held` is the allocation of every role without its sub-roles, including roles that want no
+        offers.
         """
         self._branches: dict[str, Order] = {}
         turns: dict[str, int] = {}
@@ -61,13 +64,13 @@ class RoleTree:
                 order.add(branch, amounts, weight, turns[branch])
 
     def charge(self, role: str, amounts: Mapping[str, int], turn: int = 0) -> None:
-        """Give a role more, which moves it and all above it back; those that want nothing count."""
+        """Charge a role and its ancestors, even if the role itself wants no offers."""
         for parent, branch in self._path(role):
             if branch in self._added:
                 self._branches[parent].charge(branch, amounts, turn)
 
     def __iter__(self) -> Iterator[str]:
-        """Go from the poorest branch to the richest, and in each likewise."""
+        """Yield the roles depth first, visiting the children of each role in sorter order."""
         return self._walk("")
 
     def _walk(self, node: str) -> Iterator[str]:
@@ -87,7 +90,7 @@ class RoleTree:
 
 
 def lineage(role: str) -> Iterator[str]:
-    """Return `a`, `a/b` and `a/b/c` of `a/b/c`."""
+    """Yield `a`, `a/b` and `a/b/c` for `a/b/c`."""
     end = role.find("/")
     while end >= 0:
         yield role[:end]
@@ -96,12 +99,12 @@ def lineage(role: str) -> Iterator[str]:
 
 
 def is_within(role: str, above: str) -> bool:
-    """Whether a role is that one, or below it."""
+    """Return whether `role` is `above` or one of its sub-roles."""
     return role == above or role.startswith(above + "/")
 
 
 def sum_up(held: Mapping[str, Mapping[str, int]]) -> dict[str, dict[str, int]]:
-    """Return what each role and all below it hold together."""
+    """Return each role's total, including its sub-roles."""
     sums: dict[str, dict[str, int]] = {}
     for role, amounts in held.items():
         for branch in lineage(role):

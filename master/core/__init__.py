@@ -1,1 +1,1 @@
-"""The deciding part of the master: pure, synchronous, deterministic."""
+"""The master's state machine: pure, synchronous and deterministic."""

@@ -1,4 +1,4 @@
-"""A decision while it is being put together: what goes to one addressee is gathered."""
+"""Builds a decision, and batches its effects by recipient."""
 
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
@@ -39,18 +39,18 @@ from protocol.model.ids import AgentId, FrameworkId, OfferId
 from protocol.support.decision import Decision, Refused
 from rlog.kv.commands import SpaceReply, SpaceTouched
 
-ITEMS_MAX = 500  # of one effect, so that its frame stays small
-BYTES_MAX = 256 << 10  # of launches in one effect; a frame takes 1 MiB
+ITEMS_MAX = 500  # Items in one effect, so that its frame stays small.
+BYTES_MAX = 256 << 10  # Launch bytes in one effect. A frame holds 1 MiB.
 
 
 @dataclass(frozen=True, slots=True)
 class ToBeContinued:
-    """Replied when there is more to do than one entry of the log holds: decide it once more."""
+    """Reply to a command whose work exceeds one log entry. The caller must submit it again."""
 
 
 @dataclass(frozen=True, slots=True)
 class Said:
-    """Replied to an operator: what was done."""
+    """Reply to an operator that describes the result of a command."""
 
     text: str
 
@@ -63,7 +63,7 @@ T = TypeVar("T")
 
 @dataclass(slots=True)
 class Errands:
-    """What few decisions have to say."""
+    """Operation and volume effects. Few decisions have them, so they are allocated on demand."""
 
     operations: dict[FrameworkId, list[OperationStatus]] = field(default_factory=dict)
     kept: dict[AgentId, list[Volume]] = field(default_factory=dict)
@@ -72,7 +72,7 @@ class Errands:
 
 @dataclass(slots=True)
 class Draft:
-    """Fill the lists, then take the decision."""
+    """Collects the events, soft events and effects of one decision. `decision` returns it."""
 
     now_ns: int
     settings: Settings
@@ -107,18 +107,16 @@ class Draft:
         return Decision(tuple(self.events), tuple(self.soft), tuple(self.effects()), reply)
 
     def alarm(self, kind: AlarmKind, key: tuple[str, ...], after_ns: int) -> None:
-        """Be reminded."""
+        """Set a timer that fires after `after_ns`."""
         self.soft.append(AlarmSet(kind, key, self.now_ns + after_ns))
 
     def touch(self, *agent_ids: AgentId) -> None:
-        """Have the next allocation pass look at these agents."""
+        """Mark these agents for the next allocation pass."""
         pass_ns = self.now_ns + self.settings.allocation_delay_ns
         self.soft.append(AgentsTouched(agent_ids, pass_ns))
 
     def effects(self) -> Iterator[Effect]:
-        """Return the effects in the order in which they make sense: volumes before the launches
-        that use them, launches before kills.
-        """
+        """Yield the effects in dependency order: volumes before launches, launches before kills."""
         yield from self.notices
         yield from self.greetings
         yield from _parcels(SendRescinded, self.rescinded)
@@ -143,7 +141,7 @@ class Draft:
 
 
 def put(parcels: dict[K, list[T]], to: K, item: T) -> None:
-    """Add to what goes to one addressee."""
+    """Append an item to a recipient's batch."""
     parcels.setdefault(to, []).append(item)
 
 

@@ -1,7 +1,7 @@
-"""What the master's core asks the shell to send; each is a hint that may be lost.
+"""Effects: the messages that the core asks the RPC layer to send. Delivery is best effort.
 
-The shell performs the effects of one decision in their order and, when the addressee has no open
-link, drops them: `tick` and `reconcile` find what is outstanding again.
+The effects of one decision are performed in order. An effect is dropped if its recipient is
+disconnected; `tick` and `reconcile` regenerate the outstanding ones from the state.
 """
 
 from typing import TypeAlias
@@ -30,7 +30,7 @@ class SendOffers:
 
 @record
 class TellRest:
-    """Have `ReconcileTasks` decided after this launch, once the framework's link has room."""
+    """Submit `ReconcileTasks` for the launches after `after` once the connection is writable."""
 
     framework_id: FrameworkId
     after: int
@@ -62,7 +62,7 @@ class SendInverseRescinded:
 
 @record
 class SendUpdates:
-    """Statuses for the framework; those with sequence 0 are answers, not to be acknowledged."""
+    """Send task statuses. Sequence 0 marks a reconciliation result, which is not acknowledged."""
 
     framework_id: FrameworkId
     statuses: tuple[TaskStatus, ...]
@@ -70,10 +70,10 @@ class SendUpdates:
 
 @record
 class EvictFramework:
-    """Say `FrameworkFailed(reason, text)` on one link of the framework, then close that link.
+    """Send `FrameworkFailed(reason, text)` on one connection of a framework, then close it.
 
-    `link` is the number that came with the `SubscribeFramework` of that link, so that the older
-    of two schedulers is evicted and not the newer.
+    `link` is the connection number from that connection's `SubscribeFramework`. It ensures that the
+    older of two schedulers is evicted.
     """
 
     framework_id: FrameworkId
@@ -84,7 +84,7 @@ class EvictFramework:
 
 @record
 class AnswerAgent:
-    """Let the link of this number speak for the agent from now on, and tell it so."""
+    """Bind connection number `link` to the agent and confirm the registration."""
 
     agent_id: AgentId
     answer: AgentRegistered
@@ -93,7 +93,7 @@ class AnswerAgent:
 
 @record
 class RefuseAgent:
-    """Let the agent's link speak for it no more, and say so with the reason."""
+    """Unbind the agent from its connection and send it the reason."""
 
     agent_id: AgentId
     reason: str
@@ -102,7 +102,7 @@ class RefuseAgent:
 
 @record
 class TellHeld:
-    """Say to operators of which zones no agent is given up now; none: of all of them again."""
+    """Log the zones in which the mass-failure guard has tripped. No zones means that it cleared."""
 
     zones: tuple[Zone, ...]
 
@@ -133,7 +133,7 @@ class SendAcknowledge:
 
 @record
 class SendRecalls:
-    """Ask the framework to end preemptible tasks."""
+    """Send preemption notices, which ask the framework to stop tasks."""
 
     framework_id: FrameworkId
     recalls: tuple[Recall, ...]
@@ -141,7 +141,7 @@ class SendRecalls:
 
 @record
 class SendNote:
-    """Pass on what an executor says."""
+    """Forward a message from an executor to its scheduler."""
 
     framework_id: FrameworkId
     note: Note
@@ -149,7 +149,7 @@ class SendNote:
 
 @record
 class SendPassedNote:
-    """Pass on what is said to an executor."""
+    """Forward a message from a scheduler to its executor."""
 
     agent_id: AgentId
     note: PassedNote
@@ -157,7 +157,7 @@ class SendPassedNote:
 
 @record
 class SendOperations:
-    """How operations of the framework went."""
+    """Send the statuses of a framework's operations."""
 
     framework_id: FrameworkId
     statuses: tuple[OperationStatus, ...]
@@ -165,7 +165,7 @@ class SendOperations:
 
 @record
 class KeepVolumes:
-    """Have the agent make these volumes, or give them another size."""
+    """Ask the agent to create or resize these volumes."""
 
     agent_id: AgentId
     volumes: tuple[Volume, ...]
@@ -173,7 +173,7 @@ class KeepVolumes:
 
 @record
 class RemoveVolumes:
-    """Have the agent delete these volumes, and all that is in them."""
+    """Ask the agent to delete these volumes and their data."""
 
     agent_id: AgentId
     volumes: tuple[Volume, ...]

@@ -1,4 +1,4 @@
-"""Changes of operators: the log says whose they are, and each is made once for its token."""
+"""Applies each operator change at most once per token, and logs the operator's name with it."""
 
 from collections.abc import Callable
 from dataclasses import dataclass, replace
@@ -16,18 +16,19 @@ from protocol.support.decision import Decision, Refused
 
 @dataclass(frozen=True, slots=True)
 class ChangeOnce:
-    """What an operator wants, under a token that nothing else is ever asked for under, or none."""
+    """An operator's command with an idempotency token. The token is unique, or empty."""
 
     token: str
-    change: Any  # any other command of the machine
+    change: Any  # Any other command of the state machine.
     by: str = ""
 
 
 def decide_once(state: State, command: ChangeOnce, decide: Callable[[Any], Outcome]) -> Outcome:
-    """Answer as before, or have the change decided.
+    """Return the stored response for a known token. Otherwise decide the command.
 
-    What changes nothing is not remembered: asked for again, it is decided anew.
-    Refuses: BAD_ID, and what the change itself does.
+    A command without events is not recorded, so a retry decides it again.
+
+    Refuses: BAD_ID, and the refusals of the command.
     """
     if command.token and (fault := check_id(command.token)):
         return Refused(Reason.BAD_ID, f"token {command.token[:140]!r}: {fault}")

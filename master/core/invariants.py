@@ -1,4 +1,4 @@
-"""What is true of every state: checked after each step of every test, sampled in production."""
+"""Invariants of the master's state, checked after every test step and sampled in production."""
 
 from master.allocator.role_tree import WEIGHT_MILLI
 from master.core.agents.maintenance import WINDOWS_MAX, window_alarm
@@ -24,11 +24,11 @@ from rlog.kv import invariants as spaces
 
 DEFAULTS = Settings()
 LENT_MIN = (("cpus", DEFAULTS.cpus_min), ("mem", DEFAULTS.memory_bytes_min))
-TOLD_AT_ONCE = 200  # tasks of one agent; news of more may take several decisions
+TOLD_AT_ONCE = 200  # Updating more tasks of one agent may take several decisions.
 
 
 def check(state: State, settings: Settings = DEFAULTS) -> None:
-    """Assert everything that must hold under a master with these settings."""
+    """Assert all invariants of a master with these settings."""
     for agent in state.agents.values():
         _check_agent(state, agent)
     for framework in state.frameworks.values():
@@ -48,7 +48,7 @@ def check(state: State, settings: Settings = DEFAULTS) -> None:
 
 
 def _check_agent(state: State, agent: Agent) -> None:
-    """Nothing is counted twice or lost: offered + allocated + free = total."""
+    """Check the agent's accounting: offered + allocated + free = total."""
     assert state.agents[agent.id] is agent
     tasks = [state.tasks[key] for key in agent.tasks]
     held = [task.held for task in tasks if not task.is_revocable]
@@ -56,7 +56,7 @@ def _check_agent(state: State, agent: Agent) -> None:
     assert agent.allocated == sum_resources(held), agent.id
     for name, amount in agent.allocated.scalars.items():
         assert amount == sum(each.scalars.get(name, 0) for each in held), (agent.id, name)
-    free = free_of(state, agent)  # raises when less than nothing is left
+    free = free_of(state, agent)  # Raises if the result would be negative.
     idle = sum_resources(idle_of(state, agent).values())
     idle = idle + sum_resources(each.held for each in agent.volumes.values())
     offer_ids = state.soft.offers_by_agent.get(agent.id, ())
@@ -81,7 +81,7 @@ def _check_agent(state: State, agent: Agent) -> None:
 
 
 def _check_lent(state: State, agent: Agent) -> None:
-    """What is revocable is lent once, and is on its way back where it is missed."""
+    """Check that revocable resources are allocated once and that any excess is being revoked."""
     borrowed = [task for key in agent.tasks if (task := state.tasks[key]).is_revocable]
     assert agent.borrowed == sum_resources(task.held for task in borrowed), agent.id
     assert not any(task.draws or task.description.volumes for task in borrowed), agent.id
@@ -164,7 +164,7 @@ def _check_accounts(state: State) -> None:
         for draw in () if task.is_ended else task.draws:
             charge_role(drawn, task.role, draw.resources.quantities)
     assert state.drawn == drawn
-    charged_by_role(state)  # asserts that nothing is drawn that is not held
+    charged_by_role(state)  # Asserts that each role's reserved usage is part of its allocation.
     assert all(weight != WEIGHT_MILLI > 0 for weight in state.weights.values())
 
 
@@ -182,7 +182,7 @@ def _check_counts(state: State) -> None:
 
 
 def _check_windows(state: State) -> None:
-    """Every window has its agents to itself, and whoever was asked to leave is there to go."""
+    """Check that each agent is in at most one window and that inverse offers are consistent."""
     assert len(state.windows) <= WINDOWS_MAX
     named = {each: window.name for window in state.windows.values() for each in window.agents}
     assert state.window_of == named
@@ -222,7 +222,7 @@ def _check_links(state: State) -> None:
 
 
 def _check_alarms(state: State) -> None:
-    """A leader waits for everybody who is absent, and every alarm has an entry in time."""
+    """Check that every timer is queued on time and that the leader has set all required timers."""
     alarms = state.soft.alarms
     entries = dict.fromkeys(alarms.heap)
     for subject, wanted_ns in alarms.wanted.items():

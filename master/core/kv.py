@@ -1,4 +1,4 @@
-"""What schedulers keep in the log: spaces of keys and leases, each its owner's alone."""
+"""Connects the key-value spaces of `rlog.kv`, which schedulers use, to the master's core."""
 
 from master.core.decision_builder import Draft, Outcome
 from master.core.settings import Settings
@@ -8,7 +8,7 @@ from rlog.kv.commands import ChangeSpace, SpaceEvent
 
 
 def decide_change(state: State, command: ChangeSpace, now_ns: int, settings: Settings) -> Outcome:
-    """Refuses: what `rlog.kv` says, under the names of its reasons."""
+    """Decide a change to a space. Refuses: the reasons of `rlog.kv`."""
     return commands.decide(state.spaces, command, now_ns, settings.spaces)
 
 

@@ -1,4 +1,4 @@
-"""Soft events: changes of what only the leader knows, folded into its head and never logged."""
+"""Soft events: changes to leader-local state, which are applied at once and never logged."""
 
 from collections.abc import Callable
 from typing import Any, TypeAlias, TypeVar
@@ -21,7 +21,7 @@ from protocol.support.records import record
 from rlog.core.timers import AlarmsTaken
 from rlog.kv.commands import LeaseRuns
 
-TAKEN_MAX = 10_000  # remembered, so that a late accept hears why it is refused
+TAKEN_MAX = 10_000  # Lost shared offers kept on record, so that a late accept gets OFFER_TAKEN.
 
 K = TypeVar("K")
 E = TypeVar("E")
@@ -30,7 +30,7 @@ V = TypeVar("V")
 
 @record
 class LeadershipBegun:
-    """From here on the leader's own knowledge is complete."""
+    """This master is now the leader and maintains the leader-local state."""
 
 
 @record
@@ -40,9 +40,9 @@ class OfferMade:
 
 @record
 class OfferClosed:
-    """The offer was accepted, declined or rescinded: nothing of it is lent any more.
+    """The offer was accepted, declined or rescinded, and its resources are released.
 
-    `is_taken`: it was shared, and accepted by somebody else.
+    `is_taken` is set if the offer was shared and another framework accepted it first.
     """
 
     offer_id: OfferId
@@ -77,7 +77,7 @@ class AgentAttached:
     can_resize: bool = False
     can_lend: bool = False
     keeps_volumes: bool = False
-    estimates: bool = False  # it is going to tell its slack
+    estimates: bool = False  # The agent will report slack estimates.
 
 
 @record
@@ -96,7 +96,7 @@ class FrameworkAttached:
 
 @record
 class SlackKnown:
-    """An agent has said what its tasks hold and do not use."""
+    """An agent reported its slack: resources that are allocated to tasks but unused."""
 
     agent_id: AgentId
     resources: Resources
@@ -116,21 +116,21 @@ class AlarmSet:
 
 @record
 class AgentOverdue:
-    """The agent has been silent for too long, and waits to be given up."""
+    """The agent's timeout expired. It is queued to be marked unreachable or removed."""
 
     agent_id: AgentId
 
 
 @record
 class AgentHandled:
-    """The agent was given up."""
+    """The agent left the queue of overdue agents."""
 
     agent_id: AgentId
 
 
 @record
 class AgentsHeld:
-    """These wait on, as too many fell silent with them."""
+    """The mass-failure guard is holding back the removal of these agents."""
 
     agents: tuple[AgentId, ...]
     now_ns: int
@@ -138,7 +138,7 @@ class AgentsHeld:
 
 @record
 class ZonesHeld:
-    """No agent of these zones is given up for now."""
+    """The mass-failure guard has tripped in these zones."""
 
     zones: tuple[Zone, ...]
 
@@ -150,7 +150,7 @@ class RemovalsCounted:
 
 @record
 class LedgerOpened:
-    """Standings are kept from here on, until something closes the ledger."""
+    """Cache the allocator until a change invalidates it."""
 
     ledger: Ledger
 
@@ -338,12 +338,12 @@ def apply_asked(state: State, event: inverse_offer_state.AskedEvent) -> None:
 
 
 def drop_soft(state: State) -> None:
-    """Forget all of it, at gain or loss of leadership."""
+    """Discard the leader-local state when leadership is gained or lost."""
     state.soft = Soft()
 
 
 def _drop(index: dict[K, dict[E, V]], key: K, entry: E) -> None:
-    """Take an entry out of an index, and the whole list with its last entry."""
+    """Remove an entry from an index, and remove its key if no entries remain."""
     del index[key][entry]
     if not index[key]:
         del index[key]

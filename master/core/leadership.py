@@ -1,4 +1,4 @@
-"""Leadership: what a new leader does first, and what time makes due."""
+"""Leader takeover, timer dispatch and regeneration of outstanding effects."""
 
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -31,26 +31,26 @@ from rlog.core.timers import AlarmsTaken
 from rlog.kv.commands import run_leases
 from rlog.kv.restore_floor import floor_of, resume_at, resume_spaces
 
-LAUNCHES_SKIPPED = 1_000_000_000  # more than there are between a copy of the log and its loss
+LAUNCHES_SKIPPED = 1_000_000_000  # More launches than can occur between a backup and a restore.
 FRAMEWORKS_SKIPPED = 100_000
 
 
 @dataclass(frozen=True, slots=True)
 class TakeOver:
-    """The first command of a leadership."""
+    """The first command that a new leader decides."""
 
     term: int
     address: str
-    log_id: str = ""  # which becomes the cluster's origin if this is the first
+    log_id: str = ""  # The first log id becomes the cluster's origin.
 
 
 @dataclass(frozen=True, slots=True)
 class Tick:
-    """Time has passed: do what is due."""
+    """Fire the timers that are due."""
 
 
 def decide_take_over(state: State, command: TakeOver, now_ns: int, settings: Settings) -> Outcome:
-    """Begin to wait for everybody: no agent and no framework is linked to this leader yet."""
+    """Record the new leader and set its timers. No agent or framework is connected to it yet."""
     draft = Draft(now_ns, settings)
     draft.events.append(LeadershipTaken(command.term, command.address))
     if command.log_id and not state.origin:
@@ -88,16 +88,17 @@ def decide_take_over(state: State, command: TakeOver, now_ns: int, settings: Set
 
 
 def decide_tick(state: State, command: Tick, now_ns: int, settings: Settings) -> Outcome:
-    """Do what is due, a bounded part of it at a time.
+    """Fire a bounded number of due timers.
 
-    The allocation pass goes first: it saw nothing of what the other alarms change. Where an agent
-    is forgotten the rest is for the next turn: it would still see the agent.
+    The allocation pass runs first, because it cannot see the changes that other timers make in this
+    decision. An agent's removal ends the tick, because later timers would still see the agent.
     """
     subjects = state.soft.alarms.upcoming(now_ns, settings.tick_alarms_max)
     draft = Draft(now_ns, settings)
     if (AlarmKind.ALLOCATION, ()) in subjects:
         if any(subject and subject[0] is AlarmKind.WINDOW for subject in subjects):
-            draft.alarm(AlarmKind.ALLOCATION, (), 0)  # it would lend what is to be empty now
+            # Defer the pass: it would offer agents that are about to drain.
+            draft.alarm(AlarmKind.ALLOCATION, (), 0)
         else:
             draft_pass(draft, state)
     passed = seen = len(draft.events)
@@ -109,14 +110,14 @@ def decide_tick(state: State, command: Tick, now_ns: int, settings: Settings) ->
         count += 1
         if subject and subject[0] is not AlarmKind.ALLOCATION:
             _RING[subject[0]](draft, state, subject[1])
-    if len(draft.events) > passed:  # which the accounts that the pass opened know nothing of
+    if len(draft.events) > passed:  # A newly built allocator does not reflect these events.
         draft.soft = [each for each in draft.soft if not isinstance(each, LedgerOpened)]
     draft.soft.insert(0, AlarmsTaken(count, now_ns))
     return draft.decision()
 
 
 def reconcile(state: State, settings: Settings) -> tuple[Effect, ...]:
-    """Return every effect that is outstanding: what a lost one would have said."""
+    """Return all outstanding effects, to replace any that were lost."""
     draft = Draft(state.now_ns, settings)
     for task in state.tasks.values():
         _order_again(draft, state, task)
@@ -138,10 +139,11 @@ def apply_cluster_founded(state: State, event: ClusterFounded) -> None:
 
 
 def apply_log_restored(state: State, event: LogRestored) -> None:
-    """Leave out the numbers that the lost end of the log gave: agents and schedulers know them."""
+    """Advance the counters past any id that the lost log entries may have issued."""
     skipped, floor = event.launches_skipped, event.floor
     state.log_id = event.log_id
-    state.leaderships = resume_at(state.leaderships, skipped, floor)  # offers are numbered by it
+    # Offer ids contain this counter.
+    state.leaderships = resume_at(state.leaderships, skipped, floor)
     state.launches_next = resume_at(state.launches_next, skipped, floor)
     state.volumes_next = resume_at(state.volumes_next, skipped, floor)
     state.frameworks_next = resume_at(state.frameworks_next, event.frameworks_skipped, floor)
@@ -174,7 +176,7 @@ def _ring_framework_absent(draft: Draft, state: State, key: tuple[str, ...]) -> 
     if framework is not None and not framework.is_removed:
         assert not framework.is_connected
         timeout = format_duration(framework.failover_timeout_ns)
-        text = f"absent for longer than its failover timeout of {timeout}"
+        text = f"disconnected for longer than its failover timeout of {timeout}"
         lifecycle.draft_removal(draft, state, framework, text)
 
 
@@ -182,7 +184,7 @@ def _ring_framework_idle(draft: Draft, state: State, key: tuple[str, ...]) -> No
     framework = state.frameworks.get(FrameworkId(key[0]))
     is_known = framework is not None and not framework.is_removed
     if framework is not None and is_known and framework.has_left and framework.live == 0:
-        text = "it had left, and its last task has ended"
+        text = "its scheduler left and its last task has ended"
         lifecycle.draft_removal(draft, state, framework, text)
 
 

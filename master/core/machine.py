@@ -1,4 +1,4 @@
-"""The master's state machine: which function decides which command and folds which event."""
+"""The master's state machine: dispatch tables for deciding commands and applying events."""
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -213,7 +213,7 @@ _APPLY: dict[type, Callable[[State, Any], None]] = {
 
 @dataclass(frozen=True, slots=True)
 class Machine:
-    """What `rlog.apply.loop` drives, but for the encoding of events, which the shell adds."""
+    """The state machine that `rlog.apply.loop` drives. `master.state_machine` adds the encoding."""
 
     settings: Settings = field(default_factory=Settings)
 
@@ -224,7 +224,7 @@ class Machine:
         return _DECIDE[type(command)](state, command, now_ns, self.settings)
 
     def foresee(self, state: State, command: Command) -> Said | Refused:
-        """Return what a command would lead to now, in words."""
+        """Describe the result that a command would have now, without applying it."""
         outcome = self.decide(state, command, state.now_ns)
         if isinstance(outcome, Refused):
             return outcome

@@ -1,4 +1,4 @@
-"""What the master remembers of each thing: plain records that snapshots can hold."""
+"""The records that make up the master's state. Their field names are stored in snapshots."""
 
 from dataclasses import dataclass, field
 
@@ -22,7 +22,7 @@ from protocol.resources import EMPTY, Resources
 
 @dataclass(frozen=True, slots=True)
 class KillOrder:
-    """Somebody wants the task dead; it stands until the task has ended."""
+    """A kill request. It stays in force until the task ends."""
 
     reason: TaskReason
     grace_ns: int
@@ -31,10 +31,10 @@ class KillOrder:
 
 @dataclass(frozen=True, slots=True)
 class ResizeOrder:
-    """A task shall have other amounts; it stands until its agent has settled it."""
+    """A resize request. It stays in force until the agent completes or refuses it."""
 
     number: int
-    resources: Resources  # all that the task has then
+    resources: Resources  # The task's total after the resize.
     ordered_ns: int
 
 
@@ -48,17 +48,17 @@ class Task:
     role: str
     launch: int
     description: TaskDescription
-    status: TaskStatus  # the newest; its sequence is the framework's
+    status: TaskStatus  # The latest status, with the framework's sequence number.
     launched_ns: int
-    reported: TaskState = TaskState.STAGING  # by the agent itself, whatever we think since
-    agent_sequence: int = 0  # newest status of the agent's that is folded in
-    updates_made: int = 0  # newest sequence given to the framework
-    pending: tuple[TaskStatus, ...] = ()  # not acknowledged by the framework, oldest first
+    reported: TaskState = TaskState.STAGING  # The last state that the agent itself reported.
+    agent_sequence: int = 0  # Sequence number of the last applied status from the agent.
+    updates_made: int = 0  # Last sequence number issued to the framework.
+    pending: tuple[TaskStatus, ...] = ()  # Unacknowledged updates, oldest first.
     kill: KillOrder | None = None
     ended_ns: int = 0
-    draws: tuple[Draw, ...] = ()  # the part of its resources that is reserved
+    draws: tuple[Draw, ...] = ()  # The reserved portions of the task's resources.
     resize: ResizeOrder | None = None
-    resizes: int = 0  # number of the newest
+    resizes: int = 0  # Number of the latest resize.
 
     @property
     def key(self) -> TaskKey:
@@ -74,17 +74,17 @@ class Task:
 
     @property
     def is_revocable(self) -> bool:
-        """Whether it runs on what was lent: it is on no account of what is not."""
+        """Whether the task uses revocable resources, which are accounted separately."""
         return self.description.is_revocable
 
     @property
     def unreserved(self) -> Resources:
-        """What of its resources is not drawn of reservations."""
+        """The portion of the task's resources that is not from reservations."""
         return unreserved_of(self.resources, self.draws)
 
     @property
     def held(self) -> Resources:
-        """What it is on accounts with: while it is resized, the larger of both amounts."""
+        """The resources charged for the task. During a resize, the larger of the two amounts."""
         now = self.resources
         if self.resize is None:
             return now
@@ -95,7 +95,7 @@ class Task:
 
 @dataclass(slots=True)
 class Framework:
-    """A scheduler's identity and what is on its account."""
+    """A framework's identity, tasks and allocation."""
 
     id: FrameworkId
     token: str
@@ -109,41 +109,44 @@ class Framework:
     subscribed_ns: int
     is_connected: bool = True
     disconnected_ns: int = 0
-    is_removed: bool = False  # remembered until its tasks have ended, and a while after
+    is_removed: bool = False  # The record stays until some time after the last task ends.
     removed_ns: int = 0
-    removal: str = ""  # why it was removed
-    suppressed: tuple[str, ...] = ()  # roles that want no offers
-    tasks: dict[TaskId, int] = field(default_factory=dict)  # launch of each in `State.tasks`
-    allocated: dict[str, dict[str, int]] = field(default_factory=dict)  # role → scalar amounts
-    history: dict[TaskId, Task] = field(default_factory=dict)  # ended, oldest first
-    live: int = 0  # of `tasks`, those that have not ended
-    description_bytes: int = 0  # of `tasks`, by weight
-    has_left: bool = False  # it ends with its last task
-    operations: dict[str, OperationStatus] = field(default_factory=dict)  # not acknowledged
-    borrowed: dict[str, dict[str, int]] = field(default_factory=dict)  # role → by revocable tasks
-    epoch: int = 0  # of the scheduler that speaks for it; no lower one may
+    removal: str = ""  # The reason for the removal.
+    suppressed: tuple[str, ...] = ()  # Roles in which offers are suppressed.
+    # Launch number of each of its tasks in `State.tasks`.
+    tasks: dict[TaskId, int] = field(default_factory=dict)
+    allocated: dict[str, dict[str, int]] = field(default_factory=dict)  # Scalar amounts by role.
+    history: dict[TaskId, Task] = field(default_factory=dict)  # Ended tasks, oldest first.
+    live: int = 0  # Number of `tasks` that have not ended.
+    description_bytes: int = 0  # Estimated total size of the descriptions of `tasks`.
+    has_left: bool = False  # The scheduler left. The framework is removed when its last task ends.
+    # Unacknowledged operations by id.
+    operations: dict[str, OperationStatus] = field(default_factory=dict)
+    # Resources of revocable tasks, by role.
+    borrowed: dict[str, dict[str, int]] = field(default_factory=dict)
+    epoch: int = 0  # Epoch of the current scheduler. Lower epochs are fenced off.
 
 
 @dataclass(frozen=True, slots=True)
 class Drain:
-    """An agent is to be empty, and is offered to nobody until the drain is ended."""
+    """A drain in progress. The agent is not offered until the drain is ended."""
 
     by: str
     began_ns: int
-    kill_ns: int  # from then on its tasks are killed
-    grace_ns: int  # the longest between SIGTERM and SIGKILL; 0: each task's own
-    marks_gone: bool = False  # when its last task has ended
-    window: str = ""  # that it is drained for; with its end the drain ends
+    kill_ns: int  # Time at which the remaining tasks are killed.
+    grace_ns: int  # Maximum time between SIGTERM and SIGKILL; 0 uses each task's own.
+    marks_gone: bool = False  # Declare the agent gone when its last task ends.
+    window: str = ""  # The maintenance window that started this drain and will end it.
 
 
 @dataclass(slots=True)
 class Window:
-    """Agents are to be empty from a time on."""
+    """A maintenance window: a period during which a set of agents is drained."""
 
     name: str
     agents: tuple[AgentId, ...]
     start_ns: int
-    end_ns: int  # 0: until somebody ends it
+    end_ns: int  # If 0, the window lasts until an operator ends it.
     grace_ns: int
     by: str
     is_begun: bool = False
@@ -151,7 +154,7 @@ class Window:
 
 @dataclass(frozen=True, slots=True)
 class Unavailability:
-    """When an agent is going to be emptied, and when it will be back (0: not known)."""
+    """The period during which an agent will be unavailable. `until_ns` is 0 if it is open-ended."""
 
     from_ns: int
     until_ns: int
@@ -159,7 +162,7 @@ class Unavailability:
 
 @dataclass(frozen=True, slots=True)
 class Declaration:
-    """An operator said that an agent is gone for good."""
+    """An operator's declaration that an agent is permanently gone."""
 
     by: str
     declared_ns: int
@@ -167,7 +170,7 @@ class Declaration:
 
 @dataclass(slots=True)
 class Agent:
-    """One machine and what runs there."""
+    """A registered agent with its resources, tasks, reservations and volumes."""
 
     id: AgentId
     hostname: str
@@ -182,36 +185,38 @@ class Agent:
     is_unreachable: bool = False
     unreachable_ns: int = 0
     allocated: Resources = EMPTY
-    tasks: dict[TaskKey, int] = field(default_factory=dict)  # launch of each that has not ended
-    reserved: tuple[StaticReservation, ...] = ()  # by its configuration
-    reservations: dict[str, Reservation] = field(default_factory=dict)  # these among them
-    reservations_made: int = 0  # ever, so that no name comes again
+    tasks: dict[TaskKey, int] = field(default_factory=dict)  # Launch number of each active task.
+    # Static reservations from the agent's configuration.
+    reserved: tuple[StaticReservation, ...] = ()
+    # Static and dynamic, by name.
+    reservations: dict[str, Reservation] = field(default_factory=dict)
+    reservations_made: int = 0  # Total ever created, so that generated names are not reused.
     volumes: dict[str, Volume] = field(default_factory=dict)
-    is_deactivated: bool = False  # by an operator: nothing of it is offered
+    is_deactivated: bool = False  # An operator excluded the agent from offers.
     drain: Drain | None = None
-    gone: Declaration | None = None  # until all its tasks are told of; then it is in `State.gone`
-    borrowed: Resources = EMPTY  # by revocable tasks, of what is free, idle or not really used
+    gone: Declaration | None = None  # Moves to `State.gone` once all tasks have been reported GONE.
+    borrowed: Resources = EMPTY  # Resources of revocable tasks.
 
     @property
     def is_active(self) -> bool:
-        """Whether it may be offered."""
+        """Whether the agent's resources may be offered."""
         return not (self.is_deactivated or self.drain or self.gone)
 
 
 @dataclass(frozen=True, slots=True)
 class Zone:
-    """How many agents of a zone, or of all, there are, and how many left just now."""
+    """The numbers of known and recently disconnected agents in a zone or in the whole cluster."""
 
     name: str
     known: int
     absent: int
-    is_held: bool  # none of them is given up
-    is_all: bool = False  # the whole cluster, whatever its zones
+    is_held: bool  # The mass-failure guard has tripped here.
+    is_all: bool = False  # This entry covers the whole cluster.
 
 
 @dataclass(frozen=True, slots=True)
 class Offer:
-    """Resources of one agent lent to one framework until it answers: soft state."""
+    """Resources of one agent, offered to one framework until it responds. Leader-local."""
 
     id: OfferId
     framework_id: FrameworkId
@@ -219,29 +224,34 @@ class Offer:
     role: str
     resources: Resources
     made_ns: int
-    rival_of: OfferId | None = None  # the offer that lends the same; none: this one lends it
+    # The primary offer that this one duplicates. None for a primary offer.
+    rival_of: OfferId | None = None
     is_shared: bool = False
-    draws: tuple[Draw, ...] = ()  # the part of its resources that is reserved
+    draws: tuple[Draw, ...] = ()  # The reserved portions of the offer's resources.
     volumes: tuple[str, ...] = ()
-    is_revocable: bool = False  # on no account of what is not
+    is_revocable: bool = False  # Revocable offers are accounted separately.
 
     @property
     def held(self) -> Resources:
-        """What it is on accounts with."""
+        """The resources charged for the offer."""
         return self.resources
 
     @property
     def unreserved(self) -> Resources:
-        """What it takes of what is for anybody."""
+        """The portion of the offer that comes from the agent's unreserved resources."""
         return EMPTY if self.is_revocable else unreserved_of(self.resources, self.draws)
 
 
-LENDING = " lent"  # behind a role, as no name can be: refused of what is revocable
+# Appended to the role in the key of a decline filter for revocable resources. No role name contains
+# a space.
+LENDING = " lent"
 
 
 @dataclass(frozen=True, slots=True)
 class Refusal:
-    """A framework wants nothing from an agent beyond what it refused, for a while: soft state."""
+    """A decline filter. Until it expires, an agent is offered again only if it has more than the
+    declined resources. Leader-local.
+    """
 
     resources: Resources
     until_ns: int
@@ -249,17 +259,17 @@ class Refusal:
 
 @dataclass(frozen=True, slots=True)
 class Policy:
-    """How a role, and all below it, are offered anything."""
+    """The offer policy of a role and its sub-roles."""
 
-    least: dict[str, int] = field(default_factory=dict)  # no smaller offer is made
-    sharers: int = 1  # frameworks that may be offered the same at once
-    is_open: bool = False  # frameworks make transactions, and are offered only what is reserved
-    reclaims: bool = False  # preemptible tasks of others are ended for it, within its share
+    least: dict[str, int] = field(default_factory=dict)  # Minimum size of an offer.
+    sharers: int = 1  # Number of frameworks that may be offered the same resources at once.
+    is_open: bool = False  # Frameworks use transactions and are offered only reserved resources.
+    reclaims: bool = False  # The role may preempt other roles' tasks, up to its fair share.
 
 
 @dataclass(slots=True)
 class Observer:
-    """Whom a framework has not been told of since they changed: soft state."""
+    """The agents whose changes an observing framework has not been sent yet. Leader-local."""
 
     pending: dict[AgentId, None] = field(default_factory=dict)
     is_first: bool = True
@@ -267,46 +277,46 @@ class Observer:
 
 @dataclass(frozen=True, slots=True)
 class Reclaim:
-    """A task was asked back for a role, and is killed if it goes on: soft state."""
+    """A preemption in progress on behalf of `role`. The task is killed at `until_ns`. Leader-local."""
 
     role: str
     until_ns: int
-    first: int  # launch of the first of those that make room for one task together
+    first: int  # Launch number of the first victim of the set that makes room for one task.
 
 
 @dataclass(frozen=True, slots=True)
 class BackOff:
-    """How often in a row a framework has used nothing of what it was offered: soft state."""
+    """Backoff state of a framework that repeatedly leaves its offers unused. Leader-local."""
 
     rounds: int = 0
-    counted_ns: int = 0  # when the last of them was
+    counted_ns: int = 0  # Time of the last counted round.
     until_ns: int = 0
-    revived_ns: int = 0  # when a revive last ended a pause
+    revived_ns: int = 0  # Time at which a revive last ended a pause.
     is_paused: bool = False
 
 
 def unreserved_quantities(holder: "Offer | Task") -> dict[str, int] | None:
-    """Return the quantities of what is not taken of reservations; None: that is all of it."""
+    """Return the quantities that are not from reservations, or None if none are reserved."""
     if not holder.draws:
         return None
     return unreserved_of(holder.held, holder.draws).quantities
 
 
-# All masters forget the same ones: the log is folded with these, not with a leader's settings.
-ANSWERS_MAX = 10_000  # about 2 MB
-KEPT_NS = 3600 * SECOND_NS  # clients ask again for seconds
+# These limits are constants because `apply` uses them, and all masters must evict the same entries.
+ANSWERS_MAX = 10_000  # About 2 MB.
+KEPT_NS = 3600 * SECOND_NS  # Clients retry for only a few seconds.
 
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """What was said when the change was made."""
+    """The stored response to an operator's change."""
 
     text: str
     given_ns: int
 
 
 def remember(answers: dict[str, Answer], token: str, answer: Answer) -> None:
-    """Keep an answer under its change's token, and forget those that nobody waits for any more."""
+    """Store a response under its token, and evict entries that are too old or exceed the limit."""
     answers[token] = answer
     while len(answers) > ANSWERS_MAX or _oldest(answers).given_ns < answer.given_ns - KEPT_NS:
         del answers[next(iter(answers))]

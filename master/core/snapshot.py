@@ -1,9 +1,8 @@
-"""Snapshots: the durable part of the state as bytes, and its digest.
+"""Snapshot encoding, state digests and the version of the log format.
 
-The version of what masters write to their log, and which of their events are not of the first.
-
-An event or a field of one that comes after a release is of the next version: raise `VERSION` and
-say in `SINCE` which version such an event needs. It is written only when all masters know it.
+An event or event field that is added after a release belongs to the next log version. Raise
+`VERSION`, and add an entry to `SINCE` that returns the version which the event requires. Such an
+event is written only when all masters support that version.
 """
 
 from collections.abc import Callable
@@ -22,15 +21,15 @@ _decoder = msgspec.msgpack.Decoder(State)
 
 
 def dump(state: State) -> bytes:
-    """Return the durable part of the state, after its log's version.
+    """Encode the durable state, prefixed with one byte that holds the log version.
 
-    An older release reads it only if all fields that it lacks are empty (`snapshot_keys`).
+    An older release can read it only if every field that it lacks is empty (see `snapshot_keys`).
     """
     return bytes((state.version,)) + msgspec.msgpack.encode(replace(state, soft=Soft()))
 
 
 def load(content: bytes) -> State:
-    """Return the state that `dump` wrote.
+    """Decode a snapshot that `dump` wrote.
 
     Raises: NewerLog for a newer version or an unknown key; ValueError if it is not a snapshot.
     """
@@ -45,7 +44,7 @@ def load(content: bytes) -> State:
 
 
 def _count_tasks(state: State) -> None:
-    """Count anew what is a sum over tasks: an older snapshot has no such counts."""
+    """Recompute the per-framework task totals, which older snapshots lack."""
     for framework in state.frameworks.values():
         framework.live = framework.description_bytes = 0
     for task in state.tasks.values():
@@ -55,7 +54,7 @@ def _count_tasks(state: State) -> None:
 
 
 def digest(state: State) -> str:
-    """Return a name that two states share if and only if their durable parts are equal."""
+    """Return a digest that two states share if and only if their durable parts are equal."""
     return digest_of(replace(state, soft=Soft()))
 
 

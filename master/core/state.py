@@ -1,4 +1,4 @@
-"""The whole of what a master knows: durable records, and the leader's soft state beside them."""
+"""The master's state (durable records and leader-local state) and its resource accounting."""
 
 from collections.abc import Set
 from dataclasses import dataclass, field
@@ -38,61 +38,88 @@ from rlog.kv.records import Spaces
 
 @dataclass(slots=True)
 class Soft:
-    """Known to the leader alone, never logged, gone with its leadership."""
+    """Leader-local ("soft") state. It is never logged and is discarded when leadership changes.
+
+    Snapshots contain an empty instance, so these field names are part of the snapshot format.
+    """
 
     is_leading: bool = False
-    offers: dict[OfferId, Offer] = field(default_factory=dict)  # oldest first
+    offers: dict[OfferId, Offer] = field(default_factory=dict)  # Oldest first.
     offers_made: int = 0
-    offers_taken: int = 0  # that were shared, and accepted by somebody else
-    rivals: dict[OfferId, dict[OfferId, None]] = field(default_factory=dict)  # by whose is lent
-    taken: dict[OfferId, None] = field(default_factory=dict)  # the newest of those
+    offers_taken: int = 0  # Count of shared offers that another framework accepted first.
+    # The duplicates of each primary shared offer.
+    rivals: dict[OfferId, dict[OfferId, None]] = field(default_factory=dict)
+    # The latest offers counted in `offers_taken`.
+    taken: dict[OfferId, None] = field(default_factory=dict)
     offers_by_agent: dict[AgentId, dict[OfferId, None]] = field(default_factory=dict)
     offers_by_framework: dict[FrameworkId, dict[OfferId, None]] = field(default_factory=dict)
-    offered: dict[FrameworkId, dict[str, dict[str, int]]] = field(default_factory=dict)  # by role
-    drawn: dict[str, dict[str, int]] = field(default_factory=dict)  # of `offered`, what is reserved
-    turns: dict[FrameworkId, dict[str, int]] = field(default_factory=dict)  # by role: last served
+    # Offered quantities by framework and role.
+    offered: dict[FrameworkId, dict[str, dict[str, int]]] = field(default_factory=dict)
+    # The reserved portion of `offered`, by role.
+    drawn: dict[str, dict[str, int]] = field(default_factory=dict)
+    # Sequence number of the last offer, by framework and role. It breaks ties in the sorter.
+    turns: dict[FrameworkId, dict[str, int]] = field(default_factory=dict)
     refusals: dict[FrameworkId, dict[tuple[str, AgentId], Refusal]] = field(default_factory=dict)
     agent_links: dict[AgentId, int] = field(default_factory=dict)
-    keepers: dict[AgentId, None] = field(default_factory=dict)  # linked, and able to keep volumes
-    resizers: dict[AgentId, None] = field(default_factory=dict)  # linked, and able to resize
+    # Connected agents that support volumes.
+    keepers: dict[AgentId, None] = field(default_factory=dict)
+    # Connected agents that support resizing.
+    resizers: dict[AgentId, None] = field(default_factory=dict)
     framework_links: dict[FrameworkId, int] = field(default_factory=dict)
-    touched: dict[AgentId, None] = field(default_factory=dict)  # to be looked at by the next pass
-    unbooked: dict[AgentId, None] = field(default_factory=dict)  # to be looked at for bookings
-    withheld: dict[AgentId, None] = field(default_factory=dict)  # looked at again by each pass
-    takers: dict[FrameworkId, Revocable] = field(default_factory=dict)  # of what is revocable
-    travellers: dict[FrameworkId, None] = field(default_factory=dict)  # who know of regions
-    lenders: dict[AgentId, None] = field(default_factory=dict)  # linked, and able to lend
-    slack: dict[AgentId, Resources] = field(default_factory=dict)  # of lenders that have told it
-    spare: dict[AgentId, None] = field(default_factory=dict)  # have something to lend
-    idle: dict[AgentId, Resources] = field(default_factory=dict)  # what the last pass left of them
-    demands: dict[FrameworkId, dict[str, Demand]] = field(default_factory=dict)  # by role
+    # Dirty agents, which the next allocation pass examines.
+    touched: dict[AgentId, None] = field(default_factory=dict)
+    # Agents whose bookings need updating.
+    unbooked: dict[AgentId, None] = field(default_factory=dict)
+    # Agents with resources withheld by quotas. Every pass examines them again.
+    withheld: dict[AgentId, None] = field(default_factory=dict)
+    # Frameworks that accept revocable resources.
+    takers: dict[FrameworkId, Revocable] = field(default_factory=dict)
+    travellers: dict[FrameworkId, None] = field(default_factory=dict)  # Region-aware frameworks.
+    # Connected agents that support revocable tasks.
+    lenders: dict[AgentId, None] = field(default_factory=dict)
+    # The last slack that each agent reported.
+    slack: dict[AgentId, Resources] = field(default_factory=dict)
+    # Agents with unoffered revocable resources.
+    spare: dict[AgentId, None] = field(default_factory=dict)
+    # Resources that the last pass left unoffered.
+    idle: dict[AgentId, Resources] = field(default_factory=dict)
+    # Resource requests by framework and role.
+    demands: dict[FrameworkId, dict[str, Demand]] = field(default_factory=dict)
     filters: dict[FrameworkId, tuple[OfferFilter, ...]] = field(default_factory=dict)
-    reclaims: dict[TaskKey, Reclaim] = field(default_factory=dict)  # until they have ended
-    made: dict[FrameworkId, dict[str, int]] = field(default_factory=dict)  # calls
-    placements_made: int = 0  # of transactions, by this leader
-    placements_lost: int = 0  # to conflicts
-    observers: dict[tuple[FrameworkId, str], Observer] = field(default_factory=dict)  # by role
-    versions: dict[AgentId, int] = field(default_factory=dict)  # while anybody observes
-    back_offs: dict[FrameworkId, dict[str, BackOff]] = field(default_factory=dict)  # by role
-    ledger: Ledger | None = None  # standings, while nobody joins, leaves or changes weight
-    overdue: dict[AgentId, int] = field(default_factory=dict)  # silent; since when held, or 0
+    # Tasks that are being preempted.
+    reclaims: dict[TaskKey, Reclaim] = field(default_factory=dict)
+    # Recent calls, for deduplication.
+    made: dict[FrameworkId, dict[str, int]] = field(default_factory=dict)
+    placements_made: int = 0  # Transaction placements that this leader committed.
+    placements_lost: int = 0  # Transaction placements that conflicted.
+    # Observers by framework and role.
+    observers: dict[tuple[FrameworkId, str], Observer] = field(default_factory=dict)
+    # Change counter of each agent, maintained while there are observers.
+    versions: dict[AgentId, int] = field(default_factory=dict)
+    # Backoff state by framework and role.
+    back_offs: dict[FrameworkId, dict[str, BackOff]] = field(default_factory=dict)
+    # The cached allocator. It is reset when participants, weights or capacity change.
+    ledger: Ledger | None = None
+    # Timed-out agents, with the time since which the guard has held each one, or 0.
+    overdue: dict[AgentId, int] = field(default_factory=dict)
     asked: Asked = field(default_factory=Asked)
-    held: tuple[Zone, ...] = ()  # when it was last looked at
-    removals_counted_ns: int = 0  # how far in time those given up reach, one for each interval
+    held: tuple[Zone, ...] = ()  # Zones in which the guard was tripped at the last check.
+    # Virtual time of the removal rate limiter. Each removal adds one interval.
+    removals_counted_ns: int = 0
     alarms: Alarms[AlarmKind] = field(default_factory=Alarms)
 
 
 @dataclass(slots=True)
 class State:
-    """Everything but `soft` is a fold of the log."""
+    """The master's state. Everything except `soft` is the result of applying the log."""
 
-    now_ns: int = 0  # wall time of the newest events, set by the loop
-    version: int = FIRST  # of the log: the highest of its entries
-    origin: str = ""  # tells this cluster from others of its name; kept over recoveries
-    log_id: str = ""  # since the log lost its end; empty: it is the origin still
+    now_ns: int = 0  # Wall-clock time of the latest events, set by the apply loop.
+    version: int = FIRST  # The highest log version of any applied entry.
+    origin: str = ""  # Distinguishes clusters of the same name. It survives recoveries.
+    log_id: str = ""  # Id of the log since the last restore; empty if it is still `origin`.
     term: int = 0
     leader: str = ""
-    leaderships: int = 0  # one term may be taken over more than once
+    leaderships: int = 0  # Number of takeovers. One term can have several.
     taken_over_ns: int = 0
     frameworks_next: int = 1
     launches_next: int = 1
@@ -100,31 +127,35 @@ class State:
     frameworks: dict[FrameworkId, Framework] = field(default_factory=dict)
     tokens: dict[str, FrameworkId] = field(default_factory=dict)
     agents: dict[AgentId, Agent] = field(default_factory=dict)
-    gone: dict[AgentId, Declaration] = field(default_factory=dict)  # oldest first
-    tasks: dict[TaskKey, Task] = field(default_factory=dict)  # not ended, or not acknowledged
-    weights: dict[str, int] = field(default_factory=dict)  # role → thousandths, where not 1
+    gone: dict[AgentId, Declaration] = field(default_factory=dict)  # Oldest first.
+    tasks: dict[TaskKey, Task] = field(default_factory=dict)  # Active or unacknowledged tasks.
+    # Role weights other than 1, in thousandths.
+    weights: dict[str, int] = field(default_factory=dict)
     quotas: dict[str, Quota] = field(default_factory=dict)
     policies: dict[str, Policy] = field(default_factory=dict)
-    allocated: dict[str, dict[str, int]] = field(default_factory=dict)  # role → quantities
-    capacity: dict[str, int] = field(default_factory=dict)  # quantities of all reachable agents
-    reserved: dict[str, dict[str, int]] = field(default_factory=dict)  # of `capacity`, by role
+    allocated: dict[str, dict[str, int]] = field(default_factory=dict)  # Quantities by role.
+    capacity: dict[str, int] = field(default_factory=dict)  # Total quantities of reachable agents.
+    # The reserved portion of `capacity`, by role.
+    reserved: dict[str, dict[str, int]] = field(default_factory=dict)
     drawn: dict[str, dict[str, int]] = field(
         default_factory=dict
-    )  # of `allocated`, what is reserved
-    counted: dict[str, None] = field(default_factory=dict)  # names of ranges and sets ever seen
-    task_counts: dict[str, int] = field(default_factory=dict)  # state's name → tasks not ended
-    ended_counts: dict[str, int] = field(default_factory=dict)  # state's name → tasks ever ended
+    )  # The reserved portion of `allocated`, by role.
+    # Names of all range and set resources seen so far.
+    counted: dict[str, None] = field(default_factory=dict)
+    task_counts: dict[str, int] = field(default_factory=dict)  # Active tasks by state name.
+    # All tasks ever ended, by state name.
+    ended_counts: dict[str, int] = field(default_factory=dict)
     windows: dict[str, Window] = field(default_factory=dict)
     window_of: dict[AgentId, str] = field(default_factory=dict)
-    guard_lifted_ns: int = 0  # until then any number of silent agents is given up
+    guard_lifted_ns: int = 0  # The mass-failure guard is suspended until this time.
     bookings: dict[str, Booking] = field(default_factory=dict)
     spaces: Spaces = field(default_factory=Spaces)
-    answers: dict[str, Answer] = field(default_factory=dict)  # by token, oldest first
+    answers: dict[str, Answer] = field(default_factory=dict)  # By token, oldest first.
     soft: Soft = field(default_factory=Soft)
 
 
 def find_framework(state: State, framework_id: str) -> Framework | Refused:
-    """Return the framework if it may act."""
+    """Return the framework, or a refusal if it is unknown or removed."""
     framework = state.frameworks.get(FrameworkId(framework_id))
     if framework is None:
         return Refused(Reason.UNKNOWN_FRAMEWORK, f"framework {framework_id!r} is not known")
@@ -135,12 +166,12 @@ def find_framework(state: State, framework_id: str) -> Framework | Refused:
 
 
 def weight_of(state: State, role: str) -> int:
-    """Return the role's fair-share factor in thousandths."""
+    """Return the role's weight in thousandths."""
     return state.weights.get(role, WEIGHT_MILLI)
 
 
 def held_by_role(state: State, *, is_offered: bool = True) -> dict[str, dict[str, int]]:
-    """Return what the tasks of each role use and, `is_offered`, its frameworks are offered."""
+    """Return each role's allocated quantities, plus its offered ones if `is_offered`."""
     held = _copied(state.allocated)
     for by_role in state.soft.offered.values() if is_offered else ():
         for role, amounts in by_role.items():
@@ -149,7 +180,7 @@ def held_by_role(state: State, *, is_offered: bool = True) -> dict[str, dict[str
 
 
 def charged_by_role(state: State, *, is_offered: bool = True) -> dict[str, dict[str, int]]:
-    """Return what quotas count: all that is reserved for a role, and what else it has."""
+    """Return each role's quota consumption: all its reservations plus its unreserved usage."""
     charged = held_by_role(state, is_offered=is_offered)
     if not state.reserved and not state.drawn and not state.soft.drawn:
         return charged
@@ -162,9 +193,7 @@ def charged_by_role(state: State, *, is_offered: bool = True) -> dict[str, dict[
 
 
 def shared_capacity(state: State, excludes: Set[str]) -> dict[str, int]:
-    """Return what shares are shares of: all amounts, but not the numbers of ports and the like, nor
-    what is set to count for nobody's.
-    """
+    """Return the capacity used to compute shares. It omits ranges, sets and `excludes`."""
     return {
         name: whole
         for name, whole in state.capacity.items()
@@ -177,7 +206,7 @@ def _copied(accounts: dict[str, dict[str, int]]) -> dict[str, dict[str, int]]:
 
 
 def offered_of(state: State, agent_id: AgentId) -> Resources:
-    """Return what is lent out of the agent."""
+    """Return the agent's non-revocable resources that are in open offers."""
     offer_ids = state.soft.offers_by_agent.get(agent_id, ())
     offers = (state.soft.offers[offer_id] for offer_id in offer_ids)
     return sum_resources(
@@ -186,7 +215,7 @@ def offered_of(state: State, agent_id: AgentId) -> Resources:
 
 
 def free_of(state: State, agent: Agent) -> Resources:
-    """Return what is neither allocated nor offered of the agent, and for anybody."""
+    """Return the agent's resources that are unreserved, unallocated and unoffered."""
     free = agent.total - agent.allocated - offered_of(state, agent.id)
     if not agent.reservations:
         return free
@@ -195,7 +224,7 @@ def free_of(state: State, agent: Agent) -> Resources:
 
 
 def idle_of(state: State, agent: Agent) -> dict[str, Resources]:
-    """Return what of each of the agent's reservations is in no task, offer or volume."""
+    """Return the portion of each reservation that is not in a task, an offer or a volume."""
     if not agent.reservations:
         return {}
     idle = {each.id: each.resources - each.allocated for each in agent.reservations.values()}
@@ -208,7 +237,7 @@ def idle_of(state: State, agent: Agent) -> dict[str, Resources]:
 
 
 def unavailability_of(state: State, agent: Agent) -> Unavailability | None:
-    """Return when the agent is going to be empty; None when nobody wants that."""
+    """Return the agent's scheduled unavailability, or None if it has no drain or window."""
     window = state.windows.get(state.window_of.get(agent.id, ""))
     if agent.drain and not agent.drain.window:
         return Unavailability(agent.drain.kill_ns, 0)
@@ -216,19 +245,19 @@ def unavailability_of(state: State, agent: Agent) -> Unavailability | None:
 
 
 def charge(account: dict[str, int], amounts: dict[str, int]) -> None:
-    """Add scalar amounts of one agent to an account that spans agents."""
+    """Add scalar amounts to an account."""
     for name, amount in amounts.items():
         account[name] = account.get(name, 0) + amount
 
 
 def charge_role(accounts: dict[str, dict[str, int]], role: str, amounts: dict[str, int]) -> None:
-    """Add to a role's account; nothing opens none."""
+    """Add amounts to a role's account. Empty amounts do not create an account."""
     if amounts:
         charge(accounts.setdefault(role, {}), amounts)
 
 
 def credit_role(accounts: dict[str, dict[str, int]], role: str, amounts: dict[str, int]) -> None:
-    """Take off a role's account again; none remains that is empty."""
+    """Subtract amounts from a role's account, and delete the account if it becomes empty."""
     if amounts:
         credit(accounts[role], amounts)
         if not accounts[role]:
@@ -238,7 +267,7 @@ def credit_role(accounts: dict[str, dict[str, int]], role: str, amounts: dict[st
 def charge_borrower(
     state: State, framework_id: FrameworkId, role: str, amounts: dict[str, int]
 ) -> None:
-    """Count what is lent to a framework, where standings of borrowers are kept."""
+    """Charge revocable resources to a framework in the cached revocable allocator, if any."""
     if state.soft.ledger is not None and state.soft.ledger.lent is not None:
         state.soft.ledger.lent.charge(framework_id, role, amounts)
 
@@ -246,13 +275,13 @@ def charge_borrower(
 def credit_borrower(
     state: State, framework_id: FrameworkId, role: str, amounts: dict[str, int]
 ) -> None:
-    """Count it no more."""
+    """Undo `charge_borrower`."""
     if state.soft.ledger is not None and state.soft.ledger.lent is not None:
         state.soft.ledger.lent.credit(framework_id, role, amounts)
 
 
 def credit(account: dict[str, int], amounts: dict[str, int]) -> None:
-    """Take scalar amounts off an account again; nothing remains as zero."""
+    """Subtract scalar amounts from an account, and delete entries that reach zero."""
     for name, amount in amounts.items():
         left = account[name] - amount
         assert left >= 0, name

@@ -1,10 +1,10 @@
-"""What time alone gives the leading master to do."""
+"""The kinds of timer that the leader sets."""
 
 from enum import IntEnum
 
 
 class AlarmKind(IntEnum):
-    """What is looked at when an alarm rings; the smaller goes first of those of one time."""
+    """The kind of a timer. Of timers that are due at the same time, lower values fire first."""
 
     AGENT_SILENT = 1
     AGENT_REMOVAL = 2

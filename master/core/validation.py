@@ -1,6 +1,6 @@
-"""What callers may say: each check returns why the master says no, or None.
+"""Validation of requests. Each check returns a refusal, or None if the value is valid.
 
-Everything checked here ends up in the log of every master, hence the bounds on sizes.
+Validated values are written to every master's log, so their sizes are bounded.
 """
 
 from collections.abc import Iterable, Sequence
@@ -11,12 +11,12 @@ from master.core.tasks.validation import check_checks, check_execution
 from protocol.messages.agent import RegisterAgent
 from protocol.messages.framework import Subscribe
 from protocol.messages.values import Attribute, Label, TaskDescription, Uri
-from protocol.model.container_validation import fault_of_container, fault_of_places
+from protocol.model.container_validation import validate_container, validate_mount_paths
 from protocol.model.digests import parse_digest
 from protocol.model.ids import check_id
-from protocol.model.port_mappings import fault_of_network
+from protocol.model.port_mappings import validate_network
 from protocol.model.task_permissions import texts_of
-from protocol.model.uris import conceal_secrets
+from protocol.model.uris import redact_secrets
 from protocol.resources import DISKS, Resources, format_amount, format_resources, validate
 from protocol.support.decision import Refused
 
@@ -24,18 +24,18 @@ NAME_CHARACTERS_MAX = 256
 LABEL_CHARACTERS_MAX = 1024
 URI_CHARACTERS_MAX = 4096
 LABELS_MAX = 64
-ROLES_MAX = 32  # of one framework
+ROLES_MAX = 32  # Per framework.
 ARGUMENTS_MAX = 1024
 VARIABLES_MAX = 1024
 URIS_MAX = 64
-DESCRIPTION_BYTES_MAX = 256 << 10  # a frame holds several, an entry of the log too
-RESOURCE_PARTS_MAX = 4096  # ranges and items of one value, half of an entry of the log
-OPERATIONS_MAX = 1000  # of one accept, kills of one call
-OFFERS_MAX = 100  # answered in one accept
+DESCRIPTION_BYTES_MAX = 256 << 10  # Several must fit in one frame and in one log entry.
+RESOURCE_PARTS_MAX = 4096  # Ranges and set items in one value: half of a log entry.
+OPERATIONS_MAX = 1000  # Operations in one accept, or kills in one call.
+OFFERS_MAX = 100  # Offers in one accept.
 RECONCILED_MAX = 10_000
 REGISTERED_TASKS_MAX = 100_000
 REGISTERED_VOLUMES_MAX = 1000
-MOUNTS_MAX = 16  # of one task
+MOUNTS_MAX = 16  # Per task.
 COMPLETION_MAX_NS = 10 * 365 * DAY_NS
 SIGNAL_MAX = 64
 VISIBILITIES = ("framework", "cluster", "external")
@@ -43,11 +43,11 @@ PROTOCOLS = ("tcp", "udp")
 SERVICE_PORTS_MAX = 64
 ROLE_OF_ALL = "*"
 ROLE_DEPTH_MAX = 8
-STATIC_MAX = 64  # roles that one agent's configuration reserves for
+STATIC_MAX = 64  # Static reservations of one agent.
 
 
 def check_subscribe(subscribe: Subscribe, settings: Settings) -> Refused | None:
-    """Check what a scheduler says of itself."""
+    """Validate a scheduler's subscription."""
     texts = (
         ("name", subscribe.name),
         ("user", subscribe.user),
@@ -65,14 +65,14 @@ def check_subscribe(subscribe: Subscribe, settings: Settings) -> Refused | None:
 
 
 def check_roles(roles: Sequence[str]) -> Refused | None:
-    """Check the roles that a framework shall be in."""
+    """Validate a framework's list of roles."""
     if not roles:
-        return Refused(Reason.BAD_ROLE, "a framework names at least one role")
+        return Refused(Reason.BAD_ROLE, "a framework must have at least one role")
     return check_count("roles", len(roles), ROLES_MAX) or _first(map(check_role, roles))
 
 
 def check_registration(register: RegisterAgent) -> Refused | None:
-    """Check what an agent says of itself."""
+    """Validate an agent's registration."""
     if fault := check_id(register.agent_id):
         return Refused(Reason.BAD_ID, f"agent id {register.agent_id[:140]!r}: {fault}")
     texts = (
@@ -94,7 +94,7 @@ def check_registration(register: RegisterAgent) -> Refused | None:
 
 
 def _check_static(register: RegisterAgent) -> Refused | None:
-    """Check what an agent's configuration reserves: parts of what it has."""
+    """Check that an agent's static reservations are valid and fit within its resources."""
     roles = [each.role for each in register.reserved]
     whose = f"agent {register.agent_id}"
     refused = check_count("roles with reservations", len(roles), STATIC_MAX) or _first(
@@ -106,7 +106,7 @@ def _check_static(register: RegisterAgent) -> Refused | None:
     rest = register.resources
     for each in register.reserved:
         if roles.count(each.role) > 1:
-            return Refused(Reason.BAD_ROLE, f"{whose} reserves for {each.role} twice")
+            return Refused(Reason.BAD_ROLE, f"{whose} has two reservations for {each.role}")
         if not rest.contains(each.resources):
             text = f"{whose} reserves more than it has: {format_resources(each.resources)}"
             return Refused(Reason.BAD_RESOURCES, f"{text} for {each.role}")
@@ -115,7 +115,7 @@ def _check_static(register: RegisterAgent) -> Refused | None:
 
 
 def check_description(description: TaskDescription, settings: Settings) -> Refused | None:
-    """Check a task that a framework wants to launch."""
+    """Validate the description of a task to be launched."""
     task_id = description.task_id
     if fault := check_id(task_id):
         return Refused(Reason.BAD_ID, f"task id {task_id[:140]!r}: {fault}")
@@ -123,11 +123,11 @@ def check_description(description: TaskDescription, settings: Settings) -> Refus
         return refused
     for name in ("cpus", "mem"):
         if name not in description.resources.scalars:
-            text = f"task {task_id} asks for no {name}; every task needs cpus and mem"
+            text = f"task {task_id} requests no {name}; every task needs cpus and mem"
             return Refused(Reason.BAD_RESOURCES, text)
     for name in description.resources.scalars:
         if name.startswith(DISKS):
-            text = f"task {task_id} asks for {name}, which is for volumes: reserve it and make one"
+            text = f"task {task_id} requests {name} directly; reserve it and create a volume"
             return Refused(Reason.BAD_RESOURCES, text)
     return (
         _check_command(description)
@@ -146,25 +146,25 @@ def check_description(description: TaskDescription, settings: Settings) -> Refus
         or check_texts((("name", description.name), ("user", description.user)))
         or check_duration("kill grace", description.kill_grace_ns, settings.grace_max_ns)
         or check_duration("completion time", description.completion_ns, COMPLETION_MAX_NS)
-        or check_duration("time without masters", description.cut_off_ns, COMPLETION_MAX_NS)
+        or check_duration("disconnect timeout", description.cut_off_ns, COMPLETION_MAX_NS)
     )
 
 
 def check_role(role: str) -> Refused | None:
-    """Refuse what is no path of names such as `eng/search`."""
+    """Check that a role is `*` or a path of names such as `eng/search`."""
     names = role.split("/", ROLE_DEPTH_MAX)
     fault = None if role == ROLE_OF_ALL else next(filter(None, map(check_id, names)), None)
     if fault and len(names) > 1:
-        fault = f"of one of its names: {fault}"
+        fault = f"invalid path component: {fault}"
     if len(names) > ROLE_DEPTH_MAX:
         fault = f"it is more than {ROLE_DEPTH_MAX} levels deep"
     return Refused(Reason.BAD_ROLE, f"role {role[:140]!r}: {fault}") if fault else None
 
 
 def check_reservable(role: str) -> Refused | None:
-    """Refuse what is no role, and the one that is for everybody."""
+    """Check that a role is valid and is not `*`."""
     if role == ROLE_OF_ALL:
-        return Refused(Reason.BAD_ROLE, f"what is for role {role} is not reserved")
+        return Refused(Reason.BAD_ROLE, f"resources cannot be reserved for role {role}")
     return check_role(role)
 
 
@@ -177,7 +177,7 @@ def check_duration(what: str, duration_ns: int, duration_max_ns: int) -> Refused
 
 
 def format_duration(duration_ns: int) -> str:
-    """Return a duration for people: in seconds if that is exact."""
+    """Format a duration in seconds if that is exact, and in nanoseconds otherwise."""
     seconds, rest_ns = divmod(duration_ns, SECOND_NS)
     return f"{duration_ns} ns" if rest_ns else f"{seconds} s"
 
@@ -196,26 +196,26 @@ def check_resources(whose: str, resources: Resources) -> Refused | None:
 
 
 def check_texts(texts: Iterable[tuple[str, str]]) -> Refused | None:
-    """Check short texts that people and files will see."""
+    """Check that each (label, text) pair has a short, printable text."""
     for what, text in texts:
         if len(text) > NAME_CHARACTERS_MAX:
             fault = f"has {len(text)} characters, at most {NAME_CHARACTERS_MAX} are allowed"
             return Refused(Reason.BAD_NAME, f"{what} {text[:40]!r}… {fault}")
         if not text.isprintable():
-            return Refused(Reason.BAD_NAME, f"{what} {text!r} has characters without a shape")
+            return Refused(Reason.BAD_NAME, f"{what} {text!r} has non-printable characters")
     return None
 
 
 def _check_command(description: TaskDescription) -> Refused | None:
     if description.execution.executor:
-        return None  # its executor knows what to do
+        return None  # The executor runs the task, so no command is needed.
     command, image = description.command, description.container.image
-    if fault := fault_of_container(description.container):
+    if fault := validate_container(description.container):
         return Refused(Reason.BAD_DESCRIPTION, f"task {description.task_id}: {fault}")
-    if not any(command[:1]) and not image.name:  # else the image may name one
+    if not any(command[:1]) and not image.name:  # An image may supply the command.
         return Refused(Reason.BAD_COMMAND, f"task {description.task_id} has no command")
     if any("\0" in argument for argument in command):
-        text = f"the command of task {description.task_id} has a zero character"
+        text = f"the command of task {description.task_id} contains a NUL character"
         return Refused(Reason.BAD_COMMAND, text)
     return check_count("arguments", len(command), ARGUMENTS_MAX)
 
@@ -226,7 +226,7 @@ def _check_size(description: TaskDescription) -> Refused | None:
 
 
 def weigh_description(description: TaskDescription) -> int:
-    """Return about how many bytes it takes in a message or in the log, rather more than fewer."""
+    """Return a generous estimate of a description's encoded size in bytes."""
     texts = [description.task_id, description.name, description.user, *description.command]
     texts += (description.replaces, description.group.name, description.container.image.name)
     discovery = description.discovery
@@ -253,14 +253,14 @@ def weigh_description(description: TaskDescription) -> int:
 
 
 def weigh_text(text: str) -> int:
-    """Return about how many bytes a text takes, its pointer and padding included."""
+    """Estimate a string's encoded size in bytes, including its pointer and padding."""
     return 16 + (len(text) if text.isascii() else len(text.encode()))
 
 
 def _check_environment(description: TaskDescription) -> Refused | None:
     for variable in description.environment:
         if not variable.name or "=" in variable.name or "\0" in variable.name + variable.value:
-            text = f"task {description.task_id} has a bad variable {variable.name[:80]!r}"
+            text = f"task {description.task_id} has an invalid variable {variable.name[:80]!r}"
             return Refused(Reason.BAD_DESCRIPTION, text)
     return check_count("environment variables", len(description.environment), VARIABLES_MAX)
 
@@ -268,30 +268,30 @@ def _check_environment(description: TaskDescription) -> Refused | None:
 def _check_uris(description: TaskDescription) -> Refused | None:
     for uri in description.uris:
         if not 0 < len(uri.value) <= URI_CHARACTERS_MAX or not uri.value.isprintable():
-            text = f"task {description.task_id} has a bad uri {_show(uri)}"
+            text = f"task {description.task_id} has an invalid URI {_show(uri)}"
             return Refused(Reason.BAD_DESCRIPTION, text)
         if uri.checksum and (fault := _fault_of_checksum(uri.checksum)):
-            text = f"task {description.task_id} wants {_show(uri)} to be {fault}"
+            text = f"task {description.task_id} has an invalid checksum for {_show(uri)}: {fault}"
             return Refused(Reason.BAD_DESCRIPTION, text)
         if uri.filename and (fault := _fault_of_filename(uri.filename)):
-            text = f"task {description.task_id} wants the file {uri.filename[:80]!r}: {fault}"
+            text = f"task {description.task_id}: invalid file name {uri.filename[:80]!r}: {fault}"
             return Refused(Reason.BAD_DESCRIPTION, text)
-    return check_count("uris", len(description.uris), URIS_MAX)
+    return check_count("URIs", len(description.uris), URIS_MAX)
 
 
 def _show(uri: Uri) -> str:
-    return repr(conceal_secrets(uri.value)[:80])
+    return repr(redact_secrets(uri.value)[:80])
 
 
 def _check_mounts(description: TaskDescription) -> Refused | None:
     names = [mount.volume for mount in description.volumes]
-    if refused := check_count("volumes of one task", len(names), MOUNTS_MAX):
+    if refused := check_count("volumes in one task", len(names), MOUNTS_MAX):
         return refused
-    if fault := fault_of_places(description):
+    if fault := validate_mount_paths(description):
         text = f"task {description.task_id} wants {fault}"
         return Refused(Reason.BAD_DESCRIPTION, text)
     if len(dict.fromkeys(names)) < len(names):
-        text = f"task {description.task_id} names a volume twice"
+        text = f"task {description.task_id} mounts the same volume twice"
         return Refused(Reason.BAD_DESCRIPTION, text)
     return None
 
@@ -308,58 +308,58 @@ def _fault_of_filename(filename: str) -> str | None:
     if "/" in filename or filename in (".", ".."):
         return "it must stay in the sandbox"
     if len(filename.encode()) > 255 or not filename.isprintable():
-        return "no file system takes it"
+        return "it must be printable and at most 255 bytes long"
     return None
 
 
 def _check_signal(description: TaskDescription) -> Refused | None:
     if 0 <= description.kill_signal <= SIGNAL_MAX:
         return None
-    text = f"task {description.task_id} is to be ended by signal {description.kill_signal}: "
-    return Refused(Reason.BAD_DESCRIPTION, f"{text}there are 1 to {SIGNAL_MAX}")
+    text = f"task {description.task_id} has invalid kill signal {description.kill_signal}: "
+    return Refused(Reason.BAD_DESCRIPTION, f"{text}use 1 to {SIGNAL_MAX}")
 
 
 def _check_discovery(description: TaskDescription) -> Refused | None:
-    """Check what others shall find: names and words that can stand in a directory."""
+    """Validate a task's service discovery name, visibility and ports."""
     discovery = description.discovery
     if not discovery.name:
-        fault = "it names no service" if discovery.visibility or discovery.ports else None
+        fault = "the name is missing" if discovery.visibility or discovery.ports else None
     else:
         fault = check_id(discovery.name)
     if discovery.name and discovery.visibility not in VISIBILITIES:
-        fault = f"visibility {discovery.visibility[:40]!r} is none of {', '.join(VISIBILITIES)}"
+        fault = f"visibility {discovery.visibility[:40]!r} is not one of {', '.join(VISIBILITIES)}"
     for port in discovery.ports[:SERVICE_PORTS_MAX]:
         if port.protocol not in PROTOCOLS or not port.number:
             fault = (
-                f"port {port.number} {port.protocol[:40]!r} is no port of {' or '.join(PROTOCOLS)}"
+                f"port {port.number} {port.protocol[:40]!r} is not a {' or '.join(PROTOCOLS)} port"
             )
         elif port.name and (wrong := check_id(port.name)):
-            fault = f"port {port.number} is named {port.name[:40]!r}: {wrong}"
+            fault = f"port {port.number} has invalid name {port.name[:40]!r}: {wrong}"
     if fault:
         text = f"discovery of task {description.task_id}: {fault}"
         return Refused(Reason.BAD_DESCRIPTION, text)
-    return check_count("ports in a discovery", len(discovery.ports), SERVICE_PORTS_MAX)
+    return check_count("discovery ports", len(discovery.ports), SERVICE_PORTS_MAX)
 
 
 def _check_network(description: TaskDescription) -> Refused | None:
-    fault = fault_of_network(description.container.network, description.resources)
+    fault = validate_network(description.container.network, description.resources)
     text = f"network of task {description.task_id}: {fault}"
     return Refused(Reason.BAD_DESCRIPTION, text) if fault else None
 
 
 def _check_limits(description: TaskDescription) -> Refused | None:
-    """A limit lets a task use more than is set aside for it, never less."""
+    """Check that only cpus and mem have limits and that no limit is below the request."""
     limits = description.limits
     if not limits:
         return None
     fault = validate(limits)
     names = [*limits.scalars, *limits.ranges, *limits.sets]
     if other := [name for name in names if name not in ("cpus", "mem")]:
-        fault = f"{other[0]} has no limit of its own, only cpus and mem have"
+        fault = f"only cpus and mem can have a limit, not {other[0]}"
     for name, limit in limits.scalars.items():
         asked = description.resources.scalars.get(name, 0)
         if not fault and limit < asked:
-            fault = f"{name} {format_amount(name, limit)} is less than it asks for, "
+            fault = f"{name} {format_amount(name, limit)} is less than the requested "
             fault += format_amount(name, asked)
     text = f"limits of task {description.task_id}: {fault}"
     return Refused(Reason.BAD_RESOURCES, text) if fault else None
@@ -375,7 +375,7 @@ def _check_replaces(description: TaskDescription) -> Refused | None:
 def check_labels(labels: Sequence[Label] | Sequence[Attribute]) -> Refused | None:
     for label in labels:
         if not label.name or len(label.name) > NAME_CHARACTERS_MAX:
-            text = f"a label is named {label.name[:40]!r}, 1 to {NAME_CHARACTERS_MAX} characters"
+            text = f"invalid label name {label.name[:40]!r}: 1 to {NAME_CHARACTERS_MAX} characters"
             return Refused(Reason.BAD_NAME, f"{text} are allowed")
         if len(label.value) > LABEL_CHARACTERS_MAX:
             text = f"label {label.name} has {len(label.value)} characters"

@@ -1,0 +1,1 @@
+"""The master's RPC layer: connections, message handlers and effect delivery."""

@@ -1,4 +1,4 @@
-"""Effects of committed decisions become messages: gathered per link, one turn at a time."""
+"""Turns committed effects into messages, batched per connection and event-loop iteration."""
 
 import asyncio
 from collections.abc import Callable, Sequence
@@ -63,7 +63,7 @@ log = structlog.get_logger()
 
 Message: TypeAlias = AgentMessage | FrameworkMessage
 
-ITEMS_MAX = 256  # in one message; a frame stays far below what links take
+ITEMS_MAX = 256  # Items per message, which keeps frames well below the size limit.
 LISTS = {
     Offers: "offers",
     Rescinded: "offers",
@@ -82,9 +82,10 @@ LISTS = {
 
 
 class Performer:
-    """Sends what effects ask for to whoever has the seat; nobody there: nothing is sent.
+    """Sends each effect to its recipient's connection, or drops it if there is none.
 
-    `on_touched(space)` is told of every space that has changed, `on_rest` of what is to follow.
+    `on_touched(space)` is called for each changed space, and `on_rest` for each reconciliation that
+    has further pages.
     """
 
     def __init__(self, sessions: Sessions, probe: MasterProbe) -> None:
@@ -96,22 +97,22 @@ class Performer:
         self.on_rest: Callable[[TellRest], None] = lambda rest: None
 
     def begin(self, epoch: int) -> None:
-        """Stamp what is said from now on with a new leadership's epoch."""
+        """Flush the queues, and stamp later messages with the new leader's epoch."""
         for link in tuple(self._queued):
             self._flush(link)
         self._epoch = epoch
 
     def clear_seats(self) -> None:
-        """End a leadership: whoever spoke to it must introduce itself to the next one."""
+        """Unbind all agents and frameworks. They must register again with the next leader."""
         for agent in self._sessions.agents.clear():
             self._probe.agent_lost(agent)
         self._sessions.frameworks.clear()
         self._probe.links(*self._sessions.counts)
 
     def perform(self, effect: Effect) -> None:
-        """Queue one effect's message; it leaves in this turn of the event loop."""
+        """Queue the message for one effect. It is sent when the event loop next runs callbacks."""
         match effect:
-            case SpaceTouched():  # with every change of a space
+            case SpaceTouched():  # Matched first because every change to a space produces one.
                 self.on_touched(effect.space)
             case SendOffers():
                 self._probe.offers("made", len(effect.offers))
@@ -159,12 +160,12 @@ class Performer:
                 self._refuse_agent(effect)
 
     def say_kept(self, link: Link, answer: bytes) -> None:
-        """Give a space's answer at once: it joins with nothing, and follows nothing."""
+        """Send a key-value response immediately. It needs no batching or ordering."""
         if link.is_open:
             link.send(KEPT.close(answer), self._epoch)
 
     def say(self, link: Link, message: Message) -> None:
-        """Queue an answer behind everything that is queued for the link already."""
+        """Append a message to the connection's queue, merging it with the previous one if possible."""
         if not link.is_open:
             return
         queue = self._queued.setdefault(link, [])
@@ -178,7 +179,7 @@ class Performer:
         queue.append(message)
 
     def forget(self, link: Link) -> None:
-        """Drop what is queued for a link that is gone."""
+        """Drop the queued messages of a closed connection."""
         self._queued.pop(link, None)
 
     def _to_framework(
@@ -221,12 +222,12 @@ class Performer:
         self._probe.links(*self._sessions.counts)
         if before is not None and before is not link:
             log.warning(
-                "an agent's link was replaced; if this goes on, copies of one work directory run",
+                "agent connection replaced; if this repeats, two agents have the same agent id",
                 agent=effect.agent_id,
                 before=before.address,
                 now=link.address,
             )
-            before.close("a newer link of this agent took its place")
+            before.close("replaced by a newer connection of this agent")
         self.say(link, effect.answer)
 
     def _refuse_agent(self, effect: RefuseAgent) -> None:
@@ -236,7 +237,7 @@ class Performer:
         self._sessions.agents.leave(link)
         self._probe.agent_lost(effect.agent_id)
         self._probe.links(*self._sessions.counts)
-        log.warning("an agent is refused from now on", agent=effect.agent_id, reason=effect.reason)
+        log.warning("agent registration revoked", agent=effect.agent_id, reason=effect.reason)
         self.say(link, AgentRefused(effect.reason, effect.text))
 
     def _evict(self, effect: EvictFramework) -> None:
@@ -271,19 +272,19 @@ class Performer:
 def _log_held(effect: TellHeld) -> None:
     for zone in effect.zones:
         log.warning(
-            "too many agents are silent at once, none of them is given up; see `quorate agents`",
+            "mass-failure guard tripped: agents are not marked unreachable; see `quorate agents`",
             zone="(all)" if zone.is_all else zone.name or "(none)",
             silent=zone.absent,
             agents=zone.known,
         )
     if not effect.zones:
-        log.warning("silent agents are given up again")
+        log.warning("mass-failure guard cleared")
 
 
 def _parts(message: Message) -> Sequence[Message]:
-    """Return the message, or as many as its list needs at ITEMS_MAX each.
+    """Split a message into parts of at most ITEMS_MAX items.
 
-    What does not fit in the answer to a subscription follows as answers to a reconciliation.
+    Statuses that do not fit in a `Subscribed` follow as reconciliation results.
     """
     if isinstance(message, Subscribed) and len(message.tasks) > ITEMS_MAX:
         rest = tuple(replace(status, sequence=0) for status in message.tasks[ITEMS_MAX:])

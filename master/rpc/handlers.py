@@ -1,4 +1,4 @@
-"""What agents and frameworks say becomes commands; what was decided of it becomes answers."""
+"""Turns messages from agents and frameworks into commands, and their outcomes into responses."""
 
 import asyncio
 
@@ -76,17 +76,17 @@ log = structlog.get_logger()
 
 
 class Muster:
-    """Gathers what happens to agents within one turn of the event loop.
+    """Logs the agent events of one event-loop iteration as one line per kind of event.
 
-    After a failover all of them come within seconds, and a line for each costs as much as
-    admitting it.
+    After a failover, all agents register within seconds, and logging a line costs as much as
+    admitting an agent.
     """
 
     def __init__(self) -> None:
         self._noted: dict[str, list[dict[str, str]]] = {}
 
     def note(self, event: str, **fields: str) -> None:
-        """Have it logged at the end of this turn."""
+        """Queue an event to be logged at the end of this event-loop iteration."""
         if not self._noted:
             asyncio.get_running_loop().call_soon(self._tell)
         self._noted.setdefault(event, []).append(fields)
@@ -104,9 +104,10 @@ UNANSWERED = (Acknowledge, framework_wire.AcknowledgeOperations, framework_wire.
 
 
 class AgentReceiver:
-    """Receives from agents. An agent that speaks to a master that does not lead is not heard:
+    """Handles messages from agents.
 
-    it is told of the leader on the same link and registers there.
+    A master that is not the leader ignores them. The agent learns the leader's address on the same
+    connection and registers there.
     """
 
     def __init__(
@@ -135,7 +136,7 @@ class AgentReceiver:
         raise Malformed("unexpected leader announcement from an agent")
 
     def received(self, peer: Link, payload: bytes, epoch: int) -> None:
-        """Take one message. Raises: Malformed."""
+        """Handle one message. Raises: Malformed."""
         message = decode_agent_message(payload)
         self._probe.received(type(message).__name__)
         agent = self._sessions.agents.id_of(peer)
@@ -143,10 +144,11 @@ class AgentReceiver:
             case Registration():
                 self._register(peer, message, len(payload))
             case StatusUpdates():
-                if agent is not None:  # before that it repeats them when it registers
+                # An unregistered agent resends its statuses when it registers.
+                if agent is not None:
                     self._submit(UpdateStatuses(agent, message.statuses), None, len(payload))
             case VolumeReports():
-                if agent is not None:  # before that the orders are repeated
+                if agent is not None:  # Volume commands are resent after the agent registers.
                     self._submit(ReportVolumes(agent, message.reports), None, len(payload))
             case PassedNote():
                 if agent is not None:
@@ -166,7 +168,7 @@ class AgentReceiver:
         self._decide(peer, RegisterAgent(registration, peer.principal, number), size_bytes)
 
     def _decide(self, peer: Link, command: RegisterAgent, size_bytes: int) -> None:
-        """Have a registration decided, as often as that takes."""
+        """Submit a registration, and resubmit it as long as the reply is `ToBeContinued`."""
 
         def answer(outcome: Outcome) -> None:
             if isinstance(outcome, NotLeader):
@@ -189,11 +191,11 @@ class AgentReceiver:
         if isinstance(outcome, Refused):
             self._performer.say(peer, AgentRefused(reason, text))
         else:
-            peer.close(text)  # it comes back and tries again
+            peer.close(text)  # The agent reconnects and retries.
 
 
 class FrameworkReceiver:
-    """Receives from schedulers. Every numbered call is answered, whatever becomes of it."""
+    """Handles calls from schedulers. Every numbered call gets a response."""
 
     def __init__(
         self,
@@ -229,9 +231,9 @@ class FrameworkReceiver:
         raise Malformed("unexpected leader announcement from a framework")
 
     def received(self, peer: Link, payload: bytes, epoch: int) -> None:
-        """Take one call. Raises: Malformed."""
+        """Handle one call. Raises: Malformed."""
         request = KEEP.open(payload)
-        if request is not None:  # as most come; the codec knows what is laid out otherwise
+        if request is not None:  # Fast path for the usual layout. The codec handles any other.
             self._probe.received(Keep.__name__)
             self._spaces.received(peer, request)
             return
@@ -240,7 +242,8 @@ class FrameworkReceiver:
         if isinstance(message, Subscribe):
             self._subscribe(peer, message, len(payload))
             return
-        if isinstance(message, Keep):  # standbys have no subscription, and elect one who will
+        # Standby schedulers use this to elect a leader, so it needs no subscription.
+        if isinstance(message, Keep):
             self._spaces.received(peer, message.request)
             return
         framework = self._sessions.frameworks.id_of(peer)
@@ -273,10 +276,11 @@ class FrameworkReceiver:
                 return
             before = self._sessions.frameworks.id_of(peer)
             if before is not None and before != framework:
-                # A link speaks for one of them.
+                # A connection is bound to at most one framework.
                 self._submit(FrameworkUnlinked(before, number), None, OWED)
             log.info("framework subscribed", framework=framework, name=peer.name)
-            self._sessions.frameworks.take(framework, peer)  # who had it before is evicted
+            # The core evicts the previous connection.
+            self._sessions.frameworks.take(framework, peer)
             self._probe.links(*self._sessions.counts)
             self._performer.say(peer, outcome)
 
@@ -293,9 +297,9 @@ class FrameworkReceiver:
 
 
 def command_of(framework: FrameworkId, message: FrameworkMessage) -> Command:
-    """Return what a subscribed framework's call asks for.
+    """Convert a subscribed framework's call to a command.
 
-    Raises: Malformed for what only masters say.
+    Raises: Malformed for a message that only masters send.
     """
     match message:
         case Accept():

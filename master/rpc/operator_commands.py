@@ -1,4 +1,4 @@
-"""Operators' requests that change something: what the core is asked to decide."""
+"""Converts operators' change requests to commands of the core."""
 
 from master.allocator.quota_tracker import Quota
 from master.core.agents.drain import ActivateAgent, DeactivateAgent, DeclareGone, DrainAgent
@@ -37,12 +37,12 @@ from protocol.messages.operator import SetQuota as SetQuotaCall
 from protocol.messages.operator import SetWeight as SetWeightCall
 from protocol.messages.operator import UnreserveByOperator as UnreserveCall
 from protocol.model.ids import AgentId, FrameworkId, TaskId
-from protocol.model.operator_calls import Change, DutyChange
+from protocol.model.operator_calls import Change, DrainStateChange
 from protocol.model.quantities import amounts_of
 
 
 def command_of(request: Change, peer: Link) -> Command:
-    """Return what the core is asked to decide."""
+    """Return the command for an operator's change request."""
     match request:
         case KillTaskByOperator():
             framework, task = FrameworkId(request.framework_id), TaskId(request.task_id)
@@ -94,7 +94,7 @@ def command_of(request: Change, peer: Link) -> Command:
             return _duty_of(request, peer.principal or peer.name)
 
 
-def _duty_of(request: DutyChange, by: str) -> Command:
+def _duty_of(request: DrainStateChange, by: str) -> Command:
     agent_id = AgentId(request.agent_id)
     match request:
         case DeactivateCall():

@@ -1,4 +1,4 @@
-"""What operators ask: views at a proven point of the log, and the few things they change."""
+"""Handles operator requests: linearizable or local reads of the state, and changes."""
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
@@ -62,13 +62,13 @@ from protocol.messages.operator import (
     Windows,
 )
 from protocol.model.ids import AgentId
-from protocol.model.operator_calls import Change, List, Look
+from protocol.model.operator_calls import Change, List, Query
 from protocol.support.decision import Refused
 from rlog.admin.handlers import LogDesk, LogQuestion, failed
 from rlog.apply.replies import Outcome, Submit, reason_of
 
 PAGE_ITEMS_MAX = 1000
-ENVELOPE_BYTES = 1024  # around an answer: a master's name and some numbers
+ENVELOPE_BYTES = 1024  # Space for the envelope of a response: the master's name and a few numbers.
 
 Page: TypeAlias = (
     Agents
@@ -87,7 +87,7 @@ Page: TypeAlias = (
 
 
 class Asker(Protocol):
-    """Takes an answer of at most so many bytes."""
+    """The destination of a response, with its size limit."""
 
     @property
     def payload_bytes_max(self) -> int: ...
@@ -95,7 +95,7 @@ class Asker(Protocol):
 
 
 class Query(Protocol):
-    """`rlog.apply.loop.Loop.query`."""
+    """The signature of `rlog.apply.loop.Loop.query`."""
 
     def __call__(
         self,
@@ -106,7 +106,7 @@ class Query(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class AsOf:
-    """Which master knew something, and when: at which entry, written when."""
+    """The master that served a local read, and the index and timestamp of its last applied entry."""
 
     master: str
     index: int
@@ -115,19 +115,19 @@ class AsOf:
 
 @dataclass(frozen=True, slots=True)
 class Answers:
-    """How questions are answered that are about more than the state."""
+    """Callbacks for the queries that need more than the state."""
 
     explain: Callable[[State, Explain], Sequence[Finding]]
-    plan: Callable[[State, Command], Outcome]  # what a command would lead to
+    plan: Callable[[State, Command], Outcome]  # Dry run of a command.
     guard: Callable[[State], GuardView]
-    look: Query  # at what is known here, though it may be old
+    look: Query  # Reads this master's local state, which may be stale.
     as_of: Callable[[], AsOf]
-    now_ns: Callable[[], int]  # the log's time stands still while nothing happens
-    excludes: frozenset[str] = frozenset()  # resources that fairness leaves out
+    now_ns: Callable[[], int]  # The wall clock. The log's time does not advance while it is idle.
+    excludes: frozenset[str] = frozenset()  # Resources that do not count towards shares.
 
 
 class OperatorReceiver:
-    """Receives from operators' tools; every request is answered under its own number."""
+    """Handles requests from operator tools. Each response carries its request's call number."""
 
     def __init__(
         self,
@@ -153,11 +153,11 @@ class OperatorReceiver:
         raise Malformed("unexpected leader announcement from an operator")
 
     def received(self, peer: Link, payload: bytes, epoch: int) -> None:
-        """Take one request. Raises: Malformed."""
+        """Handle one request. Raises: Malformed."""
         request = decode_operator_message(payload)
         self._probe.received(type(request).__name__)
         match request:
-            case _ if isinstance(request, Look):
+            case _ if isinstance(request, Query):
                 self._show(peer, request, self._query)
             case AskMember():
                 self._show_as_known(peer, request)
@@ -171,13 +171,13 @@ class OperatorReceiver:
                 raise Malformed(f"unexpected {type(request).__name__} from an operator")
 
     def _show_as_known(self, peer: Link, request: AskMember) -> None:
-        """Answer with what is applied here. Raises: Malformed."""
+        """Serve a read from this master's applied state. Raises: Malformed."""
         question = decode_operator_message(request.question)
-        if not isinstance(question, Look):
+        if not isinstance(question, Query):
             raise Malformed(f"{type(question).__name__} must be sent to the leader")
         self._show(_Envelope(peer, request.call, self._answers.as_of), question, self._answers.look)
 
-    def _show(self, peer: Asker, request: Look, query: Query) -> None:
+    def _show(self, peer: Asker, request: Query, query: Query) -> None:
         match request:
             case Explain():
                 self._answer_why(peer, request, query)
@@ -245,7 +245,7 @@ class OperatorReceiver:
 
 
 class _Envelope:
-    """Wraps an answer in a word on who knew it, and when."""
+    """Wraps a response with the master's name and log position."""
 
     def __init__(self, peer: Link, call: int, as_of: Callable[[], AsOf]) -> None:
         self._peer = peer
@@ -263,7 +263,7 @@ class _Envelope:
 
 
 def list_views(state: State, request: List, excludes: frozenset[str], now_ns: int) -> Sequence[Any]:
-    """Return one page of what the request asks for, and one view more when there is more."""
+    """Return one page of views, plus one extra view if another page follows."""
     page = view.Page(request.after, PAGE_ITEMS_MAX + 1)
     match request:
         case ListAgents():
@@ -295,7 +295,7 @@ def list_views(state: State, request: List, excludes: frozenset[str], now_ns: in
 
 
 def page_of(request: List, views: Sequence[Any], items_max: int) -> Page:
-    """Return the first views as an answer, at most so many of them."""
+    """Build a response from the first `items_max` views."""
     items, is_more = tuple(views[:items_max]), len(views) > items_max
     match request:
         case ListAgents():
@@ -325,7 +325,7 @@ def page_of(request: List, views: Sequence[Any], items_max: int) -> Page:
 
 
 def _send_page(peer: Asker, request: List, views: Sequence[Any]) -> None:
-    """Send as much as fits in a frame, at least one item."""
+    """Send as many items as fit in a frame, and at least one."""
     items_max = PAGE_ITEMS_MAX
     while True:
         content = encode_operator_message(page_of(request, views, items_max))
@@ -336,7 +336,7 @@ def _send_page(peer: Asker, request: List, views: Sequence[Any]) -> None:
 
 
 def _change_in(request: ChangeOnce) -> Change:
-    """Return what is asked for under a token. Raises: Malformed."""
+    """Decode the change inside a request that has an idempotency token. Raises: Malformed."""
     change = decode_operator_message(request.change)
     if not isinstance(change, Change):
         raise Malformed(f"{type(change).__name__} cannot have an idempotency token")

@@ -1,4 +1,4 @@
-"""Portions: long answers to frameworks, told as fast as their links take them."""
+"""Pages long reconciliation results, with backpressure from the framework's connection."""
 
 import asyncio
 from functools import partial
@@ -14,15 +14,16 @@ from rlog.apply.replies import Outcome, Submit
 
 
 class Portions:
-    """Asks for one portion at a time, for each link."""
+    """Requests one page at a time for each connection."""
 
     def __init__(self, submit: Submit[Command], sessions: Sessions) -> None:
         self._submit = submit
         self._sessions = sessions
-        self._waiting: dict[Link, dict[int, None]] = {}  # after which launches more is to be told
+        # The launch numbers at which unfinished reconciliations continue.
+        self._waiting: dict[Link, dict[int, None]] = {}
 
     def go_on(self, rest: TellRest) -> None:
-        """Have the rest told once the link has taken what was said before."""
+        """Request the next page once the connection is writable."""
         link = self._sessions.frameworks.link_of(rest.framework_id)
         if link is None:
             return
@@ -32,15 +33,15 @@ class Portions:
         self._waiting[link][rest.after] = None
 
     def forget(self, link: Link) -> None:
-        """Tell a link that is gone no more."""
+        """Drop the unfinished reconciliations of a closed connection."""
         self._waiting.pop(link, None)
 
     def _await_room(self, link: Link) -> None:
-        """Wait for what this turn of the event loop says, and for the link to take it."""
+        """Wait until this iteration's messages are flushed and the connection is writable."""
         asyncio.get_running_loop().call_soon(link.when_writable, partial(self._ask, link))
 
     def _ask(self, link: Link) -> None:
-        """Go on where most has been told: each answer ends, whatever is asked meanwhile."""
+        """Continue the most advanced reconciliation, so that new requests cannot starve it."""
         framework_id, waiting = self._sessions.frameworks.id_of(link), self._waiting.get(link)
         if framework_id is None or not waiting:
             self.forget(link)

@@ -1,4 +1,4 @@
-"""Which open link is which number, and which one speaks for each agent and framework."""
+"""Numbers the open connections and binds them to agents and frameworks."""
 
 from collections.abc import Callable
 from typing import Generic, Protocol, TypeVar
@@ -7,7 +7,7 @@ from protocol.model.ids import AgentId, FrameworkId
 
 
 class Link(Protocol):
-    """What the master's shell uses of a `protocol.transport.connection.Peer`."""
+    """The part of `protocol.transport.connection.Peer` that the RPC layer uses."""
 
     @property
     def name(self) -> str: ...
@@ -28,14 +28,14 @@ Id = TypeVar("Id", bound=str)
 
 
 class Seats(Generic[Id]):
-    """One link per id and one id per link."""
+    """A one-to-one mapping between ids and connections."""
 
     def __init__(self) -> None:
         self._links: dict[Id, Link] = {}
         self._ids: dict[Link, Id] = {}
 
     def take(self, id_: Id, link: Link) -> Link | None:
-        """Let `link` speak for `id_` from now on and return the other link that did so before."""
+        """Bind the connection to `id_`, and return the id's previous connection, if any."""
         self.leave(link)
         before = self._links.get(id_)
         if before is not None:
@@ -45,7 +45,7 @@ class Seats(Generic[Id]):
         return before
 
     def leave(self, link: Link) -> Id | None:
-        """Free the seat of `link` and return whose it was; None when it had none (any more)."""
+        """Unbind the connection, and return its id, or None if it was not bound."""
         id_ = self._ids.pop(link, None)
         if id_ is not None:
             del self._links[id_]
@@ -58,7 +58,7 @@ class Seats(Generic[Id]):
         return self._links.get(id_)
 
     def clear(self) -> tuple[Id, ...]:
-        """Forget who speaks for whom, and return for whom; the links stay open."""
+        """Remove all bindings and return their ids. The connections stay open."""
         ids = tuple(self._links)
         self._links.clear()
         self._ids.clear()
@@ -69,9 +69,9 @@ class Seats(Generic[Id]):
 
 
 class Sessions:
-    """All open links of agents and frameworks, numbered, and the seats of one leadership.
+    """The numbered connections of agents and frameworks, and their bindings under one leader.
 
-    Numbers are never reused, so an effect meant for a link cannot reach its successor.
+    Numbers are never reused, so an effect for one connection cannot reach its successor.
     """
 
     def __init__(self) -> None:
@@ -83,18 +83,18 @@ class Sessions:
 
     @property
     def counts(self) -> tuple[int, int]:
-        """How many agents and how many frameworks have a seat."""
+        """The numbers of bound agents and bound frameworks."""
         return len(self.agents), len(self.frameworks)
 
     def open(self, link: Link) -> int:
-        """Number a new link."""
+        """Assign a number to a new connection."""
         self._last += 1
         self._numbers[link] = self._last
         self._links[self._last] = link
         return self._last
 
     def close(self, link: Link) -> int:
-        """Forget a link, its number and its seats; return the number it had."""
+        """Drop a connection and its bindings, and return its number."""
         number = self._numbers.pop(link)
         del self._links[number]
         self.agents.leave(link)

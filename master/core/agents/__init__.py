@@ -1,1 +1,1 @@
-"""Agents that come and go, by themselves or because an operator wants it."""
+"""Agent lifecycle: registration, failure detection, draining and maintenance."""

@@ -1,4 +1,4 @@
-"""Duty: agents that operators take out of service, empty, bring back, or give up for good."""
+"""Operator commands that deactivate, drain or reactivate an agent, or declare it gone."""
 
 from dataclasses import dataclass
 
@@ -27,14 +27,14 @@ from protocol.model.ids import AgentId
 from protocol.support.decision import Decision, Refused
 
 DEADLINE_MAX_NS = 30 * DAY_NS
-KILLS_MAX = 500  # ordered in one decision; an agent may have more tasks than an entry should hold
+KILLS_MAX = 500  # Kills per decision. An agent may have more tasks than fit in one log entry.
 
 
 @dataclass(frozen=True, slots=True)
 class DeactivateAgent:
-    """Offer nothing of the agent any more, though it were needed if `is_forced`.
+    """Stop offering an agent's resources. `is_forced` overrides the safety checks.
 
-    `by` names the operator, as below.
+    In this and the following commands, `by` is the operator's name.
     """
 
     agent_id: AgentId
@@ -44,7 +44,7 @@ class DeactivateAgent:
 
 @dataclass(frozen=True, slots=True)
 class ActivateAgent:
-    """End a deactivation or a drain; kills that were ordered stand."""
+    """End a deactivation or a drain. Kills that were already requested stay in force."""
 
     agent_id: AgentId
     by: str
@@ -52,10 +52,10 @@ class ActivateAgent:
 
 @dataclass(frozen=True, slots=True)
 class DrainAgent:
-    """Deactivate the agent, and kill its tasks once `deadline_ns` have passed.
+    """Deactivate the agent, and kill its tasks after `deadline_ns`.
 
-    `grace_ns` bounds each task's own grace (0: it does not); with `marks_gone` the agent is
-    declared gone when its last task has ended.
+    A nonzero `grace_ns` caps each task's kill grace period. With `marks_gone`, the agent is
+    declared gone when its last task ends.
     """
 
     agent_id: AgentId
@@ -68,24 +68,25 @@ class DrainAgent:
 
 @dataclass(frozen=True, slots=True)
 class DeclareGone:
-    """An agent that is away will not come back, and nothing runs there any more."""
+    """Declare that a disconnected agent will never return and that its tasks are dead."""
 
     agent_id: AgentId
     by: str
-    is_forced: bool = False  # though there are volumes
+    is_forced: bool = False  # Proceed even if the agent has volumes.
 
 
 def decide_deactivate(
     state: State, command: DeactivateAgent, now_ns: int, settings: Settings
 ) -> Outcome:
-    """Refuses: UNKNOWN_AGENT, AGENT_GONE, BAD_NAME, AGENTS_NEEDED unless forced; AGENT_DRAINING
-    for one that does more.
+    """Deactivate the agent and rescind its offers.
+
+    Refuses: UNKNOWN_AGENT, AGENT_GONE, BAD_NAME, AGENT_DRAINING; AGENTS_NEEDED unless forced.
     """
     agent = _find(state, command)
     if isinstance(agent, Refused):
         return agent
     if agent.drain:
-        text = f"agent {agent.id} is being drained, and is offered to nobody already"
+        text = f"agent {agent.id} is draining, so it is already excluded from offers"
         return Refused(Reason.AGENT_DRAINING, text)
     if agent.is_deactivated:
         return Decision()
@@ -115,10 +116,10 @@ def decide_activate(
 
 
 def decide_drain(state: State, command: DrainAgent, now_ns: int, settings: Settings) -> Outcome:
-    """Begin to empty the agent, or go on under other terms.
+    """Start a drain, or change the parameters of the current one.
 
-    Refuses: UNKNOWN_AGENT, AGENT_GONE, BAD_NAME, BAD_DURATION; AGENTS_NEEDED unless forced, and
-    VOLUMES_LOST for one that is to be marked as gone.
+    Refuses: UNKNOWN_AGENT, AGENT_GONE, BAD_NAME, BAD_DURATION. Unless forced: AGENTS_NEEDED, and
+    VOLUMES_LOST if the agent is to be marked gone.
     """
     agent = _find(state, command)
     if isinstance(agent, Refused):
@@ -152,10 +153,10 @@ def decide_drain(state: State, command: DrainAgent, now_ns: int, settings: Setti
 
 
 def decide_gone(state: State, command: DeclareGone, now_ns: int, settings: Settings) -> Outcome:
-    """Tell that the agent's tasks are gone, forget it, and let it never return.
+    """Report the agent's tasks GONE, remove the agent and bar it from registering again.
 
-    Refuses: UNKNOWN_AGENT, BAD_NAME, AGENT_CONNECTED for one that is plainly there, or may be;
-    VOLUMES_LOST unless forced.
+    Refuses: UNKNOWN_AGENT, BAD_NAME; AGENT_CONNECTED if the agent is connected or may still
+    reconnect to a new leader; VOLUMES_LOST unless forced.
     """
     if command.agent_id in state.gone:
         return Decision()
@@ -168,14 +169,14 @@ def decide_gone(state: State, command: DeclareGone, now_ns: int, settings: Setti
         return Decision()
     if agent.id in state.soft.agent_links:
         text = (
-            f"agent {agent.id} is connected, and its tasks run: drain it, "
-            "and have it marked as gone when it is empty"
+            f"agent {agent.id} is connected and its tasks are running: drain it "
+            "and mark it as gone once it is empty"
         )
         return Refused(Reason.AGENT_CONNECTED, text)
     if (wait_ns := _time_to_return(state, agent, now_ns, settings)) > 0:
         text = (
-            f"agent {agent.id} may be well: a new master leads, and agents have "
-            f"{-(-wait_ns // SECOND_NS)} s more to return to it; ask again then"
+            f"agent {agent.id} may be healthy: the leader has changed, and agents have "
+            f"{-(-wait_ns // SECOND_NS)} s more to reconnect; retry after that"
         )
         return Refused(Reason.AGENT_CONNECTED, text)
     had_data = check_volumes(agent, is_forced=command.is_forced)
@@ -187,14 +188,14 @@ def decide_gone(state: State, command: DeclareGone, now_ns: int, settings: Setti
 
 
 def _time_to_return(state: State, agent: Agent, now_ns: int, settings: Settings) -> int:
-    """Return how much longer a new leader waits for an agent that it has not met."""
+    """Return how much longer a new leader waits for an agent to reconnect."""
     if agent.is_unreachable or agent.registered_ns >= state.taken_over_ns:
         return 0
     return state.taken_over_ns + settings.agent_timeout_ns - now_ns
 
 
 def ring_drain(draft: Draft, state: State, key: tuple[str, ...]) -> None:
-    """Kill what is left at the deadline, some of it at a time; see whether it was the last."""
+    """Kill the remaining tasks in batches at the deadline, and finish a drain that has none left."""
     agent = state.agents.get(AgentId(key[0]))
     if agent is None or agent.drain is None:
         return
@@ -273,6 +274,6 @@ def _close_all(draft: Draft, state: State, agent: Agent) -> None:
 
 
 def _grace_of(task: Task, drain: Drain) -> int:
-    """Return the grace of a kill: the task's own, or what the drain allows if that is less."""
+    """Return the task's kill grace period, capped by that of the drain."""
     own_ns = task.kill.grace_ns if task.kill else task.description.kill_grace_ns
     return min(own_ns, drain.grace_ns) if own_ns and drain.grace_ns else own_ns or drain.grace_ns

@@ -1,7 +1,8 @@
-"""Needed: agents that operators do not take out of service by mistake.
+"""Safety checks that keep operators from taking essential agents out of service by mistake.
 
-Some agents always stay that take tasks, and as much as roles are guaranteed, and one with volumes
-is not given up for good, unless an operator insists; the event then says so, beside who it was.
+At least one agent must stay active, the remaining agents must cover the quota guarantees, and an
+agent with volumes must not be declared gone. An operator can override each check; the event then
+records the override and the operator's name.
 """
 
 from collections.abc import Iterable, Iterator
@@ -17,22 +18,22 @@ from protocol.support.text import count_of
 
 VOLUMES_NAMED_MAX = 10
 
-Span = tuple[int, int]  # from and until when agents are away; until 0: open
+Span = tuple[int, int]  # Start and end of an unavailability. An end of 0 is open-ended.
 NOW: Span = 0, 0
 
 
 def check_needed(
     state: State, leaving: Iterable[AgentId], span: Span = NOW, *, is_forced: bool
 ) -> Refused | bool:
-    """Return whether agents are taken that are needed. Refuses: AGENTS_NEEDED unless forced."""
+    """Return whether the cluster needs these agents. Refuses: AGENTS_NEEDED unless forced."""
     need = need_of(state, leaving, span)
     if need and not is_forced:
-        return Refused(Reason.AGENTS_NEEDED, f"{need}; force it if that is meant")
+        return Refused(Reason.AGENTS_NEEDED, f"{need}; use --force to proceed")
     return bool(need)
 
 
 def check_volumes(agent: Agent, *, is_forced: bool) -> Refused | bool:
-    """Return whether data is lost with an agent that never comes back.
+    """Return whether declaring the agent gone would lose volumes.
 
     Refuses: VOLUMES_LOST unless forced.
     """
@@ -41,26 +42,26 @@ def check_volumes(agent: Agent, *, is_forced: bool) -> Refused | bool:
         more = ", …" if len(kept) > VOLUMES_NAMED_MAX else ""
         text = (
             f"{count_of(len(kept), 'volume')} would be lost with agent {agent.id}: "
-            f"{', '.join(kept[:VOLUMES_NAMED_MAX])}{more}; force it if that is meant"
+            f"{', '.join(kept[:VOLUMES_NAMED_MAX])}{more}; use --force to proceed"
         )
         return Refused(Reason.VOLUMES_LOST, text)
     return bool(kept)
 
 
 def need_of(state: State, leaving: Iterable[AgentId], span: Span = NOW) -> str:
-    """Return what the cluster would lack without these agents, empty when it can do without."""
+    """Describe why the cluster needs these agents, or return "" if it does not."""
     names = dict.fromkeys(leaving)
     serving = list(_serving(state, span))
     going = [agent for agent in serving if agent.id in names]
     if not going:
         return ""
     if len(going) == len(serving):
-        return f"no agent that takes tasks would be left: {_describe(going)}"
+        return f"no active agent would remain: {_describe(going)}"
     return _find_broken(state, going, [agent for agent in serving if agent.id not in names])
 
 
 def _serving(state: State, span: Span) -> Iterator[Agent]:
-    """Return the agents that take tasks and are in no other window at that time."""
+    """Yield the active, reachable agents that have no maintenance window during the span."""
     for agent in state.agents.values():
         if agent.is_active and not agent.is_unreachable:
             name = state.window_of.get(agent.id)
@@ -75,7 +76,7 @@ def _overlaps(window: Window, span: Span) -> bool:
 
 
 def _find_broken(state: State, going: list[Agent], staying: list[Agent]) -> str:
-    """Return which guarantee holds now and would not; what is promised in vain is no matter."""
+    """Describe a guarantee that would break, ignoring resources that are already overcommitted."""
     if not state.quotas:
         return ""
     in_vain = _shortage_on(state, [*going, *staying])
@@ -84,7 +85,7 @@ def _find_broken(state: State, going: list[Agent], staying: list[Agent]) -> str:
 
 
 def _shortage_on(state: State, agents: list[Agent]) -> dict[str, int]:
-    """Return what guarantees would lack if these were all agents, beside what is reserved there."""
+    """Return the shortfall of the guarantees on these agents, taking reservations into account."""
     capacity: dict[str, int] = {}
     reserved: dict[str, dict[str, int]] = {}
     for agent in agents:
@@ -96,5 +97,5 @@ def _shortage_on(state: State, agents: list[Agent]) -> dict[str, int]:
 
 def _describe(agents: list[Agent]) -> str:
     if len(agents) == 1:
-        return f"{agents[0].id} is the last"
-    return f"these {count_of(len(agents), 'agent')} are all there are"
+        return f"{agents[0].id} is the last one"
+    return f"these {count_of(len(agents), 'agent')} are the last ones"

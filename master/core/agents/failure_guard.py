@@ -1,11 +1,13 @@
-"""Absence: agents that have been silent for too long, and how many may be given up at once.
+"""Agent timeouts and the mass-failure guard, a circuit breaker on agent removal.
 
-One machine that dies is given up at once. Many that fall silent together are rather the network's
-fault, or the masters': giving them up would have every framework start replacements of what
-still runs, all at the same time. So they wait, and operators are told, until an operator lifts the
-guard or most are back; then the others have as long again to follow. Many are counted in the whole
-cluster and in each zone of it. One zone that falls silent as a whole is believed while the others
-are well.
+A single agent that times out is marked unreachable at once. When many disconnect together, the
+likely cause is the network or the masters, and marking them unreachable would make every framework
+replace tasks that are still running. The guard therefore holds these agents and logs a warning
+until an operator suspends it or most agents reconnect. The remaining agents then get another full
+timeout.
+
+The threshold applies to the whole cluster and to each zone. If every agent of one zone disconnects
+while the other zones are healthy, the master treats it as a zone outage and does not hold them.
 """
 
 from collections.abc import Callable, Collection
@@ -36,9 +38,9 @@ FRACTION_UNITS = 1000
 
 @dataclass(frozen=True, slots=True)
 class LiftGuard:
-    """An operator knows that the silent agents are gone: believe it of all for a while.
+    """Suspend the guard for `duration_ns`, so that all timed-out agents are marked unreachable.
 
-    A duration of 0 puts the guard in place again.
+    A duration of 0 enables the guard again.
     """
 
     by: str
@@ -48,7 +50,7 @@ class LiftGuard:
 def decide_lift(state: State, command: LiftGuard, now_ns: int, settings: Settings) -> Outcome:
     """Refuses: BAD_NAME, BAD_DURATION."""
     refused = check_texts((("operator", command.by),)) or check_duration(
-        "time without the guard", command.duration_ns, LIFTED_MAX_NS
+        "guard suspension", command.duration_ns, LIFTED_MAX_NS
     )
     if refused:
         return refused
@@ -62,9 +64,9 @@ def decide_lift(state: State, command: LiftGuard, now_ns: int, settings: Setting
 def survey(
     state: State, settings: Settings, now_ns: int, past: Collection[AgentId] = ()
 ) -> tuple[Zone, ...]:
-    """Return how the cluster is as a whole, then each of its zones if agents name any.
+    """Return the guard's status for the whole cluster, then for each zone if zones are in use.
 
-    Agents that operators drain are expected to go, and do not count; nor do those of the `past`.
+    Agents that are draining, declared gone or listed in `past` are not counted.
     """
     counts: dict[str, list[int]] = {}
     for agent in state.agents.values():
@@ -80,7 +82,7 @@ def survey(
     is_ailing = is_guarded and _is_ailing(counts, settings)
     known, absent = (sum(count[each] for count in counts.values()) for each in (0, 1))
     zones = [Zone("", known, absent, is_ailing, is_all=True)]
-    is_zoned = any(counts)  # has a name that is not empty
+    is_zoned = any(counts)  # At least one agent has a zone name.
     for name, (known, absent) in counts.items() if is_zoned else ():
         is_part = absent >= settings.absent_min and not (name and absent == known)
         is_held = is_guarded and is_part and _is_much(known, absent, settings)
@@ -89,13 +91,13 @@ def survey(
 
 
 def held_of(zones: tuple[Zone, ...]) -> tuple[Zone, ...]:
-    """Return where nobody is given up: in the whole cluster, or in some of its zones."""
+    """Return the tripped entries: either the whole cluster or individual zones."""
     whole, *parts = zones
     return (whole,) if whole.is_held else tuple(zone for zone in parts if zone.is_held)
 
 
 def view_guard(state: State, settings: Settings, now_ns: int) -> GuardView:
-    """Return what an operator is shown of the guard."""
+    """Return the guard's status for operators."""
     zones = survey(state, settings, now_ns)
     is_lifted = state.guard_lifted_ns > now_ns
     return GuardView(
@@ -106,7 +108,7 @@ def view_guard(state: State, settings: Settings, now_ns: int) -> GuardView:
 
 
 def ring_silent(draft: Draft, state: State, key: tuple[str, ...]) -> None:
-    """Have an agent given up, in its turn."""
+    """Queue an agent whose timeout expired to be marked unreachable."""
     agent = state.agents.get(AgentId(key[0]))
     if agent is not None and agent.id not in state.soft.agent_links and not agent.is_unreachable:
         draft.soft.append(AgentOverdue(agent.id))
@@ -114,7 +116,7 @@ def ring_silent(draft: Draft, state: State, key: tuple[str, ...]) -> None:
 
 
 def ring_removal(draft: Draft, state: State, key: tuple[str, ...]) -> None:
-    """Have an unreachable agent forgotten, in its turn; one declared gone at once."""
+    """Queue an unreachable agent for removal. Remove an agent that was declared gone at once."""
     agent = state.agents.get(AgentId(key[0]))
     if agent is None or agent.id in state.soft.agent_links:
         return
@@ -126,7 +128,7 @@ def ring_removal(draft: Draft, state: State, key: tuple[str, ...]) -> None:
 
 
 def ring_absence(draft: Draft, state: State, key: tuple[str, ...]) -> None:
-    """Give up as many of those that are overdue as may be now; say which zones are held."""
+    """Process overdue agents as far as the guard and the rate limit allow; log guard changes."""
     settings, soft = draft.settings, state.soft
     held = held_of(survey(state, settings, draft.now_ns))
     if [(each.is_all, each.name) for each in held] != [(z.is_all, z.name) for z in soft.held]:
@@ -158,9 +160,10 @@ def apply_guard_lifted(state: State, event: GuardLifted) -> None:
 
 
 def _willing(draft: Draft, state: State, held: tuple[Zone, ...]) -> list[Agent]:
-    """Return the overdue agents that may be given up; who is held no more has as long again.
+    """Return the overdue agents that may be processed now.
 
-    Who falls silent long after those that are held went by itself, and is judged without them.
+    An agent that the guard releases gets another full timeout. An agent that disconnects long after
+    the held ones is an independent failure, so it is evaluated without them.
     """
     settings, soft = draft.settings, state.soft
     since_ns = draft.now_ns - settings.absence_window_ns
@@ -186,17 +189,17 @@ def _willing(draft: Draft, state: State, held: tuple[Zone, ...]) -> list[Agent]:
 
 
 def _guard_of(held: tuple[Zone, ...], settings: Settings) -> Callable[[Agent], bool]:
-    """Return what says of an agent whether it is held; who is expected to go is not."""
+    """Return a predicate for whether the guard holds an agent. It never holds a draining one."""
     is_all = any(zone.is_all for zone in held)
     names = {zone.name: None for zone in held}
     return lambda agent: not agent.drain and (is_all or _zone_of(agent, settings) in names)
 
 
 def _is_ailing(counts: dict[str, list[int]], settings: Settings) -> bool:
-    """Return whether too much of the cluster is absent to believe that all of it is dead.
+    """Return whether so many agents are disconnected that the guard trips for the whole cluster.
 
-    One zone may go as a whole, since services are spread over zones just for that case. Where
-    nobody is left nobody could replace what ran either, so two are many there.
+    The loss of one entire zone is discounted, because services are spread over zones for that case.
+    If all agents are disconnected, no task could be replaced anyway, so two agents are enough.
     """
     known, absent = (sum(count[each] for count in counts.values()) for each in (0, 1))
     if absent == known:
@@ -211,6 +214,6 @@ def _is_much(known: int, absent: int, settings: Settings) -> bool:
 
 
 def _zone_of(agent: Agent, settings: Settings) -> str:
-    """Return the zone by the agent's attribute; those without one are a zone together."""
+    """Return the agent's zone. Agents without the zone attribute form the zone ""."""
     found = (each.value for each in agent.attributes if each.name == settings.zone_attribute)
     return next(found, "")

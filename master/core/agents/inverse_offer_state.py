@@ -1,4 +1,4 @@
-"""Asked: which frameworks were asked to leave which agents, and what they said; soft state."""
+"""Leader-local state of inverse offers and of the frameworks' responses."""
 
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
@@ -9,29 +9,30 @@ from protocol.model.ids import AgentId, FrameworkId, OfferId, TaskId
 
 @dataclass(frozen=True, slots=True)
 class Inverse:
-    """A framework is asked to have nothing on an agent from some time on, or not some tasks."""
+    """A request that a framework vacate an agent, or stop specific tasks, by a given time."""
 
     id: OfferId
     framework_id: FrameworkId
     agent_id: AgentId
     unavailable_ns: int
-    available_ns: int  # 0: not known
-    booking: str = ""  # which these tasks are in the way of; empty: the agent is emptied
+    available_ns: int  # 0 if unknown.
+    booking: str = ""  # The booking that needs the resources of `tasks`; empty for a drain.
     tasks: tuple[TaskId, ...] = ()
-    may_stay: bool = False  # nobody kills them
+    may_stay: bool = False  # The tasks will not be killed.
     is_accepted: bool = False
     is_declined: bool = False
-    again_ns: int = 0  # when one that declined is asked again
+    again_ns: int = 0  # Time at which a declined inverse offer is sent again.
 
 
 @dataclass(slots=True)
 class Asked:
-    """One open inverse offer for each framework and agent."""
+    """The open inverse offers, at most one per framework and agent."""
 
     inverse: dict[OfferId, Inverse] = field(default_factory=dict)
     by_agent: dict[AgentId, dict[FrameworkId, OfferId]] = field(default_factory=dict)
     made: int = 0
-    takers: dict[FrameworkId, None] = field(default_factory=dict)  # linked, and able to answer
+    # Connected frameworks that accept inverse offers.
+    takers: dict[FrameworkId, None] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,14 +49,14 @@ class InverseAnswered:
 
 @dataclass(frozen=True, slots=True)
 class InverseClosed:
-    """The framework has left the agent, or need not, or is gone itself."""
+    """The framework vacated the agent, no longer has to, or disconnected."""
 
     offer_id: OfferId
 
 
 @dataclass(frozen=True, slots=True)
 class TakerKnown:
-    """A linked framework can be asked, or cannot."""
+    """Records whether a connected framework accepts inverse offers."""
 
     framework_id: FrameworkId
     takes_inverse: bool
@@ -92,7 +93,7 @@ def apply_inverse_closed(asked: Asked, event: InverseClosed) -> None:
 
 
 def apply_taker_known(asked: Asked, event: TakerKnown) -> None:
-    """What a scheduler was asked over its last link, it is asked again over the next one."""
+    """Update the framework's support and close its inverse offers, so that they are sent again."""
     if event.takes_inverse:
         asked.takers[event.framework_id] = None
     else:

@@ -1,4 +1,4 @@
-"""Inverse offers: frameworks are asked to leave agents before these are emptied, or booked."""
+"""Inverse offers, which ask frameworks to vacate an agent before a drain or a booking."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
@@ -24,8 +24,9 @@ from protocol.messages.framework import AnswerInverse
 from protocol.model.ids import AgentId, FrameworkId, OfferId, TaskId, TaskKey, task_key
 from protocol.support.decision import Refused
 
-ASK_MIN_NS, ASK_MAX_NS = 10 * SECOND_NS, 600 * SECOND_NS  # between looks at who must be asked
-ASK_PARTS = 100  # of the time that is left
+# Bounds of the interval at which an agent's inverse offers are refreshed.
+ASK_MIN_NS, ASK_MAX_NS = 10 * SECOND_NS, 600 * SECOND_NS
+ASK_PARTS = 100  # The refresh interval is the remaining time divided by this.
 REFUSE_DEFAULT_NS = 300 * SECOND_NS
 TASKS_NAMED_MAX = 1000
 NO_ID = OfferId("")
@@ -33,7 +34,7 @@ NO_ID = OfferId("")
 
 @dataclass(frozen=True, slots=True)
 class AnswerInverseOffers:
-    """A framework says whether it will have left some agents in time: a word to the operator."""
+    """A framework's statement of whether it will vacate in time. It only informs operators."""
 
     framework_id: FrameworkId
     answer: AnswerInverse
@@ -42,17 +43,17 @@ class AnswerInverseOffers:
 def decide_answer(
     state: State, command: AnswerInverseOffers, now_ns: int, settings: Settings
 ) -> Outcome:
-    """Remember the answer; those that were rescinded meanwhile do not disturb the others.
+    """Record the response. Inverse offers that have been rescinded are skipped.
 
     Refuses: UNKNOWN_FRAMEWORK, FRAMEWORK_REMOVED, TOO_MANY, BAD_DURATION, FOREIGN_OFFER, and
-    UNKNOWN_OFFER when none of them is open any more.
+    UNKNOWN_OFFER if none of the inverse offers is open.
     """
     framework = find_framework(state, command.framework_id)
     if isinstance(framework, Refused):
         return framework
     answer = command.answer
     refused = check_count("inverse offers", len(answer.offers), OPERATIONS_MAX) or check_duration(
-        "refusal", answer.refuse_ns, settings.refuse_max_ns
+        "decline duration", answer.refuse_ns, settings.refuse_max_ns
     )
     if refused:
         return refused
@@ -62,7 +63,7 @@ def decide_answer(
         if inverse is None:
             continue
         if inverse.framework_id != framework.id:
-            text = f"inverse offer {offer_id} was made to somebody else"
+            text = f"inverse offer {offer_id} was made to another framework"
             return Refused(Reason.FOREIGN_OFFER, text)
         again_ns = now_ns + (answer.refuse_ns or REFUSE_DEFAULT_NS)
         draft.soft.append(InverseAnswered(offer_id, answer.is_accepted, again_ns))
@@ -73,13 +74,13 @@ def decide_answer(
 
 
 def ask_soon(draft: Draft, agent_id: AgentId) -> None:
-    """Look who must be asked to leave the agent, or need not any more."""
+    """Schedule an immediate refresh of the agent's inverse offers."""
     draft.alarm(AlarmKind.INVERSE, (agent_id,), 0)
 
 
 def ask_again(draft: Draft, state: State, framework: Framework) -> None:
-    """Ask a scheduler that has come back what it was asked before, or should have been."""
-    for agent in state.agents.values():  # far fewer than it may have tasks
+    """Refresh the inverse offers that concern a framework which has resubscribed."""
+    for agent in state.agents.values():  # There may be far fewer agents than tasks.
         if unavailability_of(state, agent) and framework.id in _tasks_there(state, agent):
             ask_soon(draft, agent.id)
     if any(phase_of(each, draft.now_ns) == ANNOUNCED for each in state.bookings.values()):
@@ -89,7 +90,7 @@ def ask_again(draft: Draft, state: State, framework: Framework) -> None:
 
 
 def ring_inverse(draft: Draft, state: State, key: tuple[str, ...]) -> None:
-    """Ask whoever has tasks in the way and was not asked; rescind what has no point now."""
+    """Send the agent's missing inverse offers and rescind its obsolete ones."""
     agent_id = AgentId(key[0])
     agent = state.agents.get(agent_id)
     leaving = _leaving(state, agent, draft.now_ns) if agent else {}
@@ -102,7 +103,7 @@ def ring_inverse(draft: Draft, state: State, key: tuple[str, ...]) -> None:
         else:
             draft.soft.append(InverseClosed(offer_id))
             put(draft.inverse_rescinded, framework_id, offer_id)
-    made = sum(map(len, draft.inverse_offers.values()))  # of other agents, in this turn
+    made = sum(map(len, draft.inverse_offers.values()))  # Made for other agents in this decision.
     for framework_id, leave in leaving.items():
         if framework_id in asked.takers and framework_id not in open_:
             made += 1
@@ -112,14 +113,14 @@ def ring_inverse(draft: Draft, state: State, key: tuple[str, ...]) -> None:
             put(draft.inverse_offers, framework_id, inverse_offer_of(state, inverse))
     times = [each.unavailable_ns for each in leaving.values()]
     if agent and (absence := unavailability_of(state, agent)) and absence.from_ns > draft.now_ns:
-        times.append(absence.from_ns)  # tasks may come until then
+        times.append(absence.from_ns)  # New tasks may be launched until then.
     if times:
         left_ns = min(times) - draft.now_ns
         draft.alarm(AlarmKind.INVERSE, key, max(ASK_MIN_NS, min(left_ns // ASK_PARTS, ASK_MAX_NS)))
 
 
 def answers_of(state: State, agent_id: AgentId) -> tuple[int, int, int]:
-    """Return how many frameworks were asked to leave the agent empty, accepted, and declined."""
+    """Count the agent's drain inverse offers: total, accepted and declined."""
     asked = state.soft.asked
     open_ = (asked.inverse[each] for each in asked.by_agent.get(agent_id, {}).values())
     found = [inverse for inverse in open_ if not inverse.booking]
@@ -128,7 +129,7 @@ def answers_of(state: State, agent_id: AgentId) -> tuple[int, int, int]:
 
 
 def inverse_offer_of(state: State, inverse: Inverse) -> wire.InverseOffer:
-    """Return the inverse offer as the framework sees it."""
+    """Convert an inverse offer to its wire form."""
     agent = state.agents[inverse.agent_id]
     keys = _tasks_there(state, agent).get(inverse.framework_id, [])
     tasks = inverse.tasks or (state.tasks[each].task_id for each in keys)
@@ -145,16 +146,16 @@ def inverse_offer_of(state: State, inverse: Inverse) -> wire.InverseOffer:
 
 
 def open_inverse(state: State) -> Iterator[tuple[FrameworkId, wire.InverseOffer]]:
-    """Return what frameworks were asked and have not answered."""
+    """Yield the unanswered inverse offers with their frameworks."""
     for inverse in state.soft.asked.inverse.values():
         if not (inverse.is_accepted or inverse.is_declined):
             yield inverse.framework_id, inverse_offer_of(state, inverse)
 
 
 def _leaving(state: State, agent: Agent, now_ns: int) -> dict[FrameworkId, Inverse]:
-    """Return what each framework is to be asked, without a name: what comes first.
+    """Return the earliest inverse offer that each framework needs, without an id.
 
-    When it is there it is too late to ask.
+    Drains and bookings that have already begun produce none.
     """
     found: dict[FrameworkId, Inverse] = {}
     for booking in sorted(bookings_of(state, agent, now_ns), key=lambda each: each.begin_ns):
@@ -186,7 +187,7 @@ def _leaving(state: State, agent: Agent, now_ns: int) -> dict[FrameworkId, Inver
 
 
 def _is_good(inverse: Inverse, leave: Inverse, now_ns: int) -> bool:
-    """Whether it still says what is so, and its answer still counts."""
+    """Return whether an open inverse offer is still accurate and its response has not expired."""
     said, is_ = (
         (each.booking, each.unavailable_ns, each.available_ns, each.may_stay)
         for each in (inverse, leave)

@@ -1,4 +1,4 @@
-"""Maintenance: windows of time in which agents are to be empty, announced before."""
+"""Maintenance windows: announced periods during which agents are drained."""
 
 from dataclasses import dataclass
 
@@ -17,14 +17,14 @@ from protocol.messages.operator import WindowView
 from protocol.model.ids import AgentId, check_id
 from protocol.support.decision import Decision, Refused
 
-AGENTS_MAX = 2000  # of one window, which is one entry of the log
+AGENTS_MAX = 2000  # Per window, which must fit in one log entry.
 WINDOWS_MAX = 1000
 AHEAD_MAX_NS = 365 * DAY_NS
 
 
 @dataclass(frozen=True, slots=True)
 class ScheduleWindow:
-    """Announce that these agents are to be empty from `start_ns` to `end_ns` (0: open)."""
+    """Schedule a drain of these agents from `start_ns` to `end_ns` (0 for open-ended)."""
 
     name: str
     agents: tuple[str, ...]
@@ -32,12 +32,12 @@ class ScheduleWindow:
     end_ns: int
     grace_ns: int
     by: str
-    is_forced: bool = False  # though the agents are needed
+    is_forced: bool = False  # Proceed even if the cluster needs the agents.
 
 
 @dataclass(frozen=True, slots=True)
 class EndWindow:
-    """Call a window off, or end it early: its agents are active again."""
+    """Cancel a window or end it early. Its agents become active again."""
 
     name: str
     by: str
@@ -46,10 +46,10 @@ class EndWindow:
 def decide_schedule(
     state: State, command: ScheduleWindow, now_ns: int, settings: Settings
 ) -> Outcome:
-    """Announce it: in offers, which are made anew, and to the frameworks that are there.
+    """Schedule the window, and announce it through new offers and inverse offers.
 
-    Refuses: BAD_ID, BAD_NAME, BAD_DURATION, TOO_MANY, UNKNOWN_AGENT; WINDOW_EXISTS for a name
-    that is taken, AGENT_IN_WINDOW for an agent that is in another one, AGENTS_NEEDED unless forced.
+    Refuses: BAD_ID, BAD_NAME, BAD_DURATION, TOO_MANY, UNKNOWN_AGENT; WINDOW_EXISTS if the name is
+    taken; AGENT_IN_WINDOW if an agent is in another window; AGENTS_NEEDED unless forced.
     """
     refused = _check(state, command, now_ns, settings)
     if refused:
@@ -60,7 +60,7 @@ def decide_schedule(
         said = (known.agents, known.start_ns, known.end_ns, known.grace_ns)
         if said == (agents, command.start_ns, command.end_ns, command.grace_ns):
             return Decision()
-        text = f"a window {command.name} is scheduled already: end it first, or give another name"
+        text = f"window {command.name} is already scheduled: end it first, or use another name"
         return Refused(Reason.WINDOW_EXISTS, text)
     span = max(now_ns, command.start_ns), command.end_ns
     was_needed = check_needed(state, agents, span, is_forced=command.is_forced)
@@ -97,14 +97,14 @@ def decide_end(state: State, command: EndWindow, now_ns: int, settings: Settings
 
 
 def window_alarm(window: Window, now_ns: int) -> int:
-    """Return after how long something happens to the window; less than 0: nothing by itself."""
+    """Return the time until the window starts or ends, or -1 if it has begun and is open-ended."""
     if not window.is_begun:
         return max(0, window.start_ns - now_ns)
     return max(0, window.end_ns - now_ns) if window.end_ns else -1
 
 
 def ring_window(draft: Draft, state: State, key: tuple[str, ...]) -> None:
-    """Begin to empty the agents, or take them back."""
+    """Start or end the window when it is due."""
     window = state.windows.get(key[0])
     if window is None:
         return
@@ -126,7 +126,7 @@ def ring_window(draft: Draft, state: State, key: tuple[str, ...]) -> None:
 
 
 def view_window(state: State, window: Window) -> WindowView:
-    """Return what operators see of it."""
+    """Return the window's status for operators."""
     agents = [state.agents[each] for each in window.agents if each in state.agents]
     answers = [answers_of(state, agent.id) for agent in agents]
     asked, accepted, declined = (
@@ -170,7 +170,7 @@ def apply_window_scheduled(state: State, event: WindowScheduled) -> None:
 
 
 def apply_window_begun(state: State, event: WindowBegun) -> None:
-    """Drain the agents that are not drained by somebody else already."""
+    """Start a drain on each of the window's agents that is not already draining."""
     window = state.windows[event.name]
     assert not window.is_begun
     window.is_begun = True
@@ -201,26 +201,26 @@ def _check(
     if fault := check_id(command.name):
         return Refused(Reason.BAD_ID, f"window {command.name[:140]!r}: {fault}")
     if not command.agents:
-        return Refused(Reason.UNKNOWN_AGENT, f"window {command.name} names no agent")
+        return Refused(Reason.UNKNOWN_AGENT, f"window {command.name} has no agents")
     refused = (
         check_texts((("operator", command.by),))
-        or check_count("agents of a window", len(command.agents), AGENTS_MAX)
+        or check_count("agents in one window", len(command.agents), AGENTS_MAX)
         or check_count("windows", len(state.windows) + 1, WINDOWS_MAX)
         or check_duration("kill grace", command.grace_ns, settings.grace_max_ns)
-        or check_duration("start", max(0, command.start_ns - now_ns), AHEAD_MAX_NS)
+        or check_duration("time until the start", max(0, command.start_ns - now_ns), AHEAD_MAX_NS)
     )
     if refused:
         return refused
     if command.end_ns:
         length_ns = command.end_ns - max(command.start_ns, now_ns)
-        if refused := check_duration("what is left of the window", length_ns, AHEAD_MAX_NS):
+        if refused := check_duration("remaining window length", length_ns, AHEAD_MAX_NS):
             return refused
     for agent_id in map(AgentId, command.agents):
         if agent_id not in state.agents:
             return Refused(Reason.UNKNOWN_AGENT, f"agent {agent_id[:140]!r} is not known")
         window = state.window_of.get(agent_id, command.name)
         if window != command.name:
-            text = f"agent {agent_id} is in window {window} already: end that first"
+            text = f"agent {agent_id} is already in window {window}: end that window first"
             return Refused(Reason.AGENT_IN_WINDOW, text)
     return None
 
@@ -231,7 +231,7 @@ def _draft_end(draft: Draft, state: State, window: Window, by: str) -> None:
 
 
 def _announce(draft: Draft, state: State, agents: tuple[AgentId, ...]) -> None:
-    """Make their offers anew, which say when they go, and have their frameworks asked."""
+    """Replace the agents' offers, which carry the unavailability, and refresh inverse offers."""
     for agent_id in agents:
         offer_ids = tuple(state.soft.offers_by_agent.get(agent_id, ()))
         close_offers(draft, state, offer_ids, is_told=True)

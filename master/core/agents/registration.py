@@ -1,4 +1,4 @@
-"""Agents: admission, absence, return."""
+"""Agent registration, disconnection, reregistration and removal."""
 
 from dataclasses import dataclass
 
@@ -26,14 +26,14 @@ from protocol.model.ids import AgentId
 from protocol.model.task import TERMINAL
 from protocol.support.decision import Decision, Refused
 
-GONE_MAX = 10_000  # ids that are remembered; part of what `apply` does, so no setting
+GONE_MAX = 10_000  # Gone agent ids kept on record. `apply` uses the limit, so it is not a setting.
 
 
 @dataclass(frozen=True, slots=True)
 class RegisterAgent:
-    """An agent shows up on a link; answered by the effect `AnswerAgent`, or refused.
+    """An agent registers on a connection. The effect `AnswerAgent` confirms it.
 
-    `link` is the shell's number of that link, never used for two links.
+    `link` is the unique number that the RPC layer gave to the connection.
     """
 
     register: Registration
@@ -43,7 +43,7 @@ class RegisterAgent:
 
 @dataclass(frozen=True, slots=True)
 class AgentUnlinked:
-    """That link of the agent is gone; ignored when a newer one has taken over."""
+    """An agent's connection closed. Ignored if a newer connection has replaced it."""
 
     agent_id: AgentId
     link: int = 0
@@ -52,12 +52,13 @@ class AgentUnlinked:
 def decide_register(
     state: State, command: RegisterAgent, now_ns: int, settings: Settings
 ) -> Outcome:
-    """Admit the agent, and bring what it says of its tasks and what we know of them together.
+    """Admit the agent, and reconcile the tasks that it reports with the master's state.
 
-    Replies `ToBeContinued` when that is too much for one decision: nothing but news of tasks
-    happened, and the same command goes on from there.
-    Refuses: what `check_registration` does, AGENT_GONE, TOO_MANY, OTHER_PRINCIPAL,
-    RESOURCES_IN_USE when the agent came back too small for the tasks that go on there.
+    Replies `ToBeContinued` if the task updates exceed one decision. In that case only task updates
+    were made, and resubmitting the command continues from there.
+
+    Refuses: AGENT_GONE, TOO_MANY, OTHER_PRINCIPAL, the refusals of `check_registration`, and
+    RESOURCES_IN_USE if the agent's resources no longer cover its running tasks.
     """
     register = command.register
     agent_id = AgentId(register.agent_id)
@@ -74,14 +75,15 @@ def decide_register(
     remaining = _compare(draft, telling, state, register)
     if telling.is_full:
         return draft.decision(ToBeContinued())
-    staying = [task for task in remaining if not task.is_revocable]  # these give way
+    # Revocable tasks need not fit, because they can be revoked.
+    staying = [task for task in remaining if not task.is_revocable]
     admitted = _admission(command)
     is_news = agent is None or agent.is_unreachable or _admission_of(agent) != admitted
     if is_news and (refused := check_fit(agent, register, staying)):
         return refused
     draft.greetings.append(AnswerAgent(agent_id, AgentRegistered(agent_id), command.link))
     if is_news:
-        # After the tasks' updates: what has ended meanwhile must not stand in the way.
+        # Admit after the task updates, so that tasks which have ended need not fit.
         draft.events.append(admitted)
         offer_ids = tuple(state.soft.offers_by_agent.get(agent_id, ()))
         close_offers(draft, state, offer_ids, is_told=True)
@@ -103,7 +105,7 @@ def decide_register(
 def decide_unlinked(
     state: State, command: AgentUnlinked, now_ns: int, settings: Settings
 ) -> Outcome:
-    """Take back what is offered of the agent, and begin to wait for it."""
+    """Rescind the agent's offers and start its timeout."""
     agent_id = command.agent_id
     if state.soft.agent_links.get(agent_id) != command.link:
         return Decision()
@@ -116,11 +118,11 @@ def decide_unlinked(
 
 
 def draft_unreachable(draft: Draft, state: State, agent: Agent) -> bool:
-    """Tell of all its tasks that they may run on out of sight, then count it as unreachable.
+    """Report the agent's tasks UNREACHABLE, then mark the agent unreachable.
 
-    False when that is too much for one decision, and must be gone on with.
+    Returns False if the updates exceed one decision. The caller must then call it again.
     """
-    text = f"agent {agent.id} has been silent for too long"
+    text = f"agent {agent.id} did not reconnect within the agent timeout"
     reason = TaskReason.AGENT_UNREACHABLE
     if not _assume_all(draft, state, agent, TaskState.UNREACHABLE, reason=reason, text=text):
         return False
@@ -132,17 +134,17 @@ def draft_unreachable(draft: Draft, state: State, agent: Agent) -> bool:
 def draft_removal(
     draft: Draft, state: State, agent: Agent, declaration: Declaration | None = None
 ) -> bool:
-    """Forget an agent that stayed away; should it come back, its tasks are strays to be killed.
+    """Report the agent's tasks GONE and remove it. If it registers again, its tasks are killed.
 
-    One that is or is now declared gone does not come back. False as in `draft_unreachable`; an
-    alarm calls for the rest.
+    An agent that is declared gone cannot register again. Returns False if the updates exceed one
+    decision; a timer then continues the removal.
     """
     declaration = declaration or agent.gone
     if declaration:
         text = f"agent {agent.id} was declared gone by {declaration.by}"
         reason = TaskReason.AGENT_GONE
     else:
-        text, reason = f"agent {agent.id} has not come back", TaskReason.AGENT_REMOVED
+        text, reason = f"agent {agent.id} never reconnected", TaskReason.AGENT_REMOVED
     if not _assume_all(draft, state, agent, TaskState.GONE, reason=reason, text=text):
         draft.alarm(AlarmKind.AGENT_REMOVAL, (agent.id,), 0)
         return False
@@ -153,17 +155,17 @@ def draft_removal(
 
 
 def refuse_gone(state: State, agent_id: AgentId) -> Refused | None:
-    """Refuse to hear an agent that was declared gone."""
+    """Return a refusal if the agent was declared gone."""
     agent = state.agents.get(agent_id)
     declaration = agent.gone if agent else state.gone.get(agent_id)
     return refusal_of_gone(agent_id, declaration) if declaration else None
 
 
 def refusal_of_gone(agent_id: str, declaration: Declaration) -> Refused:
-    """Return what an agent hears that was declared gone."""
+    """Build the refusal for an agent that was declared gone."""
     text = (
-        f"agent {agent_id} was declared gone by {declaration.by}: it ends its tasks and is "
-        "not taken in again; with an empty work directory its machine is a new agent"
+        f"agent {agent_id} was declared gone by {declaration.by}: it must kill its tasks and "
+        "cannot register again; empty its work directory to register the host as a new agent"
     )
     return Refused(Reason.AGENT_GONE, text)
 
@@ -217,12 +219,13 @@ def apply_agent_removed(state: State, event: AgentRemoved) -> None:
     state.soft.slack.pop(agent.id, None)
     if agent.gone:
         state.gone[agent.id] = agent.gone
-        if len(state.gone) > GONE_MAX:  # as safe: a forgotten agent's tasks are killed as strays
+        # Eviction is safe: the tasks of an unknown agent are killed when it registers.
+        if len(state.gone) > GONE_MAX:
             del state.gone[next(iter(state.gone))]
 
 
 def discount(state: State, agent: Agent) -> None:
-    """Take what it has off the accounts of the cluster."""
+    """Subtract the agent's capacity and reservations from the cluster totals."""
     credit(state.capacity, agent.total.quantities)
     for each in agent.reservations.values():
         credit_role(state.reserved, each.role, each.resources.quantities)
@@ -234,13 +237,13 @@ def _check_known(state: State, command: RegisterAgent, settings: Settings) -> Re
     if agent is None:
         return check_count("agents", len(state.agents) + 1, settings.agents_max)
     if agent.principal != command.principal:
-        text = f"agent {agent.id} belongs to another principal than {command.principal!r}"
+        text = f"agent {agent.id} does not belong to principal {command.principal!r}"
         return Refused(Reason.OTHER_PRINCIPAL, text)
     return None
 
 
 def _draft_volumes(draft: Draft, state: State, register: Registration, tasks: list[Task]) -> None:
-    """Take up what the agent keeps, and go on with what it has not done yet."""
+    """Resend pending volume changes, and adopt the agent's volumes that the master lacks."""
     agent_id = AgentId(register.agent_id)
     agent = state.agents.get(agent_id)
     if agent is not None:
@@ -271,7 +274,7 @@ def _admission(command: RegisterAgent) -> AgentAdmitted:
 
 
 def _admission_of(agent: Agent) -> AgentAdmitted:
-    """Return the event that would admit the agent as it is: coming back unchanged is no news."""
+    """Return the admission event for the agent's current record, to detect an unchanged agent."""
     return AgentAdmitted(
         agent_id=agent.id,
         hostname=agent.hostname,
@@ -289,7 +292,7 @@ def _admission_of(agent: Agent) -> AgentAdmitted:
 def _assume_all(
     draft: Draft, state: State, agent: Agent, assumed: TaskState, *, reason: TaskReason, text: str
 ) -> bool:
-    """Tell the same of all the agent's tasks; False when some must wait for another decision."""
+    """Move all of the agent's tasks to a state. Returns False if some need another decision."""
     telling = Telling(draft, state)
     for key in agent.tasks:
         task = state.tasks[key]
@@ -301,7 +304,7 @@ def _assume_all(
 
 
 def _compare(draft: Draft, telling: Telling, state: State, register: Registration) -> list[Task]:
-    """Hear what the agent has, see to what it should have, return the tasks that go on there."""
+    """Apply the reported statuses, resend pending commands and return the tasks still active."""
     agent_id = AgentId(register.agent_id)
     reported: dict[tuple[str, str, int], None] = {}
     for status in register.tasks:
@@ -319,10 +322,10 @@ def _compare(draft: Draft, telling: Telling, state: State, register: Registratio
             if task.resize and not telling.is_settled(task):
                 order_resize(draft, task, task.resize)
         elif task.reported is not TaskState.STAGING:
-            text = f"agent {agent_id} came back without it"
+            text = f"agent {agent_id} reregistered without this task"
             telling.assume(task, TaskState.GONE, TaskReason.AGENT_FORGOT, text)
         elif task.kill:
-            # What was sent on an older link can no longer arrive: the task has never begun.
+            # A launch sent on an older connection can no longer arrive, so the task never ran.
             telling.assume(task, TaskState.KILLED, task.kill.reason, "it was never launched")
         else:
             _restore(telling, task)
@@ -331,8 +334,8 @@ def _compare(draft: Draft, telling: Telling, state: State, register: Registratio
 
 
 def _restore(telling: Telling, task: Task) -> None:
-    """Tell that a task is within reach again, unless its agent has just told more."""
+    """Restore an UNREACHABLE task's last reported state, unless the agent sent a newer one."""
     if telling.state_of(task) is TaskState.UNREACHABLE:
-        text = f"agent {task.agent_id} is back"
+        text = f"agent {task.agent_id} reconnected"
         reported = telling.progress_of(task).reported
         telling.assume(task, reported, TaskReason.AGENT_RETURNED, text)

@@ -1,4 +1,4 @@
-"""Fitting: whether an agent that comes back holds what is in use of it, and reserved."""
+"""Checks that a reregistering agent's resources still cover its tasks and reservations."""
 
 from master.core.reasons import Reason
 from master.core.records import Agent, Task
@@ -9,16 +9,16 @@ from protocol.messages.agent import RegisterAgent as Registration
 from protocol.resources import Resources, format_resources, sum_resources
 from protocol.support.decision import Refused
 
-TASKS_NAMED_MAX = 5  # in a refusal, which is one line of a log
+TASKS_NAMED_MAX = 5  # Tasks listed in a refusal, which is logged as one line.
 
 
 def check_fit(agent: Agent | None, register: Registration, tasks: list[Task]) -> Refused | None:
-    """Refuse an agent without the room for these tasks, or for what is reserved of it."""
+    """Refuse an agent whose resources do not cover these tasks or its reservations."""
     return _check_tasks(register, tasks) or _check_reserved(agent, register, tasks)
 
 
 def used_of(agent: Agent | None, tasks: list[Task], reservation: str) -> Resources:
-    """Return what tasks and volumes take of one of the agent's reservations, or of none."""
+    """Return the resources that tasks and volumes use from a reservation ("" for unreserved)."""
     used = sum_resources(part_of(task.held, task.draws, reservation) for task in tasks)
     for volume in () if agent is None else agent.volumes.values():
         if volume.reservation == reservation:
@@ -34,7 +34,7 @@ def _check_tasks(register: Registration, tasks: list[Task]) -> Refused | None:
     more = f" and {len(tasks) - TASKS_NAMED_MAX} more" if len(tasks) > TASKS_NAMED_MAX else ""
     text = (
         f"agent {register.agent_id} has {format_resources(register.resources)}, its tasks hold "
-        f"{format_resources(held)}; in the way: {names}{more}"
+        f"{format_resources(held)}; tasks: {names}{more}"
     )
     return Refused(Reason.RESOURCES_IN_USE, text)
 
@@ -42,7 +42,7 @@ def _check_tasks(register: Registration, tasks: list[Task]) -> Refused | None:
 def _check_reserved(
     agent: Agent | None, register: Registration, tasks: list[Task]
 ) -> Refused | None:
-    """Refuse an agent whose resources, or configuration, break what is reserved of it."""
+    """Refuse an agent whose resources or static reservations conflict with existing reservations."""
     for static in register.reserved:
         if refused := check_whole(register.agent_id, register.resources, static.resources):
             return refused
@@ -64,7 +64,7 @@ def _check_reserved(
             used = used_of(agent, tasks, "")
             if rest.contains(used):
                 return None
-            fault = f"{format_resources(used)} of what is not reserved is in use"
+            fault = f"{format_resources(used)} of its unreserved resources is in use"
     has = format_resources(register.resources)
     text = f"agent {register.agent_id} has {has}, but {fault}"
     return Refused(Reason.RESOURCES_IN_USE, text)

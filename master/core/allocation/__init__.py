@@ -1,0 +1,1 @@
+"""Offer allocation: the pass, resource requests, eligibility and policies."""

@@ -1,4 +1,4 @@
-"""Back-off: who gives back, or lets go, all that it is offered, is offered less often."""
+"""Exponential backoff for frameworks that repeatedly decline or ignore all their offers."""
 
 from collections.abc import Iterable
 
@@ -11,21 +11,21 @@ from master.core.state import State
 from master.core.timers import AlarmKind
 from protocol.model.ids import FrameworkId
 
-ROUNDS_FREE = 3  # wasted in a row before the first pause: looking around is no abuse
+ROUNDS_FREE = 3  # Unused rounds allowed before the first pause. A few declines are normal.
 PAUSE_NS_MAX = 32 * SECOND_NS
 
 
 def pause_ns(rounds: int) -> int:
-    """Return how long nothing is offered after so many wasted rounds: it doubles each time."""
+    """Return the pause after this many consecutive unused rounds. It doubles with each round."""
     beyond = rounds - ROUNDS_FREE
     return min(SECOND_NS << min(beyond - 1, 8), PAUSE_NS_MAX) if beyond > 0 else 0
 
 
 def draft_wasted(draft: Draft, state: State, offers: Iterable[Offer]) -> None:
-    """Count offers of which nothing was used.
+    """Count a round of unused offers, and pause offers if there have been too many.
 
-    All that were made before the last count are of one round with it: who is offered a thousand
-    agents at once may give them back one by one.
+    Offers made before the last counted round belong to that round, so a framework may decline a
+    thousand simultaneous offers one by one.
     """
     newest: dict[tuple[FrameworkId, str], int] = {}
     for offer in offers:
@@ -55,16 +55,16 @@ def draft_wasted(draft: Draft, state: State, offers: Iterable[Offer]) -> None:
 
 
 def draft_used(draft: Draft, state: State, framework_id: FrameworkId, role: str) -> None:
-    """Something of an offer was used: begin to count anew."""
+    """Reset the backoff, because the framework used an offer."""
     if back_off_of(state, framework_id, role) is not None:
         draft.soft.append(BackOffCleared(framework_id, role))
 
 
 def draft_lifted(draft: Draft, state: State, framework_id: FrameworkId, role: str) -> bool:
-    """End a pause because the framework wants offers again; return whether it goes on instead.
+    """End the pause on a revive. Returns True if the pause continues instead.
 
-    That is so when its last revive is not as long ago as the pause would be: else it could revive
-    and decline in turn for ever.
+    It continues if the previous revive is more recent than the length of the pause. Otherwise a
+    framework could alternate between revive and decline indefinitely.
     """
     before = back_off_of(state, framework_id, role)
     if before is None or not before.is_paused:
@@ -77,7 +77,7 @@ def draft_lifted(draft: Draft, state: State, framework_id: FrameworkId, role: st
 
 
 def ring_back_off_ends(draft: Draft, state: State, key: tuple[str, ...]) -> None:
-    """Let the framework have its turn again."""
+    """Resume offers to the framework when its pause has elapsed."""
     framework_id, role = FrameworkId(key[0]), key[1]
     before = back_off_of(state, framework_id, role)
     if before is not None and before.is_paused and before.until_ns <= draft.now_ns:

@@ -1,4 +1,4 @@
-"""Wishes: what each framework would take of an agent, while one pass gives."""
+"""Determines which part of an agent each framework would take during an allocation pass."""
 
 from collections.abc import Mapping
 from dataclasses import replace
@@ -14,26 +14,26 @@ from master.core.reservations.volume_events import disk
 from master.core.settings import Settings
 from master.core.state import State
 from protocol.model.ids import AgentId, FrameworkId
-from protocol.resources import Resources, is_whole
+from protocol.resources import Resources, is_indivisible
 
 
 class Wishes:
-    """What frameworks have asked for and refused, and what is too little for anybody.
+    """Matches supplies against requests, decline filters, offer filters and minimum sizes.
 
-    What the pass grants is taken off what they asked for here; the offers do so for good.
+    Grants reduce only this object's copy of the requests. The resulting offers update the state.
     """
 
     def __init__(self, state: State, settings: Settings, now_ns: int) -> None:
-        self.is_lending = False  # what is given may be taken back at any time
+        self.is_lending = False  # The current grants are revocable.
         self._state = state
         self._settings = settings
         self._now_ns = now_ns
-        self._demands: dict[tuple[str, str], Demand] = {}  # not in the state yet
+        self._demands: dict[tuple[str, str], Demand] = {}  # Requests that are not in the state yet.
         self._left: dict[tuple[str, str], list[int]] = {}
-        self._taken: tuple[int, int] = 0, 0  # of the part that was asked for last
+        self._taken: tuple[int, int] = 0, 0  # Request index and task count of the last match.
 
     def state_demand(self, framework_id: str, role: str, demand: Demand) -> list[int]:
-        """Let a demand count before it is in the state; return what is left of it, kept current."""
+        """Add a request that is not in the state yet. The returned unmet counts stay up to date."""
         self._demands[framework_id, role] = demand
         left = self._left[framework_id, role] = demand.left
         return left
@@ -63,7 +63,7 @@ class Wishes:
             left[place] -= count
 
     def is_refused(self, framework_id: str, role: str, part: Supply) -> bool:
-        """Whether the framework does not want so much of the agent now."""
+        """Return whether a decline filter of the framework covers these resources."""
         known_as, agent_id = FrameworkId(framework_id), AgentId(part.agent_id)
         if known_as not in self._state.soft.refusals:
             return False
@@ -81,7 +81,7 @@ class Wishes:
         )
 
     def is_large_enough(self, role: str, resources: Resources) -> bool:
-        """Whether a role's policy lets so little be offered in it."""
+        """Return whether the resources reach the minimum offer size of the role's policy."""
         if not self._state.policies:
             return True
         amounts = resources.quantities
@@ -89,7 +89,7 @@ class Wishes:
         return all(amounts.get(name, 0) >= amount for name, amount in least.items())
 
     def is_filtered(self, framework_id: str, role: str, supply: Supply) -> bool:
-        """Whether the framework cannot use this, as it said when it subscribed."""
+        """Return whether the framework's offer filters exclude the supply."""
         filters = self._state.soft.filters.get(FrameworkId(framework_id))
         if not filters:
             return False
@@ -99,7 +99,7 @@ class Wishes:
     def obstacle(
         self, framework_id: str, role: str, supply: Supply, want: Want | None
     ) -> Obstacle | None:
-        """Return why the agent is not for what the framework wants, or for one that never said."""
+        """Return why the agent is ineligible for the request (None for no request), if it is."""
         agent = self._state.agents[AgentId(supply.agent_id)]
         taker, is_opened = (FrameworkId(framework_id), role), bool(supply.reserved)
         return obstacle_of(self._state, self._settings, taker, agent, want, is_opened=is_opened)
@@ -118,9 +118,9 @@ class Wishes:
         supply: Supply,
         step: Mapping[str, int],
     ) -> Supply | None:
-        """Return what serves the first want that the agent can serve, but nothing too small.
+        """Return the part of the supply for the first request that fits, at least of minimum size.
 
-        What is reserved goes first: nobody else may have it.
+        Reserved resources are used first, because other roles cannot use them.
         """
         (demand, left), (framework_id, role) = asked, taker
         amounts = supply.everything.quantities
@@ -134,7 +134,7 @@ class Wishes:
         self._taken = place, count = taken
         caps = dict.fromkeys(amounts, 0)
         for name, amount in demand.wants[place].amounts.items():
-            caps[name] = amounts[name] if is_whole(name) else count * amount
+            caps[name] = amounts[name] if is_indivisible(name) else count * amount
         caps["cpus"] = max(caps["cpus"], self._settings.cpus_min)
         caps["mem"] = max(caps["mem"], self._settings.memory_bytes_min)
         for name, amount in policy_of(self._state, role).least.items():

@@ -1,4 +1,4 @@
-"""Allocation: the pass that turns free resources into offers."""
+"""The allocation pass, which turns free resources into offers."""
 
 from collections.abc import Iterable
 from functools import partial
@@ -51,7 +51,7 @@ from protocol.resources import EMPTY, Resources
 
 
 def draft_pass(draft: Draft, state: State) -> None:
-    """Offer what the touched agents have free; what is too much is left to the next pass."""
+    """Offer the free resources of a batch of dirty agents. Further passes handle the rest."""
     soft, settings = state.soft, draft.settings
     touched = tuple(islice(soft.touched, settings.pass_agents_max))
     withheld_before = tuple(islice(soft.withheld, settings.pass_withheld_max))
@@ -71,7 +71,7 @@ def draft_pass(draft: Draft, state: State) -> None:
     spare: tuple[AgentId, ...] = ()
     if lendable := find_spare(state, agent_ids, allotment, wishes):
         ledger = ledger or _open(draft, state)
-        assert ledger.lent is not None  # there are takers
+        assert ledger.lent is not None  # Some framework accepts revocable resources.
         lent, spare = lend_spare(ledger.lent, lendable, wishes)
         draft_offers(draft, state, lent, is_revocable=True)
     withheld = tuple(map(AgentId, allotment.withheld))
@@ -87,9 +87,9 @@ def draft_pass(draft: Draft, state: State) -> None:
 def draft_answer(
     draft: Draft, state: State, framework_id: FrameworkId, stated: tuple[str, Demand]
 ) -> bool:
-    """Offer a framework what it has just said that it wants, of what nobody else wanted.
+    """Serve a new request immediately from the resources that the last pass left idle.
 
-    What is too much to look at is left to the next pass. Returns whether that was all it wants.
+    The search is bounded, and the next pass continues it. Returns whether the request is fully met.
     """
     soft, settings, (role, demand) = state.soft, draft.settings, stated
     if soft.ledger is None:
@@ -112,7 +112,7 @@ def draft_answer(
 def _answer_from_idle(
     draft: Draft, state: State, taker: tuple[FrameworkId, str], asked: tuple[Demand, Wishes]
 ) -> tuple[bool, tuple[AgentId, ...]]:
-    """Return whether there are more idle agents to be looked at, and those that were offered."""
+    """Offer idle agents. Returns whether more remain to be examined, and the agents offered."""
     soft, settings, (demand, wishes) = state.soft, draft.settings, asked
     looked_at = tuple(islice(soft.idle.items(), settings.request_agents_max))
     fitting = (
@@ -141,13 +141,13 @@ def _answer_from_spare(
     asked: tuple[Demand, Wishes],
     offered: tuple[AgentId, ...],
 ) -> bool:
-    """Lend to a taker, too; return whether there is more to be looked at.
+    """Offer revocable resources. Returns whether more agents remain to be examined.
 
-    Of agents that were `offered` just now the next pass knows what is left.
+    Agents in `offered` were just offered, so the next pass computes their remainder.
     """
     soft, settings, (demand, wishes) = state.soft, draft.settings, asked
     assert soft.ledger is not None
-    assert soft.ledger.lent is not None  # there are takers
+    assert soft.ledger.lent is not None  # Some framework accepts revocable resources.
     looked_at = tuple(islice(soft.spare, settings.request_agents_max))
     fitting = (
         agent_id
@@ -167,7 +167,7 @@ def _answer_from_spare(
 def draft_offers(
     draft: Draft, state: State, grants: Iterable[Grant], *, is_revocable: bool = False
 ) -> list[Offer]:
-    """Make an offer of each grant; return them."""
+    """Create and return an offer for each grant."""
     made = []
     for grant in grants:
         supply = grant.supply
@@ -194,7 +194,7 @@ def draft_offers(
 
 
 def _await_waiting(draft: Draft, state: State) -> None:
-    """Look soon whether somebody waits for what others hold."""
+    """Schedule a check for frameworks that are waiting for resources in other offers."""
     soft, after_ns = state.soft, draft.settings.offer_yield_ns
     wanted_ns = soft.alarms.wanted.get((AlarmKind.DEMAND_WAITS, ()))
     is_late = wanted_ns is None or wanted_ns > draft.now_ns + after_ns
@@ -208,7 +208,7 @@ def draft_rivals(
     offers: Iterable[tuple[Offer, int]],
     means: tuple[Ledger, Wishes],
 ) -> None:
-    """Offer what these lend to so many others too."""
+    """Duplicate each shared offer for up to its number of free slots."""
     ledger, wishes = means
     for offer, room in offers:
         for taker in find_rivals(state, ledger, wishes, offer, room):
@@ -218,7 +218,7 @@ def draft_rivals(
 def _draft_shares(
     draft: Draft, state: State, taker: tuple[FrameworkId, str], wishes: Wishes
 ) -> None:
-    """Offer a framework what is lent to others, where policies allow it."""
+    """Give a framework duplicates of other frameworks' offers, where policies allow sharing."""
     framework_id, _ = taker
     looked_at = tuple(islice(state.soft.offers_by_agent, draft.settings.request_agents_max))
     made = 0
@@ -232,14 +232,14 @@ def _draft_shares(
 
 
 def _open(draft: Draft, state: State) -> Ledger:
-    """Keep everybody's standing from now on."""
+    """Build the allocator and cache it."""
     ledger = open_ledger(state, draft.settings)
     draft.soft.append(LedgerOpened(ledger))
     return ledger
 
 
 def open_ledger(state: State, settings: Settings) -> Ledger:
-    """Return everybody's standing as it is now."""
+    """Build an allocator from the current state."""
     make_order: MakeOrder | None = None
     if settings.sorter == "random":
         make_order = partial(Lottery, f"{state.leaderships} {state.soft.offers_made}")
@@ -250,7 +250,7 @@ def open_ledger(state: State, settings: Settings) -> Ledger:
 
 
 def standings(state: State, excludes: frozenset[str] = frozenset()) -> Standings:
-    """Return what everybody has and who wants more; what is excluded counts for nothing."""
+    """Collect the allocator's input: allocations, quotas and the frameworks that want offers."""
     claimants: list[Claimant] = []
     for framework_id in state.soft.framework_links:
         framework = state.frameworks[framework_id]
@@ -278,7 +278,7 @@ def standings(state: State, excludes: frozenset[str] = frozenset()) -> Standings
 
 
 def _supplies(state: State, agent_ids: Iterable[AgentId], wishes: Wishes) -> list[Supply]:
-    """Return what is worth offering; an agent whose link is gone may be gone itself."""
+    """Return the supplies that are worth offering. A disconnected agent may have been removed."""
     supplies = []
     for agent_id in agent_ids:
         if agent_id in state.soft.agent_links and state.agents[agent_id].is_active:
@@ -289,7 +289,7 @@ def _supplies(state: State, agent_ids: Iterable[AgentId], wishes: Wishes) -> lis
 
 
 def supply_of(state: State, agent: Agent) -> Supply:
-    """Return what an agent has to offer: to everybody, and to those it is reserved for."""
+    """Return the agent's offerable resources, both unreserved and by reservation."""
     free = free_of(state, agent)
     if not agent.reservations:
         return Supply(agent.id, free)
@@ -306,7 +306,7 @@ def supply_of(state: State, agent: Agent) -> Supply:
 def _left_of(
     supplies: Iterable[Supply], grants: Iterable[Grant], wishes: Wishes
 ) -> tuple[tuple[AgentId, Resources], ...]:
-    """Return what the grants leave of the supplies, where that is worth offering."""
+    """Return the remainder of each supply after the grants, if it is worth offering."""
     left = {AgentId(each.agent_id): each for each in supplies}
     for grant in grants:
         agent_id = AgentId(grant.supply.agent_id)
@@ -319,7 +319,7 @@ def _left_of(
 
 
 def _free_volumes(state: State, agent: Agent) -> dict[str, tuple[tuple[str, ...], int]]:
-    """Return by reservation the volumes that may be lent: made, and not lent or used by others."""
+    """Return the names and total size of the offerable volumes, by reservation."""
     lent: dict[str, None] = {}
     for offer_id in state.soft.offers_by_agent.get(agent.id, ()):
         lent |= dict.fromkeys(state.soft.offers[offer_id].volumes)
@@ -334,7 +334,7 @@ def _free_volumes(state: State, agent: Agent) -> dict[str, tuple[tuple[str, ...]
 
 
 def _next_id(draft: Draft, state: State) -> OfferId:
-    """Return an offer id that was never given: one term may be taken over twice, so no terms."""
+    """Return a unique offer id. It uses the takeover count, because a term can have several."""
     draft.offers_made += 1
     return OfferId(f"o{state.leaderships}-{state.soft.offers_made + draft.offers_made}")
 
@@ -346,7 +346,7 @@ def _draft_offer(draft: Draft, state: State, offer: Offer) -> None:
 
 
 def offer_of(state: State, offer: Offer) -> wire.Offer:
-    """Return the offer as the framework sees it."""
+    """Convert an offer to its wire form."""
     agent = state.agents[offer.agent_id]
     absence = unavailability_of(state, agent)
     return wire.Offer(

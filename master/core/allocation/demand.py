@@ -1,4 +1,4 @@
-"""Requests: frameworks state what they want, and are offered it at once if it is free."""
+"""Resource requests: a framework states its needs and is offered free resources immediately."""
 
 from dataclasses import dataclass
 
@@ -19,13 +19,13 @@ from protocol.model.ids import FrameworkId
 from protocol.model.quantities import amounts_of, check_quantities
 from protocol.support.decision import Decision, Refused
 
-WANTS_MAX = 64  # different sizes of tasks in one role; each is tried at every agent
-TASKS_MAX = 1_000_000  # of one size
+WANTS_MAX = 64  # Task sizes per role. Each one is tried on every agent.
+TASKS_MAX = 1_000_000  # Tasks of one size.
 
 
 @dataclass(frozen=True, slots=True)
 class RequestResources:
-    """This is what the framework would run in a role, and nothing else."""
+    """Replace the framework's resource request for a role."""
 
     framework_id: FrameworkId
     request: wire.Request
@@ -34,7 +34,7 @@ class RequestResources:
 def decide_request(
     state: State, command: RequestResources, now_ns: int, settings: Settings
 ) -> Outcome:
-    """Remember the demand; offer what serves it of the agents that nobody else wanted.
+    """Record the request, and offer matching resources from idle agents.
 
     Refuses: UNKNOWN_FRAMEWORK, FRAMEWORK_REMOVED, NOT_ITS_ROLE, BAD_RESOURCES, TOO_MANY, BAD_NAME.
     """
@@ -61,7 +61,7 @@ def decide_request(
     if role in framework.suppressed:
         return draft.decision()
     if policy_of(state, role).is_open:
-        draft.soft.append(AllIdleTouched(now_ns))  # something may be reserved for it
+        draft.soft.append(AllIdleTouched(now_ns))  # The role may have reservations to offer.
     else:
         is_met = draft_answer(draft, state, framework.id, (role, demand))
         if not is_met:
@@ -72,7 +72,7 @@ def decide_request(
 
 
 def _check_wants(wants: tuple[wire.Want, ...]) -> Refused | None:
-    refused = check_count("sizes of tasks in one request", len(wants), WANTS_MAX) or check_patterns(
+    refused = check_count("task sizes in one request", len(wants), WANTS_MAX) or check_patterns(
         constraint for each in wants for constraint in each.constraints
     )
     if refused:
@@ -81,9 +81,9 @@ def _check_wants(wants: tuple[wire.Want, ...]) -> Refused | None:
         amounts = amounts_of(each.amounts)
         fault = check_quantities(amounts)
         for name in ("cpus", "mem"):
-            fault = fault or (None if amounts.get(name) else f"no {name}; every task needs some")
+            fault = fault or (None if amounts.get(name) else f"no {name}; every task needs it")
         for name, amount in amounts.items():
-            fault = fault or (None if amount else f"{name} is 0, leave it out")
+            fault = fault or (None if amount else f"{name} is 0; omit it")
         if fault:
             return Refused(Reason.BAD_RESOURCES, f"item {number} of the request: {fault}")
         refused = check_count("tasks of one size", each.count, TASKS_MAX) or check_constraints(

@@ -1,4 +1,4 @@
-"""Standing: what each framework has said that it wants, and whether it is passed by for now."""
+"""Leader-local state of each framework's resource requests, backoff and preemptions."""
 
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -11,12 +11,12 @@ from protocol.messages.framework import OfferFilter
 from protocol.model.ids import AgentId, FrameworkId, TaskKey
 from protocol.resources import Resources
 
-TASKS = ""  # no resource has this name
+TASKS = ""  # Key for the task count. No resource has this name.
 
 
 @dataclass(frozen=True, slots=True)
 class DemandStated:
-    """This is what the framework wants in a role, whatever it said before."""
+    """The framework's request for a role replaces its previous one."""
 
     framework_id: FrameworkId
     role: str
@@ -25,7 +25,7 @@ class DemandStated:
 
 @dataclass(frozen=True, slots=True)
 class DemandServed:
-    """The framework has launched these tasks."""
+    """The framework launched tasks with these resources."""
 
     framework_id: FrameworkId
     role: str
@@ -41,7 +41,7 @@ class BackOffSet:
 
 @dataclass(frozen=True, slots=True)
 class BackOffCleared:
-    """The framework has used something of what it was offered."""
+    """The framework used an offer."""
 
     framework_id: FrameworkId
     role: str
@@ -55,14 +55,14 @@ class ReclaimBegun:
 
 @dataclass(frozen=True, slots=True)
 class ReclaimEnded:
-    """The task has ended, or is not needed any more."""
+    """The task ended, or its resources are no longer needed."""
 
     task: TaskKey
 
 
 @dataclass(frozen=True, slots=True)
 class InterestsKnown:
-    """The framework has these filters by now, and is in some roles no more."""
+    """The framework replaced its offer filters and dropped the roles in `left`."""
 
     framework_id: FrameworkId
     filters: tuple[OfferFilter, ...]
@@ -131,7 +131,7 @@ def apply_interests_known(state: State, event: InterestsKnown) -> None:
 
 
 def cover_offers(state: State, framework_id: FrameworkId, role: str, demand: Demand) -> None:
-    """Count the offers that are open for a new demand."""
+    """Count the framework's open offers towards a new request."""
     for offer_id in state.soft.offers_by_framework.get(framework_id, ()):
         offer = state.soft.offers[offer_id]
         if offer.role == role:
@@ -139,7 +139,7 @@ def cover_offers(state: State, framework_id: FrameworkId, role: str, demand: Dem
 
 
 def note_made(state: State, offer: Offer) -> None:
-    """Count an offer for what its framework wants."""
+    """Count a new offer towards its framework's request."""
     demand = demand_of(state, offer.framework_id, offer.role)
     if demand is not None:
         demand.cover(offer.id, _agent_of(state, offer), offer.resources)
@@ -147,7 +147,7 @@ def note_made(state: State, offer: Offer) -> None:
 
 
 def note_closed(state: State, offer: Offer) -> None:
-    """Count an offer no more."""
+    """Stop counting a closed offer towards its framework's request."""
     demand = demand_of(state, offer.framework_id, offer.role)
     if demand is not None:
         demand.uncover(offer.id)
@@ -155,7 +155,7 @@ def note_closed(state: State, offer: Offer) -> None:
 
 
 def forget(state: State, framework_id: FrameworkId) -> None:
-    """Begin anew with a framework: another scheduler may want other things."""
+    """Discard a framework's per-subscription state, which does not carry over to a new scheduler."""
     state.soft.demands.pop(framework_id, None)
     state.soft.turns.pop(framework_id, None)
     state.soft.back_offs.pop(framework_id, None)
@@ -166,19 +166,19 @@ def forget(state: State, framework_id: FrameworkId) -> None:
 
 
 def demand_of(state: State, framework_id: FrameworkId, role: str) -> Demand | None:
-    """Return what a framework has said that it wants in a role, None when it never said."""
+    """Return the framework's request for a role, or None if it has made none."""
     by_role = state.soft.demands.get(framework_id)
     return None if by_role is None else by_role.get(role)
 
 
 def back_off_of(state: State, framework_id: FrameworkId, role: str) -> BackOff | None:
-    """Return how a framework has wasted offers in a role, None when it used the last ones."""
+    """Return the framework's backoff state in a role, or None if it used its last offers."""
     by_role = state.soft.back_offs.get(framework_id)
     return None if by_role is None else by_role.get(role)
 
 
 def wanted_by_role(state: State) -> dict[str, dict[str, int]]:
-    """Return what is asked for in each role and not offered yet, and under `TASKS` how many."""
+    """Return each role's requested but unoffered amounts, with the task count under `TASKS`."""
     wanted: dict[str, dict[str, int]] = {}
     for by_role in state.soft.demands.values():
         for role, demand in by_role.items():
@@ -190,16 +190,14 @@ def wanted_by_role(state: State) -> dict[str, dict[str, int]]:
 
 
 def is_resting(state: State, framework_id: FrameworkId, role: str) -> bool:
-    """Whether a framework is given nothing in a role: it wants no more than it is offered, or it
-    has been offered too much in vain.
-    """
+    """Return whether the allocator skips the framework: its request is met, or it is backed off."""
     demand = demand_of(state, framework_id, role)
     back_off = back_off_of(state, framework_id, role)
     return (demand is not None and demand.is_met) or (back_off is not None and back_off.is_paused)
 
 
 def settle(state: State, framework_id: FrameworkId, role: str) -> None:
-    """Let the kept ledger know."""
+    """Pause or resume the framework in the cached allocator."""
     if state.soft.ledger is not None:
         resting = is_resting(state, framework_id, role)
         state.soft.ledger.rest(framework_id, role, is_resting=resting)

@@ -1,4 +1,4 @@
-"""Touched: which agents the allocator, and bookings, have to look at again."""
+"""Tracks the agents that the next allocation pass or booking update must examine."""
 
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -13,48 +13,49 @@ from protocol.resources import Resources
 
 @dataclass(frozen=True, slots=True)
 class AgentsTouched:
-    """Something about these agents may make an offer possible."""
+    """A change to these agents may make an offer possible."""
 
     agent_ids: tuple[AgentId, ...]
-    pass_ns: int  # when to look, at the latest
+    pass_ns: int  # Latest time for the pass.
 
 
 @dataclass(frozen=True, slots=True)
 class AllTouched:
-    """A framework wants more than before, so that every agent is worth a look."""
+    """A framework's demand grew, so every agent must be examined."""
 
     pass_ns: int
 
 
 @dataclass(frozen=True, slots=True)
 class AllIdleTouched:
-    """What nobody wanted before, somebody may want now."""
+    """Resources that the last pass left idle may be wanted now."""
 
     pass_ns: int
 
 
 @dataclass(frozen=True, slots=True)
 class PassDone:
-    """The allocator has looked at these agents: something of some was kept back for quotas, and
-    nobody wanted what is left of others.
+    """An allocation pass examined these agents.
+
+    Quotas held back resources on the `withheld` agents. `idle` lists the unoffered remainders.
     """
 
     agent_ids: tuple[AgentId, ...]
     withheld: tuple[AgentId, ...] = ()
     idle: tuple[tuple[AgentId, Resources], ...] = ()
-    spare: tuple[AgentId, ...] = ()  # have more to lend than anybody took
+    spare: tuple[AgentId, ...] = ()  # Agents with unoffered revocable resources.
 
 
 @dataclass(frozen=True, slots=True)
 class BookingsTouched:
-    """What is booked may have changed on every agent."""
+    """The bookings changed, so every agent's reservations must be updated."""
 
     at_ns: int
 
 
 @dataclass(frozen=True, slots=True)
 class BookingsSeen:
-    """These agents give what is booked of them, as far as they can now."""
+    """The booked reservations of these agents are as complete as currently possible."""
 
     agent_ids: tuple[AgentId, ...]
 
@@ -109,7 +110,7 @@ def apply_bookings_seen(state: State, event: BookingsSeen) -> None:
 
 
 def _call_look(soft: Soft, at_ns: int) -> None:
-    """See to bookings just before the pass would lend what they need."""
+    """Schedule the booking update just before the pass that would offer the resources."""
     subject = (AlarmKind.BOOKINGS_DUE, ())
     if soft.unbooked:
         soft.alarms.set(*subject, min(at_ns, soft.alarms.wanted.get(subject, at_ns)))

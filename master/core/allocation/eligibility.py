@@ -1,7 +1,7 @@
-"""Suitable: which agents are for what a framework wants, however much of them is free.
+"""Decides whether an agent is eligible for a request, regardless of its free resources.
 
-Offers, transactions, preemption and explanations ask here: no task may end for a want that its
-agent would not be offered to.
+Offers, transactions, preemption and `explain` share this check, so a task is never preempted for a
+request that could not be offered its agent.
 """
 
 from enum import Enum
@@ -17,16 +17,16 @@ from protocol.constraints import is_admitted
 from protocol.model.ids import AgentId, FrameworkId
 from protocol.resources import Resources
 
-Taker = tuple[FrameworkId, str]  # and the role in which it takes
+Taker = tuple[FrameworkId, str]  # A framework and one of its roles.
 
 
 class Obstacle(Enum):
-    """Why an agent is not for somebody; the order is that in which they are looked for."""
+    """Reasons why an agent is ineligible, in the order in which they are checked."""
 
-    SCARCE = "it is kept for those who ask for what few agents have"
-    CONSTRAINED = "it is not where the task is to be"
-    OTHER_REGION = "the framework does not know of regions"
-    FILTERED = "the framework cannot use it, as it said when it subscribed"
+    SCARCE = "the agent has a scarce resource that the framework did not request"
+    CONSTRAINED = "the agent does not satisfy the request's constraints"
+    OTHER_REGION = "the agent is remote and the framework is not region-aware"
+    FILTERED = "the framework's offer filters exclude the agent"
 
 
 def obstacle_of(
@@ -38,9 +38,10 @@ def obstacle_of(
     *,
     is_opened: bool = False,
 ) -> Obstacle | None:
-    """Return what keeps an agent from a want; None for the want of who never said what it wants.
+    """Return why the agent is ineligible, or None. `want` is None if the framework has no request.
 
-    `is_opened`: a reservation opens its agent to its role, whatever is scarce there.
+    `is_opened` means that the role has a reservation on the agent, which lifts the scarce-resource
+    restriction.
     """
     framework_id, role = taker
     filters = state.soft.filters.get(framework_id, ())
@@ -59,7 +60,7 @@ def obstacle_of(
 
 
 def refused_of(state: State, taker: Taker, agent_id: AgentId, now_ns: int) -> Resources | None:
-    """Return what a framework has refused of an agent, as long as that holds."""
+    """Return the resources in the framework's unexpired decline filter for the agent, if any."""
     framework_id, role = taker
     refusal = state.soft.refusals.get(framework_id, {}).get((role, agent_id))
     return refusal.resources if refusal is not None and refusal.until_ns > now_ns else None

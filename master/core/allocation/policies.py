@@ -1,4 +1,4 @@
-"""Policies: how an operator has a role, and all below it, be offered anything."""
+"""Offer policies, which operators set for a role and its sub-roles."""
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
@@ -16,14 +16,12 @@ from master.core.validation import check_count, check_role
 from protocol.model.quantities import amounts_of, check_quantities, listed_quantities
 from protocol.support.decision import Decision, Refused
 
-SHARERS_MAX = 16  # each further one makes it likelier that all but one work in vain
+SHARERS_MAX = 16  # Each additional framework makes conflicts, and thus wasted work, more likely.
 
 
 @dataclass(frozen=True, slots=True)
 class SetPolicy:
-    """Offer nothing smaller than `least` in a role, and the same to so many frameworks at once.
-
-    Nothing of both: as in the role above."""
+    """Set a role's offer policy (see `Policy`). Default values make it inherit its parent's."""
 
     role: str
     least: Mapping[str, int]
@@ -33,7 +31,7 @@ class SetPolicy:
 
 
 def decide_policy(state: State, command: SetPolicy, now_ns: int, settings: Settings) -> Outcome:
-    """Set it from the next offers on; those that are open stay so.
+    """Set the policy for future offers. Open offers are not affected.
 
     Refuses: BAD_ROLE, BAD_RESOURCES, BAD_POLICY, TOO_MANY.
     """
@@ -41,7 +39,7 @@ def decide_policy(state: State, command: SetPolicy, now_ns: int, settings: Setti
     if refused := check_role(role):
         return refused
     if fault := check_quantities(command.least):
-        return Refused(Reason.BAD_RESOURCES, f"least amounts of {role}: {fault}")
+        return Refused(Reason.BAD_RESOURCES, f"minimum offer of {role}: {fault}")
     if not 1 <= command.sharers <= SHARERS_MAX:
         text = f"{command.sharers} sharers of an offer in {role}, 1 to {SHARERS_MAX} are allowed"
         return Refused(Reason.BAD_POLICY, text)
@@ -78,13 +76,13 @@ def apply_policy_set(state: State, event: PolicySet) -> None:
 
 
 def await_reclaim(draft: Draft, state: State, after_ns: int) -> None:
-    """Have it looked at by then who waits for tasks of others to end; sooner if that was due."""
+    """Schedule a preemption round within `after_ns`, unless one is due sooner."""
     due_ns = state.soft.alarms.wanted.get((AlarmKind.RECLAIM_DUE, ()), draft.now_ns + after_ns)
     draft.alarm(AlarmKind.RECLAIM_DUE, (), max(0, min(after_ns, due_ns - draft.now_ns)))
 
 
 def policy_of(state: State, role: str) -> Policy:
-    """Return what holds for a role: its own policy, or that of the nearest role above it."""
+    """Return the role's own policy, or that of its nearest ancestor that has one."""
     if not state.policies:
         return NONE
     found = [state.policies[branch] for branch in lineage(role) if branch in state.policies]
@@ -92,7 +90,7 @@ def policy_of(state: State, role: str) -> Policy:
 
 
 def open_among(state: State, roles: Iterable[str]) -> frozenset[str]:
-    """Return those roles whose frameworks make transactions."""
+    """Return the roles among these whose frameworks use transactions."""
     return frozenset(role for role in roles if policy_of(state, role).is_open)
 
 

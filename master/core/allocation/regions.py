@@ -1,4 +1,4 @@
-"""Regions: agents far from the masters are for those frameworks that know of regions."""
+"""Restricts agents outside the masters' region to region-aware frameworks."""
 
 from collections.abc import Iterable
 
@@ -8,23 +8,23 @@ from master.core.state import State
 from protocol.messages.values import Constraint
 from protocol.model.ids import FrameworkId
 
-REGION = "region"  # the attribute of agents that names it
+REGION = "region"  # The agent attribute that names the region.
 
 
 def region_of(agent: Agent) -> str:
-    """Return where an agent says it is; one that says nothing is where the masters are."""
+    """Return the agent's region. An empty result counts as the masters' region."""
     return next((each.value for each in agent.attributes if each.name == REGION), "")
 
 
 def is_remote(agent: Agent, settings: Settings) -> bool:
-    """Whether an agent is in another region than the masters."""
+    """Return whether the agent is outside the masters' region."""
     return bool(settings.region) and region_of(agent) not in ("", settings.region)
 
 
 def is_aware(
     state: State, framework_id: FrameworkId, role: str, asked: Iterable[Constraint] = ()
 ) -> bool:
-    """Whether a framework has said that it knows of regions, or chooses among them."""
+    """Return whether a framework declared itself region-aware or has a constraint on the region."""
     soft = state.soft
     if framework_id in soft.travellers or any(each.attribute == REGION for each in asked):
         return True
@@ -37,5 +37,5 @@ def is_aware(
 
 
 def is_far(state: State, settings: Settings, seer: tuple[FrameworkId, str], agent: Agent) -> bool:
-    """Whether an agent is not for a framework in a role, since it is in another region."""
+    """Return whether the agent is remote and the framework is not region-aware in this role."""
     return is_remote(agent, settings) and not is_aware(state, *seer)

@@ -1,0 +1,1 @@
+"""Framework lifecycle, roles, offer filters and call deduplication."""

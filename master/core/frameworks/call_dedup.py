@@ -1,6 +1,6 @@
-"""Repeats: calls that a scheduler makes again since it has not heard what became of them.
+"""Detects calls that a scheduler retries because it did not receive the response.
 
-An offer or a task's id is used once, so a call is known by its number and one of those it used.
+An offer id or task id is used only once, so a call is identified by its number and one such id.
 """
 
 from collections.abc import Callable, Iterable
@@ -10,12 +10,12 @@ from typing import Any
 from master.core.state import State
 from protocol.model.ids import FrameworkId
 
-MADE_MAX = 100  # the newest calls of each framework; about 15 KB
+MADE_MAX = 100  # Recent calls kept per framework, about 15 KB.
 
 
 @dataclass(frozen=True, slots=True)
 class CallMade:
-    """A call has used this offer, or task's id. One without a number is not remembered."""
+    """A call used this offer id or task id. Calls without a number are not recorded."""
 
     framework_id: FrameworkId
     call: int
@@ -23,7 +23,7 @@ class CallMade:
 
 
 def is_repeated(state: State, framework_id: FrameworkId, call: int, names: Iterable[str]) -> bool:
-    """Whether this very call was made before, in the same subscription."""
+    """Return whether this call was already made in the current subscription."""
     made = state.soft.made.get(framework_id)
     return made is not None and any(made.get(name) == call for name in names)
 

@@ -1,4 +1,4 @@
-"""Filters: which offers a framework can use at all, as it said when it subscribed."""
+"""Offer filters, with which a framework declares the offers that it can use."""
 
 from collections.abc import Iterable, Sequence
 
@@ -8,7 +8,7 @@ from master.core.validation import check_count, check_texts
 from protocol.constraints import format_constraints, is_admitted, number_of
 from protocol.messages.framework import OfferFilter
 from protocol.messages.values import Constraint
-from protocol.model.patterns import fault_of
+from protocol.model.patterns import validate_pattern
 from protocol.model.quantities import amounts_of, check_quantities, format_quantities
 from protocol.resources import Resources
 from protocol.support.decision import Refused
@@ -16,13 +16,14 @@ from protocol.support.decision import Refused
 FILTERS_MAX = 64
 CONSTRAINTS_MAX = 16
 VALUES_MAX = 64
-PATTERNS_MAX = 16  # of all filters, or of all that is asked for: each costs as much as many values
+# Across all filters, or across one request. A pattern costs as much to match as many values.
+PATTERNS_MAX = 16
 
 
 def is_filtered(
     filters: Iterable[OfferFilter], role: str, agent: Agent, resources: Resources
 ) -> bool:
-    """Whether a framework cannot use these resources of an agent in a role."""
+    """Return whether the framework's filters for the role exclude these resources of the agent."""
     has_any = False
     for each in filters:
         if each.role in ("", role):
@@ -33,7 +34,7 @@ def is_filtered(
 
 
 def describe_filters(filters: Iterable[OfferFilter], role: str) -> str:
-    """Return what a role's filters let through."""
+    """Describe the offers that a role's filters accept."""
     parts = []
     for each in filters:
         if each.role in ("", role):
@@ -44,7 +45,7 @@ def describe_filters(filters: Iterable[OfferFilter], role: str) -> str:
 
 
 def check_filters(filters: Sequence[OfferFilter], roles: Sequence[str]) -> Refused | None:
-    """Check the filters of a framework in these roles."""
+    """Validate the filters of a framework that has these roles."""
     refused = check_count("filters", len(filters), FILTERS_MAX) or check_patterns(
         constraint for each in filters for constraint in each.constraints
     )
@@ -52,41 +53,41 @@ def check_filters(filters: Sequence[OfferFilter], roles: Sequence[str]) -> Refus
         return refused
     for each in filters:
         if each.role and each.role not in roles:
-            text = f"a filter speaks of role {each.role[:140]!r}, which the framework is not in"
+            text = f"a filter refers to role {each.role[:140]!r}, which the framework is not in"
             return Refused(Reason.NOT_ITS_ROLE, text)
         if fault := check_quantities(amounts_of(each.least)):
-            return Refused(Reason.BAD_RESOURCES, f"a filter's least amounts: {fault}")
+            return Refused(Reason.BAD_RESOURCES, f"a filter's minimum amounts: {fault}")
         if refused := check_constraints(each.constraints):
             return refused
     return None
 
 
 def check_patterns(constraints: Iterable[Constraint]) -> Refused | None:
-    """Check how many patterns there are together, before any is looked at."""
+    """Check the total number of patterns before any of them is compiled."""
     count = sum(bool(each.pattern) for each in constraints)
-    return check_count("patterns of constraints", count, PATTERNS_MAX)
+    return check_count("constraint patterns", count, PATTERNS_MAX)
 
 
 def check_constraints(constraints: Sequence[Constraint]) -> Refused | None:
-    """Check constraints: they are few and short, for every agent is held against them."""
-    if refused := check_count("constraints beside each other", len(constraints), CONSTRAINTS_MAX):
+    """Validate constraints. They are evaluated for every agent, so their size is bounded."""
+    if refused := check_count("constraints in one list", len(constraints), CONSTRAINTS_MAX):
         return refused
     for each in constraints:
         if not each.attribute:
-            return Refused(Reason.BAD_NAME, "a constraint names no attribute")
+            return Refused(Reason.BAD_NAME, "a constraint has no attribute name")
         if any(bound and number_of(bound) is None for bound in (each.least, each.most)):
-            text = f"{each.attribute[:40]} is compared with what is no number such as 3.5"
+            text = f"{each.attribute[:40]} must be compared with a number, such as 3.5"
             return Refused(Reason.BAD_NAME, text)
         texts = ((f"value of {each.attribute[:40]}", value) for value in each.values)
         refused = (
-            check_count("values of one constraint", len(each.values), VALUES_MAX)
+            check_count("values in one constraint", len(each.values), VALUES_MAX)
             or check_texts((("attribute", each.attribute),))
             or check_texts(texts)
             or check_texts((("pattern", each.pattern),))
         )
         if refused:
             return refused
-        if each.pattern and (fault := fault_of(each.pattern)):
+        if each.pattern and (fault := validate_pattern(each.pattern)):
             text = f"pattern {each.pattern!r} for {each.attribute}: {fault}"
             return Refused(Reason.BAD_NAME, text)
     return None

@@ -1,4 +1,4 @@
-"""Frameworks: who they are, when they are absent, how they end."""
+"""Framework subscription, disconnection, failover and removal."""
 
 from dataclasses import dataclass
 from itertools import islice
@@ -32,16 +32,16 @@ from protocol.messages.values import TaskReason, TaskStatus
 from protocol.model.ids import FrameworkId, task_key
 from protocol.support.decision import Decision, Refused
 
-DOOMED_MAX = 2000  # tasks whose kills are ordered in one decision
-REMINDED_MAX = 1000  # updates without acknowledgement that are sent again in one
-REMINDED_NS = SECOND_NS // 10  # from those to the next
+DOOMED_MAX = 2000  # Kills scheduled per decision when a framework is removed.
+REMINDED_MAX = 1000  # Unacknowledged updates resent per batch after a resubscription.
+REMINDED_NS = SECOND_NS // 10  # Interval between those batches.
 
 
 @dataclass(frozen=True, slots=True)
 class SubscribeFramework:
-    """A scheduler shows up on a link; replied to with `Subscribed`.
+    """A scheduler subscribes on a connection. The reply is `Subscribed`.
 
-    `link` is the shell's number of that link, never used for two links.
+    `link` is the unique number that the RPC layer gave to the connection.
     """
 
     subscribe: Subscribe
@@ -51,7 +51,7 @@ class SubscribeFramework:
 
 @dataclass(frozen=True, slots=True)
 class FrameworkUnlinked:
-    """That link of the framework is gone; ignored when a newer one has taken over."""
+    """A framework's connection closed. Ignored if a newer connection has replaced it."""
 
     framework_id: FrameworkId
     link: int = 0
@@ -59,7 +59,7 @@ class FrameworkUnlinked:
 
 @dataclass(frozen=True, slots=True)
 class TeardownFramework:
-    """End it and its tasks; `by` names the operator, empty when it ends itself."""
+    """Remove a framework and kill its tasks. `by` is the operator, or empty for the scheduler."""
 
     framework_id: FrameworkId
     by: str = ""
@@ -67,7 +67,7 @@ class TeardownFramework:
 
 @dataclass(frozen=True, slots=True)
 class LeaveFramework:
-    """Its scheduler goes for good; its tasks run to their end, and it ends with them."""
+    """The scheduler leaves. Its tasks keep running, and the framework is removed after the last."""
 
     framework_id: FrameworkId
 
@@ -75,11 +75,13 @@ class LeaveFramework:
 def decide_subscribe(
     state: State, command: SubscribeFramework, now_ns: int, settings: Settings
 ) -> Outcome:
-    """Let a new framework in, or a known one back; of two schedulers the newer one counts.
+    """Register a new framework or resubscribe a known one. A newer scheduler evicts the older.
 
-    A known token finds its framework again, so a repeated first call makes no second framework.
-    Refuses: what `check_subscribe` and `check_filters` do, UNKNOWN_FRAMEWORK, FRAMEWORK_REMOVED,
-    OTHER_PRINCIPAL, TOO_MANY, FENCED for a replica that another has taken over from.
+    The token identifies the framework, so a retried first subscription does not create a second
+    one.
+
+    Refuses: UNKNOWN_FRAMEWORK, FRAMEWORK_REMOVED, OTHER_PRINCIPAL, TOO_MANY, FENCED if a scheduler
+    with a higher epoch has subscribed, and the refusals of `check_subscribe` and `check_filters`.
     """
     subscribe = command.subscribe
     refused = check_subscribe(subscribe, settings) or check_filters(
@@ -97,7 +99,7 @@ def decide_subscribe(
         if link != command.link:
             text = f"a newer scheduler has subscribed as {framework_id}"
             draft.greetings.append(EvictFramework(framework_id, Reason.REPLACED.name, text, link))
-        # What one scheduler was offered another would not know; the same one is told.
+        # A new scheduler never saw these offers, so only the same connection gets rescinds.
         offer_ids = tuple(state.soft.offers_by_framework.get(framework_id, ()))
         close_offers(draft, state, offer_ids, is_told=link == command.link)
     draft.events.append(
@@ -141,7 +143,7 @@ def _attachment(framework_id: FrameworkId, command: SubscribeFramework) -> Frame
 def decide_unlinked(
     state: State, command: FrameworkUnlinked, now_ns: int, settings: Settings
 ) -> Outcome:
-    """Take back what is offered, and wait for the framework as long as it asked for."""
+    """Release the framework's offers and start its failover timeout."""
     framework_id = command.framework_id
     if state.soft.framework_links.get(framework_id) != command.link:
         return Decision()
@@ -159,7 +161,7 @@ def decide_unlinked(
 def decide_teardown(
     state: State, command: TeardownFramework, now_ns: int, settings: Settings
 ) -> Outcome:
-    """End the framework and want its tasks dead.
+    """Remove the framework and kill its tasks.
 
     Refuses: UNKNOWN_FRAMEWORK, FRAMEWORK_REMOVED, BAD_NAME.
     """
@@ -169,7 +171,7 @@ def decide_teardown(
     if refused := check_texts((("operator", command.by),)):
         return refused
     draft = Draft(now_ns, settings)
-    by = f"torn down by {command.by}" if command.by else "torn down by itself"
+    by = f"torn down by {command.by}" if command.by else "torn down by its scheduler"
     link = state.soft.framework_links.get(framework.id)
     if link is not None and command.by:
         draft.greetings.append(EvictFramework(framework.id, Reason.TORN_DOWN.name, by, link))
@@ -178,7 +180,7 @@ def decide_teardown(
 
 
 def decide_leave(state: State, command: LeaveFramework, now_ns: int, settings: Settings) -> Outcome:
-    """Lend it nothing more, and let its last task be its end.
+    """Stop offers to the framework, and remove it when its last task ends.
 
     Refuses: UNKNOWN_FRAMEWORK, FRAMEWORK_REMOVED.
     """
@@ -195,7 +197,7 @@ def decide_leave(state: State, command: LeaveFramework, now_ns: int, settings: S
 
 
 def draft_removal(draft: Draft, state: State, framework: Framework, reason: str) -> None:
-    """End the framework; its agents are told by and by, however many tasks it has."""
+    """Remove the framework. A timer sends the kills for its tasks in batches."""
     offer_ids = tuple(state.soft.offers_by_framework.get(framework.id, ()))
     close_offers(draft, state, offer_ids, is_told=False)
     draft.soft.append(RefusalsCleared(framework.id, framework.roles))
@@ -206,7 +208,7 @@ def draft_removal(draft: Draft, state: State, framework: Framework, reason: str)
 
 
 def ring_tasks_doomed(draft: Draft, state: State, key: tuple[str, ...]) -> None:
-    """Have agents end the tasks of a removed framework, those after this launch, some at a time."""
+    """Schedule kills for the next batch of a removed framework's tasks, in launch order."""
     framework, after = state.frameworks.get(FrameworkId(key[0])), int(key[1])
     if framework is None:
         return
@@ -221,9 +223,9 @@ def ring_tasks_doomed(draft: Draft, state: State, key: tuple[str, ...]) -> None:
 def absence_alarm(
     framework: Framework, disconnected_ns: int, taken_over_ns: int, settings: Settings
 ) -> AlarmSet:
-    """Return when a framework ends that a new leader does not find and that stays away.
+    """Return the failover timer that a new leader sets for a disconnected framework.
 
-    Nobody could come back while there was no leader, so a new one gives everybody some time.
+    A scheduler cannot reconnect while there is no leader, so it gets at least `framework_grace_ns`.
     """
     at_ns = max(
         disconnected_ns + framework.failover_timeout_ns,
@@ -281,7 +283,7 @@ def apply_framework_left(state: State, event: FrameworkLeft) -> None:
 
 
 def apply_framework_removed(state: State, event: FrameworkRemoved) -> None:
-    """End the framework, and order all its tasks dead; nobody is left to acknowledge updates."""
+    """Mark the framework removed and its tasks for killing, and drop its pending updates."""
     framework = state.frameworks[FrameworkId(event.framework_id)]
     assert not framework.is_removed
     framework.is_removed, framework.removed_ns = True, state.now_ns
@@ -302,27 +304,27 @@ def apply_framework_removed(state: State, event: FrameworkRemoved) -> None:
 def _find_subscriber(
     state: State, command: SubscribeFramework, settings: Settings
 ) -> Framework | Refused | None:
-    """Return the framework that subscribes again, None when it is a new one."""
+    """Return the framework that is resubscribing, or None for a new framework."""
     subscribe = command.subscribe
     framework_id = subscribe.framework_id or state.tokens.get(subscribe.token, "")
     if not framework_id:
         living = len(state.frameworks)
         if living < settings.frameworks_max:
             return None
-        text = f"{living} frameworks are known, at most {settings.frameworks_max} are allowed"
+        text = f"{living} frameworks exist, at most {settings.frameworks_max} are allowed"
         return Refused(Reason.TOO_MANY, text)
     framework = state.frameworks.get(FrameworkId(framework_id))
     if framework is not None and framework.principal != command.principal:
-        text = f"framework {framework_id} belongs to another principal than {command.principal!r}"
+        text = f"framework {framework_id} does not belong to principal {command.principal!r}"
         return Refused(Reason.OTHER_PRINCIPAL, text)
     if framework is not None and subscribe.epoch < framework.epoch:
-        text = f"a scheduler of epoch {framework.epoch} has subscribed as {framework_id}"
-        return Refused(Reason.FENCED, f"{text}, this one is of epoch {subscribe.epoch}")
+        text = f"a scheduler with epoch {framework.epoch} has subscribed as {framework_id}"
+        return Refused(Reason.FENCED, f"{text}, this one has epoch {subscribe.epoch}")
     return find_framework(state, framework_id)
 
 
 def _send_again(draft: Draft, state: State, framework: Framework) -> None:
-    """Remind soon of all updates without acknowledgement: after the reply, and by portions."""
+    """Schedule all unacknowledged updates to be resent in batches, after the reply."""
     remind_of_operations(draft, framework)
     before = 0
     for task_id in framework.tasks:

@@ -1,4 +1,4 @@
-"""Interests: a framework changes its roles and filters while it stays subscribed."""
+"""Changes a subscribed framework's roles and offer filters."""
 
 from dataclasses import dataclass
 
@@ -19,7 +19,7 @@ from protocol.support.decision import Refused
 
 @dataclass(frozen=True, slots=True)
 class SetRoles:
-    """Be in these roles from now on, and offered there what these filters let through."""
+    """Replace the framework's roles and offer filters."""
 
     framework_id: FrameworkId
     roles: tuple[str, ...]
@@ -27,9 +27,9 @@ class SetRoles:
 
 
 def decide_roles(state: State, command: SetRoles, now_ns: int, settings: Settings) -> Outcome:
-    """Take back what is offered in the roles that it leaves; all else that it has stays.
+    """Update the roles and rescind the offers of the dropped ones. Tasks keep running.
 
-    Refuses: UNKNOWN_FRAMEWORK, FRAMEWORK_REMOVED, BAD_ROLE, and what `check_filters` does.
+    Refuses: UNKNOWN_FRAMEWORK, FRAMEWORK_REMOVED, BAD_ROLE, and the refusals of `check_filters`.
     """
     framework = find_framework(state, command.framework_id)
     if isinstance(framework, Refused):

@@ -1,1 +1,1 @@
-"""Who is offered what of agents, and what becomes of it when it is accepted."""
+"""Offer lifecycle (accept, decline, rescind), shared offers and transactions."""

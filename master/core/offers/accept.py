@@ -1,4 +1,4 @@
-"""Accepts: the operations of one accept, folded one at a time over the offered resources."""
+"""Applies the operations of an accept, in order, to the offered resources."""
 
 from collections.abc import Sequence
 from dataclasses import replace
@@ -59,35 +59,36 @@ from protocol.messages.framework import (
 from protocol.messages.values import OperationState, OperationStatus, TaskDescription, TaskReason
 from protocol.messages.values import Volume as WireVolume
 from protocol.model.ids import task_key
-from protocol.model.task_permissions import fault_of_isolation, find_forbidden, permissions_of
+from protocol.model.task_permissions import find_forbidden, permissions_of, validate_isolation
 from protocol.resources import Resources
 from protocol.support.decision import Refused
 
 
 def check_isolation(description: TaskDescription, agent: Agent, user: str) -> Refused | None:
-    """Refuse what no agent could give, or this one does not; agents look again themselves.
+    """Refuse isolation options that are invalid or that the agent forbids. The agent checks again.
 
-    `user`: whom the task is to run as, if it or its framework names somebody.
+    `user` is the user that the task or its framework specifies, if any.
     """
     isolation = description.container.isolation
-    if fault := fault_of_isolation(isolation):
+    if fault := validate_isolation(isolation):
         text = f"isolation of task {description.task_id}: {fault}"
         return Refused(Reason.BAD_DESCRIPTION, text)
     allowed = permissions_of(agent.isolation)
     if forbidden := find_forbidden(description.container, allowed, user):
-        text = f"task {description.task_id} asks for {forbidden}, which agent {agent.id} does not"
-        return Refused(Reason.NOT_PERMITTED, f"{text} allow (its setting `allow`)")
+        text = f"task {description.task_id} requests {forbidden}, which agent {agent.id} does not"
+        return Refused(Reason.NOT_PERMITTED, f"{text} allow (see the agent setting `allow`)")
     return None
 
 
-WAITING = (VolumeCreated, VolumeResizing, VolumeDoomed)  # for the agent to confirm
+# Events whose operation stays pending until the agent confirms it.
+WAITING = (VolumeCreated, VolumeResizing, VolumeDoomed)
 NamedOperation: TypeAlias = Reserve | Unreserve | CreateVolume | ResizeVolume | DestroyVolume
 
-BYTES_MAX = 640 << 10  # of an accept's descriptions, which go into one entry of the log
+BYTES_MAX = 640 << 10  # Description bytes per accept, which must fit in one log entry.
 
 
 class Acceptance:
-    """What is left of the offers, and the launches so far."""
+    """Processes one accept, tracking the remaining resources and the launches so far."""
 
     def __init__(
         self,
@@ -97,7 +98,7 @@ class Acceptance:
         offers: Sequence[Offer],
         launched: dict[str, TaskLaunched] | None = None,
     ) -> None:
-        """`launched` is what the same decision has launched before, and gets what this does."""
+        """`launched` holds the earlier launches of the same decision. New ones are added to it."""
         self._draft = draft
         self._state = state
         self._framework = framework
@@ -113,14 +114,14 @@ class Acceptance:
 
     @property
     def launched(self) -> tuple[Resources, ...]:
-        """What each task takes that is launched."""
+        """The resources of each launched task."""
         return tuple(event.description.resources for event in self._launched.values())
 
     def fold(self, operation: Operation) -> Refused | None:
-        """Add one operation to the draft.
+        """Validate one operation and add it to the decision.
 
         Refuses: NO_OFFERS, DUPLICATE_TASK, MAY_STILL_RUN, OVER_CLAIMED, TOO_MANY, BAD_DURATION,
-        NOT_ITS_ROLE, and all that `check_description`, `check_reserve` and `plan_reserve` do.
+        NOT_ITS_ROLE, and the refusals of `check_description`, `check_reserve` and `plan_reserve`.
         """
         match operation:
             case LaunchTask():
@@ -140,15 +141,15 @@ class Acceptance:
         return refused
 
     def finish(self) -> Refused | None:
-        """Say whether something is missing now that all is folded. Refuses: BAD_GROUP."""
+        """Check after the last operation that no task group is incomplete. Refuses: BAD_GROUP."""
         return self._roll.close()
 
     def _fold_named(self, operation: NamedOperation) -> Refused | None:
         if self._agent is None:
-            text = f"{type(operation).__name__} is for what is offered, but no offer is accepted"
+            text = f"{type(operation).__name__} needs an offer, but the accept has none"
             return Refused(Reason.NO_OFFERS, text)
         if self.left.is_revocable:
-            text = f"{type(operation).__name__} is not for what may be taken back at any time"
+            text = f"{type(operation).__name__} cannot be applied to revocable resources"
             return Refused(Reason.IS_REVOCABLE, text)
         match operation:
             case Reserve():
@@ -177,13 +178,13 @@ class Acceptance:
         if self._agent and (refused := check_isolation(description, self._agent, user)):
             return refused
         if description.volumes and (fault := self.left.mount(description)):
-            text = f"task {description.task_id} cannot be given what it wants: {fault}"
+            text = f"task {description.task_id} cannot mount its volumes: {fault}"
             return Refused(Reason.UNKNOWN_VOLUME, text)
         draws = self.left.take(description.resources, operation.reservations)
         if draws is None:
             lack = self.left.lack(f"task {description.task_id}", description.resources)
             if self.left.resources.contains(description.resources):
-                lack = f"task {description.task_id} names too few reservations to take from"
+                lack = f"the reservations named by task {description.task_id} are too small"
             return Refused(Reason.OVER_CLAIMED, lack)
         if description.is_revocable != self.left.is_revocable:
             description = replace(description, is_revocable=self.left.is_revocable)
@@ -206,7 +207,7 @@ class Acceptance:
         description = operation.description
         task_id = description.task_id
         if not self._offers:
-            text = f"task {task_id[:140]!r} is to be launched, but no offer is accepted"
+            text = f"task {task_id[:140]!r} needs an offer, but the accept has none"
             return Refused(Reason.NO_OFFERS, text)
         if refused := (
             check_description(description, self._draft.settings) or self._roll.call(description)
@@ -216,14 +217,14 @@ class Acceptance:
             return Refused(Reason.DUPLICATE_TASK, f"task {task_id} is launched twice")
         known = find_task(self._state, self._framework, task_id)
         if known is not None:
-            text = f"task {task_id} exists already: {known.status.state.name}"
+            text = f"task {task_id} already exists: {known.status.state.name}"
             return Refused(Reason.DUPLICATE_TASK, text)
         if refused := self._check_replaced(description) or check_executor(
             self._state, self._framework, self._offers[0].agent_id, self._launched, description
         ):
             return refused
         self._bytes += weigh_description(description)
-        if refused := check_count("bytes of descriptions in one accept", self._bytes, BYTES_MAX):
+        if refused := check_count("description bytes in one accept", self._bytes, BYTES_MAX):
             return refused
         return self._check_room()
 
@@ -240,7 +241,7 @@ class Acceptance:
             return event
         wanted = operation.resources
         if not wanted and operation.reservation not in known:
-            return Refused(Reason.BAD_RESOURCES, f"nothing is reserved for {operation.role}")
+            return Refused(Reason.BAD_RESOURCES, f"no resources to reserve for {operation.role}")
         if not self.left.part(operation.source).contains(wanted):
             whose = f"reservation {event.reservation.id}"
             return Refused(Reason.OVER_CLAIMED, self.left.lack(whose, wanted, operation.source))
@@ -327,7 +328,7 @@ class Acceptance:
             return found
         volume, role = found
         if volume.id in self.left.mounted:
-            text = f"volume {volume.id} is to be destroyed, and used by a task"
+            text = f"volume {volume.id} cannot be destroyed: a task in this accept mounts it"
             return Refused(Reason.VOLUME_IN_USE, text)
         del self.left.volumes[volume.id]
         key = operation_key(self._framework.id, operation.operation_id)
@@ -335,7 +336,7 @@ class Acceptance:
         return None
 
     def _find_volume(self, agent: Agent, name: str, verb: str) -> tuple[Volume, str] | Refused:
-        """Return an offered volume that may be changed like this, and its role."""
+        """Return an offered volume and its role, if the framework may apply `verb` to it."""
         volume = find_volume(agent, self.left.volumes, name)
         if isinstance(volume, Refused):
             return volume
@@ -349,7 +350,7 @@ class Acceptance:
         return Refused(Reason.OVER_CLAIMED, self.left.lack(f"volume {name}", wanted, source))
 
     def _check_source(self, name: str) -> Refused | None:
-        """Refuse to take from what the framework may use, but not give away."""
+        """Check that the framework may change a reservation: it is dynamic and within its roles."""
         assert self._agent is not None
         known = find_reservation(self._agent, self.left.reservations, name)
         if isinstance(known, Refused):
@@ -359,22 +360,22 @@ class Acceptance:
     def _check_role(self, role: str) -> Refused | None:
         if any(is_within(role, mine) for mine in self._framework.roles):
             return None
-        text = f"role {role[:140]!r} is none of framework {self._framework.id}, and below none"
+        text = f"role {role[:140]!r} is not a role or sub-role of framework {self._framework.id}"
         return Refused(Reason.NOT_ITS_ROLE, text)
 
     def _check_replaced(self, description: TaskDescription) -> Refused | None:
-        """Refuse to start a task beside the one that it replaces."""
+        """Refuse a task if the task that it replaces may still be running."""
         if not (replaced := description.replaces):
             return None
         name = f"task {description.task_id} replaces {replaced[:140]}"
         if replaced == description.task_id or replaced in self._launched:
-            return Refused(Reason.MAY_STILL_RUN, f"{name}, which is launched with it")
+            return Refused(Reason.MAY_STILL_RUN, f"{name}, which is in the same accept")
         task = find_task(self._state, self._framework, replaced)
         if task is None or task.is_ended:
             return None
         text = (
-            f"{name}, which may still run: it is {task.status.state.name} on agent "
-            f"{task.agent_id}; wait for its end, or have the agent declared gone"
+            f"{name}, which may still be running: it is {task.status.state.name} on agent "
+            f"{task.agent_id}; wait until it ends, or declare the agent gone"
         )
         return Refused(Reason.MAY_STILL_RUN, text)
 
@@ -388,7 +389,7 @@ class Acceptance:
                 text = f"{whose} has {count + launched} tasks, at most {count_max} are allowed"
                 return Refused(Reason.TOO_MANY, text)
         held = self._framework.description_bytes + self._bytes
-        what = "bytes of descriptions of the framework's tasks"
+        what = "bytes in the framework's task descriptions"
         return check_count(what, held, settings.framework_bytes_max)
 
     def _kill(self, operation: KillTask) -> Refused | None:

@@ -1,4 +1,4 @@
-"""Lent: what is left of the offers of one accept, and what its operations take of it."""
+"""Tracks the offered resources that remain while the operations of an accept are applied."""
 
 from collections.abc import Sequence
 from dataclasses import replace
@@ -12,14 +12,15 @@ from master.core.reservations.volume_events import disk
 from protocol.messages.values import Draw, TaskDescription
 from protocol.resources import EMPTY, Resources, format_amount, sum_resources
 
-NOT_RESERVED = "-"  # instead of reservations to take from
+NOT_RESERVED = "-"  # In a launch's list of reservations, selects unreserved resources only.
 
 
 class Lent:
-    """Knows the agent's reservations as they are when the operations so far are done."""
+    """The remaining resources, and copies of the reservations and volumes, during one accept."""
 
     def __init__(self, agent: Agent | None, offers: Sequence[Offer]) -> None:
-        self.is_revocable = any(offer.is_revocable for offer in offers)  # then all are
+        # An accept's offers are either all revocable or all non-revocable.
+        self.is_revocable = any(offer.is_revocable for offer in offers)
         self.unreserved = sum_resources(
             offer.resources if offer.is_revocable else offer.unreserved for offer in offers
         )
@@ -30,10 +31,11 @@ class Lent:
         for offer in offers:
             for draw in offer.draws:
                 self._put(draw.reservation, draw.resources)
-        self.volumes: dict[str, Volume] = {}  # that may be used, or changed
-        self.names: dict[str, None] = {}  # of all volumes of the agent
-        self.mounted: dict[str, None] = {}  # by tasks of this accept
-        self._of_groups: dict[str, dict[str, Volume]] = {}  # that only tasks of a group may use now
+        self.volumes: dict[str, Volume] = {}  # Volumes that may be mounted or changed.
+        self.names: dict[str, None] = {}  # Names of all of the agent's volumes.
+        self.mounted: dict[str, None] = {}  # Volumes that tasks of this accept mount.
+        # Exclusive volumes that a task group has taken. Only its tasks may mount them.
+        self._of_groups: dict[str, dict[str, Volume]] = {}
         if agent is not None:
             self.reservations = {name: replace(it) for name, it in agent.reservations.items()}
             self.names = dict.fromkeys(agent.volumes)
@@ -42,12 +44,12 @@ class Lent:
 
     @property
     def resources(self) -> Resources:
-        """All that is left."""
+        """All remaining resources."""
         return sum_resources((self.unreserved, *self.reserved.values()))
 
     @property
     def refused(self) -> Resources:
-        """What is left and was offered like this: what was just reserved, nobody has seen yet."""
+        """The remainder to filter. It omits new reservations, which have not been offered yet."""
         left = self.resources
         if self.volumes:
             held = (each.held_bytes for each in self.volumes.values() if each.kept_bytes)
@@ -55,12 +57,14 @@ class Lent:
         return left - (left & sum_resources(self._gained)) if self._gained else left
 
     def part(self, reservation: str) -> Resources:
-        """Return what is left of a reservation, or of none."""
+        """Return the remainder of a reservation ("" for unreserved)."""
         return self.reserved.get(reservation, EMPTY) if reservation else self.unreserved
 
     def take(self, wanted: Resources, names: Sequence[str] = ()) -> tuple[Draw, ...] | None:
-        """Take resources, of the reservations that are named first; none named: of all, deepest
-        first. Return what is taken of each; None, and nothing is taken, when it is too little.
+        """Take resources from the named reservations first, then from the unreserved remainder.
+
+        Without names, all reservations are used, most refined first. Returns the portion taken from
+        each reservation, or None, with nothing taken, if the resources are insufficient.
         """
         rest = wanted
         draws: list[Draw] = []
@@ -94,15 +98,15 @@ class Lent:
         self._put(parent, event.resources)
 
     def mount(self, description: TaskDescription) -> str | None:
-        """Use volumes for a task; return why one cannot be used, and then none is."""
+        """Take the volumes that a task mounts. On failure, take none and return the error."""
         mounts, group = description.volumes, description.group
         of_group = self._of_groups.setdefault(group.name, {}) if group.size else {}
         for each in mounts:
             volume = self.volumes.get(each.volume) or of_group.get(each.volume)
             if volume is None:
-                return f"volume {each.volume[:140]!r} is not in the offers, or not any more"
+                return f"volume {each.volume[:140]!r} is not in the offers, or is already taken"
             if not self._is_ours(volume.reservation):
-                return f"volume {volume.id} is for {self.reservations[volume.reservation].role}"
+                return f"volume {volume.id} belongs to {self.reservations[volume.reservation].role}"
         for each in mounts:
             self.mounted[each.volume] = None
             if each.volume in self.volumes and not self.volumes[each.volume].is_shared:
@@ -110,35 +114,35 @@ class Lent:
         return None
 
     def create(self, volume: Volume) -> None:
-        """Make a volume of reserved disk."""
+        """Create a volume from reserved disk."""
         self._put_off(volume.reservation, disk(volume.wanted_bytes, volume.disk))
         self.volumes[volume.id] = volume
         self.names[volume.id] = None
 
     def give(self, volume: Volume, more_bytes: int) -> None:
-        """Let a volume have more of its reservation's disk."""
+        """Grow a volume with disk from its reservation."""
         self._put_off(volume.reservation, disk(more_bytes, volume.disk))
 
     def lack(self, whose: str, wanted: Resources, source: str | None = None) -> str:
-        """Say what is missing of all that is offered, or of one reservation."""
+        """Describe the shortfall in the offers as a whole, or in the reservation `source`."""
         left = self.resources if source is None else self.part(source)
-        of = f"of reservation {source} in the offers" if source else "of the offers"
+        of = f"of reservation {source} in the offers" if source else "in the offers"
         for name, amount in wanted.scalars.items():
             rest = left.scalars.get(name, 0)
             if amount > rest:
                 return (
-                    f"{whose} asks for {name} {format_amount(name, amount)}, "
+                    f"{whose} requests {name} {format_amount(name, amount)}, "
                     f"{format_amount(name, rest)} is left {of}"
                 )
         for name, spans in wanted.ranges.items():
             part = Resources(ranges={name: spans})
             if not left.contains(part):
                 ranges = ",".join(f"{first}-{last}" for first, last in spans[:8])
-                return f"{whose} asks for {name} {ranges} that the offers do not have"
-        return f"{whose} asks for items that the offers do not have"
+                return f"{whose} requests {name} {ranges} that are not in the offers"
+        return f"{whose} requests items that are not in the offers"
 
     def _is_ours(self, name: str) -> bool:
-        """Whether the role's tasks may use a reservation: one just made may be for a role below."""
+        """Return whether the offer's role may use a reservation. A new one may be for a sub-role."""
         known = self.reservations.get(name)
         return known is not None and is_within(self._role, known.role)
 

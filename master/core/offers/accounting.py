@@ -1,6 +1,6 @@
-"""Lending: the accounts of what open offers have of agents.
+"""Accounting of the resources in open offers.
 
-Of rivals only one is on them, and revocable ones are on none.
+Of a set of shared offers, only the primary is charged. Revocable offers are charged separately.
 """
 
 from collections.abc import Callable
@@ -19,12 +19,12 @@ from protocol.resources import sum_resources
 
 
 def lend(state: State, offer: Offer) -> None:
-    """Count what an offer lends."""
+    """Charge an offer's resources to its framework and role."""
     if offer.is_revocable:
         charge_borrower(state, offer.framework_id, offer.role, offer.resources.quantities)
         return
     soft, amounts = state.soft, offer.resources.quantities
-    if amounts:  # there may be volumes only
+    if amounts:  # An offer may contain only volumes.
         charge_role(soft.offered.setdefault(offer.framework_id, {}), offer.role, amounts)
     _note_draws(soft, offer, charge_role)
     soft.turns.setdefault(offer.framework_id, {})[offer.role] = soft.offers_made
@@ -36,7 +36,7 @@ def lend(state: State, offer: Offer) -> None:
 
 
 def take_back(state: State, offer: Offer) -> None:
-    """Count no more what an offer has lent; the first of its rivals lends it from now on."""
+    """Release an offer's charge. If it was shared, its first duplicate becomes the primary."""
     if offer.is_revocable:
         credit_borrower(state, offer.framework_id, offer.role, offer.resources.quantities)
         return
@@ -66,7 +66,7 @@ def _bequeath(state: State, offer: Offer) -> None:
 def _note_draws(
     soft: Soft, offer: Offer, note: Callable[[dict[str, dict[str, int]], str, dict[str, int]], None]
 ) -> None:
-    """Keep account of what is reserved of the offers in each role."""
+    """Update the role's account of reserved resources in offers."""
     if offer.draws:
         drawn = sum_resources(draw.resources for draw in offer.draws)
         note(soft.drawn, offer.role, drawn.quantities)

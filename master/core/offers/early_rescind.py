@@ -1,4 +1,4 @@
-"""Waiting: offers that nobody answers are taken back early when somebody else waits for them."""
+"""Rescinds unanswered offers before their timeout when another framework is waiting."""
 
 from collections.abc import Iterator, Sequence
 from itertools import islice
@@ -17,14 +17,14 @@ from master.core.state import State, charged_by_role
 from master.core.timers import AlarmKind
 from protocol.model.ids import FrameworkId
 
-OFFERS_MAX = 200  # looked at in one turn, oldest first
-CLAIMS_MAX = 16  # of those that wait: as some are served, others come
+OFFERS_MAX = 200  # Offers examined per tick, oldest first.
+CLAIMS_MAX = 16  # Waiting frameworks considered per tick. Others follow as these are served.
 
 Claim = tuple[FrameworkId, str]
 
 
 def ring_demand_waits(draft: Draft, state: State, key: tuple[str, ...]) -> None:
-    """Take back what is held too long by those that never said what they want."""
+    """Rescind unrequested offers that are held too long while another framework could use them."""
     settings = draft.settings
     waiting = list(islice(waiting_claims(state), CLAIMS_MAX))
     idle = sorted(idle_claims(state), key=lambda claim: back_off_of(state, *claim) is not None)
@@ -36,14 +36,14 @@ def ring_demand_waits(draft: Draft, state: State, key: tuple[str, ...]) -> None:
     looks_ns: list[int] = []
     for offer in islice(state.soft.offers.values(), OFFERS_MAX):
         if offer.is_shared or demand_of(state, offer.framework_id, offer.role) is not None:
-            continue  # it was asked for, or it is a lock for nobody
+            continue  # The offer was requested, or it is shared and so blocks no other framework.
         grant = find_taker(wishes, rations, offer, waiting)
         if grant is not None:
             yields_ns = time_of_yield(state, offer, settings.offer_yield_ns)
         elif grant := find_taker(wishes, rations, offer, idle):
             yields_ns = end_of_turn(state, offer, grant, settings)
         else:
-            if len(state.soft.framework_links) > 1:  # one of them may begin to wait
+            if len(state.soft.framework_links) > 1:  # Another framework may start waiting later.
                 looks_ns.append(draft.now_ns + settings.offer_turn_ns)
             continue
         if yields_ns > draft.now_ns:
@@ -52,7 +52,7 @@ def ring_demand_waits(draft: Draft, state: State, key: tuple[str, ...]) -> None:
         take_back(draft, state, offer)
         claim = FrameworkId(grant.framework_id), grant.role
         if claim in idle:
-            idle.remove(claim)  # one is enough to begin with
+            idle.remove(claim)  # One offer is enough to end its starvation.
         wishes.grant(grant)
         if rations is not None:
             rations.take_back(offer.role, offer.unreserved.quantities)
@@ -64,9 +64,9 @@ def ring_demand_waits(draft: Draft, state: State, key: tuple[str, ...]) -> None:
 def find_taker(
     wishes: Wishes, rations: Rations | None, offer: Offer, waiting: Sequence[Claim]
 ) -> Grant | None:
-    """Return what one of those that wait would take of an offer, and may have.
+    """Return a grant from the offer to the first waiting framework that wants it within quota.
 
-    What is reserved stays where it is: it is hardly what the others wait for.
+    Reserved resources are ignored, because other frameworks can rarely use them.
     """
     supply = Supply(offer.agent_id, offer.unreserved)
     for framework_id, role in waiting:
@@ -81,19 +81,19 @@ def find_taker(
 
 
 def time_of_yield(state: State, offer: Offer, yield_ns: int) -> int:
-    """Return until when an offer's holder may think it over.
+    """Return when the offer must yield to another framework's request.
 
-    Who used nothing of what it was offered before may not.
+    The offer of a framework that left its previous offers unused yields immediately.
     """
     is_wasteful = back_off_of(state, offer.framework_id, offer.role) is not None
     return offer.made_ns if is_wasteful else offer.made_ns + yield_ns
 
 
 def end_of_turn(state: State, offer: Offer, grant: Grant, settings: Settings) -> int:
-    """Return until when an offer's holder may think it over while another has nothing to think of.
+    """Return when the offer must yield to a framework that holds no offers.
 
-    That is sooner for who used nothing of what it was offered before, but not for one of the same
-    kind: they would pass it back and forth.
+    The deadline is shorter if the holder left its previous offers unused, unless the waiting
+    framework did too. Otherwise the two would pass the offer back and forth.
     """
     is_wasteful = back_off_of(state, offer.framework_id, offer.role) is not None
     is_better = back_off_of(state, FrameworkId(grant.framework_id), grant.role) is None
@@ -102,7 +102,7 @@ def end_of_turn(state: State, offer: Offer, grant: Grant, settings: Settings) ->
 
 
 def idle_claims(state: State) -> Iterator[Claim]:
-    """Return frameworks and roles that never said what they want, and are offered nothing."""
+    """Yield the (framework, role) pairs that have no resource request and hold no offers."""
     for framework_id in state.soft.framework_links:
         framework = state.frameworks[framework_id]
         is_idle = framework_id not in state.soft.offers_by_framework and not framework.has_left
@@ -116,7 +116,7 @@ def idle_claims(state: State) -> Iterator[Claim]:
 
 
 def waiting_claims(state: State) -> Iterator[Claim]:
-    """Return frameworks and roles that have asked for more than they are offered."""
+    """Yield the (framework, role) pairs whose requests exceed their offers."""
     for framework_id, by_role in state.soft.demands.items():
         if takes_only_lent(state, framework_id):
             continue

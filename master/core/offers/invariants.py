@@ -1,4 +1,4 @@
-"""What is true of offers, of whose turn it is, and of what frameworks want."""
+"""Invariants of offers, the cached allocator and resource requests."""
 
 from copy import deepcopy
 
@@ -11,7 +11,7 @@ from master.core.timers import AlarmKind
 
 
 def check_offers(state: State) -> None:
-    """Offers are of linked agents to linked frameworks, and every index knows them."""
+    """Check that offers involve connected agents and frameworks, and are indexed and charged."""
     soft = state.soft
     offered: dict[str, dict[str, dict[str, int]]] = {}
     drawn: dict[str, dict[str, int]] = {}
@@ -47,7 +47,7 @@ def check_offers(state: State) -> None:
 
 
 def check_ledger(state: State, settings: Settings) -> None:
-    """What is kept from pass to pass is what would be found anew."""
+    """Check that the cached allocator matches one that is built from scratch."""
     kept = state.soft.ledger
     if kept is not None:
         anew = open_ledger(state, settings)
@@ -60,7 +60,7 @@ def check_ledger(state: State, settings: Settings) -> None:
 
 
 def check_standing(state: State) -> None:
-    """Demands are of linked frameworks, and idle agents have free what is said of them."""
+    """Check that per-framework state refers to connected frameworks and that `idle` is accurate."""
     soft = state.soft
     for framework_id, by_role in soft.demands.items():
         assert framework_id in soft.framework_links
@@ -88,7 +88,8 @@ def check_standing(state: State) -> None:
 
 
 def _order_of(ledger: Ledger, settings: Settings) -> list[tuple[str, str]]:
-    """Return who is served in which order; where chance decides, only who takes part."""
+    """Return the offer order, or only the sorted participants if the sorter is random."""
     if settings.sorter == "random":
-        return sorted(deepcopy(ledger).order())  # a look at it is a draw
+        # Copy it, because iterating advances the random sequence.
+        return sorted(deepcopy(ledger).order())
     return ledger.order()

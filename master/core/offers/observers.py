@@ -1,4 +1,4 @@
-"""Observers: frameworks that are told what all agents have free, the newest of each."""
+"""Tracks the agent changes that must be sent to frameworks which observe the cluster."""
 
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -12,7 +12,7 @@ from protocol.model.ids import AgentId, FrameworkId
 
 @dataclass(frozen=True, slots=True)
 class ObserverSet:
-    """From here on the framework observes, beginning with everything."""
+    """The framework starts observing, beginning with a full view."""
 
     framework_id: FrameworkId
     role: str
@@ -20,7 +20,7 @@ class ObserverSet:
 
 @dataclass(frozen=True, slots=True)
 class ViewSent:
-    """The framework is told of these agents."""
+    """The current state of these agents was sent to the framework."""
 
     framework_id: FrameworkId
     role: str
@@ -29,7 +29,7 @@ class ViewSent:
 
 @dataclass(frozen=True, slots=True)
 class PlacementsCounted:
-    """A transaction was decided."""
+    """Counts the committed and the conflicting placements of a transaction."""
 
     made: int
     lost: int
@@ -57,7 +57,7 @@ def apply_placements_counted(state: State, event: PlacementsCounted) -> None:
 
 
 def note_change(soft: Soft, agent_id: AgentId, at_ns: int) -> None:
-    """Something about an agent is different: whoever plans with it will want to know."""
+    """Increment the agent's version and queue it for every observer."""
     if not soft.observers:
         return
     soft.versions[agent_id] = soft.versions.get(agent_id, 1) + 1
@@ -68,7 +68,7 @@ def note_change(soft: Soft, agent_id: AgentId, at_ns: int) -> None:
 
 
 def forget_observer(soft: Soft, framework_id: FrameworkId) -> None:
-    """Tell a framework nothing any more."""
+    """Stop sending cluster views to a framework."""
     for key in [key for key in soft.observers if key[0] == framework_id]:
         del soft.observers[key]
 

@@ -1,4 +1,4 @@
-"""Offers: resources of one agent lent to one framework until it answers."""
+"""Accepting, declining and rescinding offers."""
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
@@ -30,7 +30,7 @@ from protocol.support.decision import Decision, Refused
 
 @dataclass(frozen=True, slots=True)
 class AcceptOffers:
-    """All or nothing: a refused accept changes nothing and its offers stay open."""
+    """Accept offers atomically. A refused accept changes nothing, and its offers stay open."""
 
     framework_id: FrameworkId
     accept: Accept
@@ -38,18 +38,19 @@ class AcceptOffers:
 
 @dataclass(frozen=True, slots=True)
 class DeclineOffers:
-    """Give offers back; those that were rescinded meanwhile do not disturb the others."""
+    """Decline offers. Offers that have already been rescinded are skipped."""
 
     framework_id: FrameworkId
     decline: Decline
 
 
 def decide_accept(state: State, command: AcceptOffers, now_ns: int, settings: Settings) -> Outcome:
-    """Use the offers' resources for the operations, in order, and decline the rest.
+    """Apply the operations in order to the offers' resources, and decline the remainder.
 
-    Asked for again, what was done is done.
-    Refuses: all that `Acceptance` does, and for the offers TOO_MANY, UNKNOWN_OFFER, FOREIGN_OFFER,
-    REPEATED_OFFER, MIXED_OFFERS, BAD_DURATION, OFFER_TAKEN and, of a shared one, QUOTA_EXCEEDED.
+    Retrying an accept that succeeded has no further effect.
+
+    Refuses: TOO_MANY, UNKNOWN_OFFER, FOREIGN_OFFER, REPEATED_OFFER, MIXED_OFFERS, BAD_DURATION,
+    OFFER_TAKEN, QUOTA_EXCEEDED for a shared offer, and the refusals of `Acceptance`.
     """
     framework = find_framework(state, command.framework_id)
     if isinstance(framework, Refused):
@@ -58,7 +59,7 @@ def decide_accept(state: State, command: AcceptOffers, now_ns: int, settings: Se
     refused = (
         check_count("offers", len(accept.offers), OFFERS_MAX)
         or check_count("operations", len(accept.operations), OPERATIONS_MAX)
-        or check_duration("refusal", accept.refuse_ns, settings.refuse_max_ns)
+        or check_duration("decline duration", accept.refuse_ns, settings.refuse_max_ns)
     )
     if refused:
         return refused
@@ -94,19 +95,20 @@ def decide_accept(state: State, command: AcceptOffers, now_ns: int, settings: Se
 def decide_decline(
     state: State, command: DeclineOffers, now_ns: int, settings: Settings
 ) -> Outcome:
-    """Take the offers back and leave their agents' resources to others for a while.
+    """Release the offers and install decline filters for their agents.
 
-    A refusal of 0 is the default one. It ends early when the agent has more to give than was
-    refused, or by a revive. Who declines all the time is offered less often.
+    A duration of 0 selects the default. A filter stops applying when the agent has more resources
+    than were declined, and a revive clears it. A framework that keeps declining is backed off.
+
     Refuses: UNKNOWN_FRAMEWORK, FRAMEWORK_REMOVED, TOO_MANY, BAD_DURATION, FOREIGN_OFFER, and
-    UNKNOWN_OFFER when none of the offers is open any more.
+    UNKNOWN_OFFER if none of the offers is open.
     """
     framework = find_framework(state, command.framework_id)
     if isinstance(framework, Refused):
         return framework
     decline = command.decline
     refused = check_count("offers", len(decline.offers), OPERATIONS_MAX) or check_duration(
-        "refusal", decline.refuse_ns, settings.refuse_max_ns
+        "decline duration", decline.refuse_ns, settings.refuse_max_ns
     )
     if refused:
         return refused
@@ -131,9 +133,10 @@ def decide_decline(
 
 
 def _is_done(state: State, framework: Framework, accept: Accept) -> bool:
-    """Whether this leader or another has decided the accept before: what it makes is there.
+    """Return whether this leader or an earlier one has already applied the accept.
 
-    All of an accept happens or nothing, so its tasks tell; without any, its operations' ids do.
+    An accept is atomic, so the existence of its tasks proves it. Without tasks, its operation ids
+    do.
     """
     tasks = [each.description for each in accept.operations if isinstance(each, LaunchTask)]
     if tasks:
@@ -143,7 +146,7 @@ def _is_done(state: State, framework: Framework, accept: Accept) -> bool:
 
 
 def _close_taken(draft: Draft, state: State, offers: Iterable[Offer]) -> None:
-    """End the other offers of the same resources: who accepts first has them."""
+    """Rescind the other shared offers of the same resources, because the first accept wins."""
     for offer in offers:
         for rival in group_of(state, offer):
             if rival.id != offer.id:
@@ -152,11 +155,13 @@ def _close_taken(draft: Draft, state: State, offers: Iterable[Offer]) -> None:
 
 
 def _check_revoked(state: State, offers: Sequence[Offer]) -> Refused | None:
-    """Refuse what was lent and is used by its owner since a moment."""
+    """Refuse revocable offers whose resources the owner has started to use."""
     if offers and offers[0].is_revocable:
         agent = state.agents[offers[0].agent_id]
         if excess_of(state, agent):
-            text = f"offer {offers[0].id} lent resources of {agent.id} that are used by their owner"
+            text = (
+                f"the owner now uses the revocable resources of offer {offers[0].id} ({agent.id})"
+            )
             return Refused(Reason.OFFER_TAKEN, text)
     return None
 
@@ -164,7 +169,7 @@ def _check_revoked(state: State, offers: Sequence[Offer]) -> Refused | None:
 def _check_limits(
     state: State, offers: Sequence[Offer], launched: Iterable[Resources]
 ) -> Refused | None:
-    """Hold launches against the limits of their role: a rival of another offer is on no account."""
+    """Check the launches against quota limits, because duplicate shared offers are not charged."""
     if not state.quotas or not any(offer.rival_of for offer in offers):
         return None
     wanted: dict[str, int] = {}
@@ -172,36 +177,34 @@ def _check_limits(
         charge(wanted, each.quantities)
     rations = Rations(state.quotas, held_by_role(state), state.capacity)
     for offer in offers:
-        lent = group_of(state, offer)[-1]  # ends with this accept
+        lent = group_of(state, offer)[-1]  # The primary offer, which this accept closes.
         rations.take_back(lent.role, lent.resources.quantities)
     for branch in lineage(offers[0].role):
         quota, held = state.quotas.get(branch), rations.held(branch)
         for name, limit in quota.limit.items() if quota else ():
             if held.get(name, 0) + wanted.get(name, 0) > limit:
-                text = (
-                    f"{branch} would have more than its limit of {format_quantities({name: limit})}"
-                )
+                text = f"{branch} would exceed its limit of {format_quantities({name: limit})}"
                 return Refused(Reason.QUOTA_EXCEEDED, text)
     return None
 
 
 def ring_offer_old(draft: Draft, state: State, key: tuple[str, ...]) -> None:
-    """Take an offer back that nobody answers, as if it had been declined."""
+    """Rescind an offer that has timed out, and treat it as declined."""
     take_back(draft, state, state.soft.offers[OfferId(key[0])])
 
 
 def take_back(draft: Draft, state: State, offer: Offer) -> None:
-    """Take an offer back from who holds it for too long, and leave it to others for a while."""
+    """Rescind an offer that was held too long, and install the default decline filter."""
     close_offers(draft, state, (offer.id,), is_told=True)
     _refuse(draft, state, (offer, offer.resources), 0)
     draft_wasted(draft, state, (offer,))
 
 
 def close_offers(draft: Draft, state: State, offer_ids: Iterable[str], *, is_told: bool) -> None:
-    """End the offers, tell their frameworks if they do not know, and let others have a chance."""
+    """Close the offers and mark their agents dirty. With `is_told`, send rescind messages."""
     for offer_id in map(OfferId, offer_ids):
         if offer_id in draft.closed:
-            continue  # two things that are due together may end it
+            continue  # Two timers of one tick may close the same offer.
         draft.closed[offer_id] = None
         offer = state.soft.offers[offer_id]
         draft.soft.append(OfferClosed(offer_id))
@@ -213,7 +216,7 @@ def close_offers(draft: Draft, state: State, offer_ids: Iterable[str], *, is_tol
 def _find_offers(
     state: State, framework_id: FrameworkId, offer_ids: Iterable[str], *, is_mixed: bool = False
 ) -> tuple[Offer, ...] | Refused:
-    """Return the open offers, of one agent and role unless they may be mixed."""
+    """Look up open offers. Unless `is_mixed`, they must share one agent and one role."""
     found: dict[OfferId, Offer] = {}
     for offer_id in map(OfferId, offer_ids):
         offer = state.soft.offers.get(offer_id)
@@ -224,36 +227,37 @@ def _find_offers(
             text = f"offer {offer_id[:140]!r} is not open: it was answered or rescinded"
             return Refused(Reason.UNKNOWN_OFFER, text)
         if offer.framework_id != framework_id:
-            return Refused(Reason.FOREIGN_OFFER, f"offer {offer_id} was made to somebody else")
+            return Refused(Reason.FOREIGN_OFFER, f"offer {offer_id} was made to another framework")
         if offer_id in found:
-            return Refused(Reason.REPEATED_OFFER, f"offer {offer_id} is named twice")
+            return Refused(Reason.REPEATED_OFFER, f"offer {offer_id} is listed twice")
         found[offer_id] = offer
     offers = tuple(found.values())
     for offer in offers[1:]:
         first = offers[0]
         if not is_mixed and (offer.agent_id, offer.role) != (first.agent_id, first.role):
             text = (
-                f"offer {first.id} is of agent {first.agent_id} for role {first.role}, "
-                f"offer {offer.id} of agent {offer.agent_id} for role {offer.role}: "
-                "accept the offers of each agent and role by themselves"
+                f"offer {first.id} is for agent {first.agent_id} and role {first.role}, "
+                f"offer {offer.id} for agent {offer.agent_id} and role {offer.role}: "
+                "accept the offers of each agent and role separately"
             )
             return Refused(Reason.MIXED_OFFERS, text)
         if not is_mixed and offer.is_revocable != first.is_revocable:
             text = (
-                f"one of the offers {first.id} and {offer.id} may be taken back at any time: "
-                "accept them by themselves"
+                f"only one of the offers {first.id} and {offer.id} is revocable: "
+                "accept them separately"
             )
             return Refused(Reason.MIXED_OFFERS, text)
     return offers
 
 
 def _refuse(draft: Draft, state: State, refused: tuple[Offer, Resources], refuse_ns: int) -> None:
-    """Remember that the framework does not want these resources of an offer for a while."""
+    """Install a decline filter for these resources of the offer's agent."""
     offer, resources = refused
     if resources:
         until_ns = draft.now_ns + (refuse_ns or draft.settings.refuse_default_ns)
         refusal = Refusal(resources, until_ns)
         role = offer.role + LENDING if offer.is_revocable else offer.role
         draft.soft.append(AgentRefused(offer.framework_id, role, offer.agent_id, refusal))
-        if demand_of(state, offer.framework_id, offer.role) is not None:  # others may serve it
+        # Other agents may satisfy the request.
+        if demand_of(state, offer.framework_id, offer.role) is not None:
             draft.soft.append(AllIdleTouched(draft.now_ns + draft.settings.allocation_delay_ns))

@@ -1,7 +1,7 @@
-"""Rivals: offers of the same resources to several frameworks, of which the first accept counts.
+"""Shared (optimistic) offers: the same resources go to several frameworks; the first accept wins.
 
-One of them lends the resources, and only that one counts as lent; when it is closed, another does.
-That one may have reserved resources and volumes besides, which are in none of the others.
+One offer is the primary, and only it is charged. When it closes, a duplicate becomes the primary.
+Only the primary may also contain reserved resources and volumes.
 """
 
 from collections.abc import Iterable, Iterator
@@ -14,18 +14,18 @@ from master.core.records import Offer
 from master.core.state import State
 from protocol.model.ids import AgentId, FrameworkId, OfferId
 
-FRAMEWORKS_MAX = 100  # asked whether they want to share one offer, fairest first
+FRAMEWORKS_MAX = 100  # Frameworks considered for one shared offer, in fair-share order.
 
 
 def group_of(state: State, offer: Offer) -> tuple[Offer, ...]:
-    """Return all open offers of the same resources, the one that lends them last."""
+    """Return all open offers of the same resources, with the primary last."""
     soft = state.soft
     holder = soft.offers[offer.rival_of] if offer.rival_of else offer
     return (*(soft.offers[each] for each in soft.rivals.get(holder.id, ())), holder)
 
 
 def open_to_rivals(state: State, agent_ids: Iterable[AgentId]) -> Iterator[tuple[Offer, int]]:
-    """Return offers that lend resources of these agents, and to how many more they may be made."""
+    """Yield the agents' primary offers that can be shared further, with their free slots."""
     if not any(policy.sharers > 1 for policy in state.policies.values()):
         return
     soft = state.soft
@@ -37,9 +37,9 @@ def open_to_rivals(state: State, agent_ids: Iterable[AgentId]) -> Iterator[tuple
 
 
 def room_of(state: State, offer: Offer) -> int:
-    """Return to how many more the resources of an offer may be offered."""
+    """Return how many more frameworks may be offered the same resources."""
     if not offer.unreserved:
-        return 0  # what is reserved is not everybody's, nor what is lent twice
+        return 0  # Reserved and revocable resources are never shared.
     sharers = policy_of(state, offer.role).sharers
     return max(0, sharers - 1 - len(state.soft.rivals.get(offer.id, ())))
 
@@ -47,7 +47,7 @@ def room_of(state: State, offer: Offer) -> int:
 def find_rivals(
     state: State, ledger: Ledger, wishes: Wishes, offer: Offer, room: int
 ) -> list[tuple[FrameworkId, str]]:
-    """Return frameworks that want what an offer lends, and their roles, fairest first."""
+    """Return up to `room` (framework, role) pairs that want the offer, in fair-share order."""
     holders = [each.framework_id for each in group_of(state, offer)]
     found: list[tuple[FrameworkId, str]] = []
     if not room:
@@ -63,7 +63,7 @@ def find_rivals(
 
 
 def may_share(state: State, wishes: Wishes, offer: Offer, taker: tuple[FrameworkId, str]) -> bool:
-    """Whether a framework in a role wants some of what an offer lends, and may have all of it."""
+    """Return whether the role allows shared offers and the framework wants part of this one."""
     framework_id, role = taker
     if policy_of(state, role).sharers < 2 or not wishes.is_worth_offering(offer.unreserved):
         return False
@@ -72,7 +72,7 @@ def may_share(state: State, wishes: Wishes, offer: Offer, taker: tuple[Framework
 
 
 def rival_of(offer: Offer, offer_id: OfferId, taker: tuple[FrameworkId, str], now_ns: int) -> Offer:
-    """Return the offer of the same resources to another framework."""
+    """Build a duplicate of the offer for another framework."""
     framework_id, role = taker
     return Offer(
         id=offer_id,

@@ -1,7 +1,7 @@
-"""Transactions: frameworks see what all agents have free, and launch what fits when it is decided.
+"""Optimistic transactions: frameworks schedule against a shared view of the free resources.
 
-In a role that is open, nothing is offered but what is reserved for it. Its frameworks observe the
-cluster, plan on what they saw, and learn of conflicts when their transactions are decided.
+An open role is offered only its reservations. Its frameworks observe the cluster, plan placements
+on that view, and learn of conflicts when the master decides their transactions.
 """
 
 from dataclasses import dataclass, field
@@ -39,13 +39,13 @@ from protocol.model.ids import AgentId, FrameworkId, OfferId, task_key
 from protocol.resources import EMPTY, Resources
 from protocol.support.decision import Decision, Refused
 
-VIEW_AGENTS_MAX = 500  # in one message
-VIEWS_AGENTS_MAX = 1000  # in one turn, of all observers together
+VIEW_AGENTS_MAX = 500  # Agents per message.
+VIEWS_AGENTS_MAX = 1000  # Agents per tick, across all observers.
 
 
 @dataclass(frozen=True, slots=True)
 class ObserveCluster:
-    """Have the framework told what every agent has free, and what changes of it."""
+    """Subscribe a framework to the free resources of all agents and to their changes."""
 
     framework_id: FrameworkId
     observe: Observe
@@ -53,7 +53,7 @@ class ObserveCluster:
 
 @dataclass(frozen=True, slots=True)
 class TransactLaunches:
-    """Launch where it still fits; replied to with `Transacted`."""
+    """Launch the placements that still fit. The reply is `Transacted`."""
 
     framework_id: FrameworkId
     transact: Transact
@@ -62,7 +62,7 @@ class TransactLaunches:
 def decide_observe(
     state: State, command: ObserveCluster, now_ns: int, settings: Settings
 ) -> Outcome:
-    """Begin anew to tell what all agents have, by portions.
+    """Start sending a full cluster view, in batches.
 
     Refuses: UNKNOWN_FRAMEWORK, FRAMEWORK_REMOVED, NOT_ITS_ROLE, NOT_OPEN.
     """
@@ -80,10 +80,11 @@ def decide_observe(
 def decide_transact(
     state: State, command: TransactLaunches, now_ns: int, settings: Settings
 ) -> Outcome:
-    """Launch the placements that fit, each whole or not; or all, or nothing.
+    """Launch each placement that fits. A placement is atomic; optionally, so is the transaction.
 
-    A placement with a version fits only if nothing has changed on its agent since. Asked for
-    again, what was launched the first time is done.
+    A placement with a version conflicts if its agent has changed since that version. On a retry,
+    placements that were already launched count as successful.
+
     Refuses: UNKNOWN_FRAMEWORK, FRAMEWORK_REMOVED, NOT_ITS_ROLE, NOT_OPEN, TOO_MANY.
     """
     transact = command.transact
@@ -113,7 +114,7 @@ def decide_transact(
 
 
 def ring_views_due(draft: Draft, state: State, key: tuple[str, ...]) -> None:
-    """Tell observers what has changed, the newest of each agent; the rest in the next turn."""
+    """Send observers the current state of a batch of changed agents. The rest follow next tick."""
     room = VIEWS_AGENTS_MAX
     for (framework_id, role), observer in state.soft.observers.items():
         agent_ids = tuple(islice(observer.pending, min(room, VIEW_AGENTS_MAX)))
@@ -133,7 +134,7 @@ def ring_views_due(draft: Draft, state: State, key: tuple[str, ...]) -> None:
 def state_of(
     state: State, agent_id: AgentId, settings: Settings, seer: tuple[FrameworkId, str]
 ) -> AgentState:
-    """Return what an observer sees of an agent."""
+    """Return an agent's state as an observer sees it."""
     agent = state.agents.get(agent_id)
     is_there = agent_id in state.soft.agent_links
     if agent is None or not is_there or is_far(state, settings, seer, agent):
@@ -150,7 +151,7 @@ def state_of(
 
 @dataclass(slots=True)
 class _Commit:
-    """What a transaction has launched so far."""
+    """Processes one transaction, tracking its launches so far."""
 
     draft: Draft
     state: State
@@ -162,7 +163,7 @@ class _Commit:
     rations: Rations | None = None
 
     def place(self, placement: Placement) -> Refused | None:
-        """Launch all tasks of a placement, or none and say why."""
+        """Launch all tasks of a placement, or launch none and return the conflict."""
         agent_id = AgentId(placement.agent_id)
         if self.is_again and self._is_made(placement):
             return None
@@ -170,14 +171,16 @@ class _Commit:
             text = f"agent {agent_id[:140]!r} is not connected to the leader"
             return Refused(Reason.AGENT_NOT_LINKED, text)
         if not self.state.agents[agent_id].is_active:
-            text = f"agent {agent_id} is deactivated, or to be empty"
+            text = f"agent {agent_id} is deactivated or draining"
             return Refused(Reason.AGENT_DRAINING, text)
         if refused := self._check_kept(self.state.agents[agent_id], placement):
             return refused
         version = self.state.soft.versions.get(agent_id, 1)
         if placement.version and (placement.version != version or self.is_again):
-            now = "its answer was lost" if self.is_again else f"it is at {version}"
-            text = f"agent {agent_id} was planned with as of {placement.version}, {now}"
+            now = "this is a retry" if self.is_again else f"it is now at version {version}"
+            text = (
+                f"the placement expects agent {agent_id} at version {placement.version}, but {now}"
+            )
             return Refused(Reason.AGENT_CHANGED, text)
         free = self.left.get(agent_id)
         if free is None:
@@ -196,23 +199,23 @@ class _Commit:
         return None
 
     def _is_made(self, placement: Placement) -> bool:
-        """Whether its tasks are there: they are remembered until the framework acknowledges."""
+        """Return whether the placement's tasks exist. They stay on record until acknowledged."""
         keys = [task_key(self.framework.id, each.task_id) for each in placement.launches]
         tasks = [self.state.tasks.get(key) for key in keys]
         return all(task is not None and task.agent_id == placement.agent_id for task in tasks)
 
     def _check_kept(self, agent: Agent, placement: Placement) -> Refused | None:
-        """Refuse what would not be offered either: agents that are for others."""
+        """Apply the region and scarce-resource restrictions that also apply to offers."""
         settings, taker = self.draft.settings, (self.framework.id, self.role)
         for each in placement.launches:
             want = Want(each.resources.quantities, 1)
             obstacle = obstacle_of(self.state, settings, taker, agent, want)
             if obstacle is Obstacle.OTHER_REGION:
-                text = f"agent {agent.id} is in another region; the framework must know of regions"
+                text = f"agent {agent.id} is in another region; the framework is not region-aware"
                 return Refused(Reason.AGENT_KEPT, text)
             if obstacle is Obstacle.SCARCE:
                 scarce = " or ".join(scarce_of(agent, settings.scarce_resources))
-                text = f"agent {agent.id} is kept for tasks that ask for {scarce}"
+                text = f"agent {agent.id} accepts only tasks that request {scarce}"
                 return Refused(Reason.AGENT_KEPT, text)
         return None
 
@@ -228,7 +231,7 @@ class _Commit:
         caps = self.rations.caps(self.role, wanted, is_owed=False)
         for name, amount in wanted.items():
             if amount > caps.get(name, amount):
-                text = f"quotas leave {self.role} less {name} than the placement takes"
+                text = f"quotas leave {self.role} less {name} than the placement needs"
                 return Refused(Reason.QUOTA_EXCEEDED, text)
         self.rations.charge(self.role, wanted)
         return None
@@ -241,7 +244,7 @@ class _Commit:
 
 
 def _find_observer(state: State, framework_id: FrameworkId, role: str) -> Framework | Refused:
-    """Return the framework if its role is one in which transactions are made."""
+    """Return the framework if it has this role and the role allows transactions."""
     framework = find_framework(state, framework_id)
     if isinstance(framework, Refused):
         return framework
@@ -249,6 +252,6 @@ def _find_observer(state: State, framework_id: FrameworkId, role: str) -> Framew
         text = f"framework {framework.id} is not in role {role[:140]!r}"
         return Refused(Reason.NOT_ITS_ROLE, text)
     if not policy_of(state, role).is_open:
-        text = f"role {role} is offered resources; `quorate policy set {role} --open` opens it"
+        text = f"role {role} does not allow transactions; run `quorate policy set {role} --open`"
         return Refused(Reason.NOT_OPEN, text)
     return framework

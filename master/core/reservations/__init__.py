@@ -1,0 +1,1 @@
+"""Reservations, bookings, persistent volumes and operation statuses."""

@@ -1,4 +1,4 @@
-"""Booked: which part of an agent a booking takes, and when."""
+"""Computes a booking's phase and the resources that it takes on an agent."""
 
 from collections.abc import Iterator
 
@@ -7,15 +7,15 @@ from master.core.records import Agent
 from master.core.reservations.tree import BOOKED, children_of
 from master.core.state import State
 from protocol.messages.values import Announcement, Booking
-from protocol.resources import EMPTY, Resources, is_whole, kind_of
+from protocol.resources import EMPTY, Resources, is_indivisible, kind_of
 
 MILLION = 1_000_000
-MIB = 1 << 20  # a share of memory or disk is a whole number of these
+MIB = 1 << 20  # A share of memory or disk is rounded down to a multiple of this.
 WAITING, ANNOUNCED, OPEN, OVER = "waiting", "announced", "open", "over"
 
 
 def phase_of(booking: Booking, now_ns: int) -> str:
-    """Return whether its window is open, announced, far away, or over."""
+    """Return the booking's phase: waiting, announced, open or over."""
     if booking.end_ns and now_ns >= booking.end_ns:
         return OVER
     if now_ns >= booking.begin_ns:
@@ -24,30 +24,30 @@ def phase_of(booking: Booking, now_ns: int) -> str:
 
 
 def next_turn_ns(booking: Booking, now_ns: int) -> int | None:
-    """Return when its phase changes next, None when it does not."""
+    """Return the time of the booking's next phase change, or None if there is none."""
     turns = (booking.begin_ns - booking.lead_ns, booking.begin_ns, booking.end_ns)
     return min((turn for turn in turns if turn > now_ns), default=None)
 
 
 def concerns(booking: Booking, agent: Agent) -> bool:
-    """Whether a booking is of this agent: it has all the attributes."""
+    """Return whether the agent has all attributes that the booking requires."""
     return all(each in agent.attributes for each in booking.attributes)
 
 
 def wanted_of(booking: Booking, agent: Agent) -> Resources:
-    """Return what a booking takes of an agent, as far as the agent has it."""
+    """Return the resources that the booking takes on the agent, capped at the agent's total."""
     if not booking.share_millionths:
         found = booking.resources & agent.total
         parts = [
             name
             for name, amount in found.scalars.items()
-            if is_whole(name) and amount < agent.total.scalars[name]
+            if is_indivisible(name) and amount < agent.total.scalars[name]
         ]
         return found.capped(dict.fromkeys(parts, 0)) if parts else found
     shares: dict[str, int] = {}
     for name, amount in agent.total.scalars.items():
         share = amount * booking.share_millionths // MILLION
-        if is_whole(name) and share < amount:
+        if is_indivisible(name) and share < amount:
             continue
         if kind_of(name) == "size" and share > MIB:
             share -= share % MIB
@@ -57,12 +57,12 @@ def wanted_of(booking: Booking, agent: Agent) -> Resources:
 
 
 def name_of(booking: Booking) -> str:
-    """Return what its reservations are called."""
+    """Return the name of the booking's reservations."""
     return BOOKED + booking.id
 
 
 def booked_of(agent: Agent, name: str) -> Resources:
-    """Return what is in the reservation of a booking, and in those refined out of it."""
+    """Return the resources in a booking's reservation and in its refinements."""
     known = agent.reservations.get(name)
     total = EMPTY if known is None else known.resources
     for child in children_of(agent.reservations, name):
@@ -71,14 +71,14 @@ def booked_of(agent: Agent, name: str) -> Resources:
 
 
 def bookings_of(state: State, agent: Agent, now_ns: int) -> Iterator[Booking]:
-    """Return the bookings of an agent that are announced or open."""
+    """Yield the agent's bookings that are announced or open."""
     for booking in state.bookings.values():
         if phase_of(booking, now_ns) in (ANNOUNCED, OPEN) and concerns(booking, agent):
             yield booking
 
 
 def announcements_of(state: State, agent: Agent, role: str) -> tuple[Announcement, ...]:
-    """Return what others than the role will have of an agent soon, or have."""
+    """Return the agent's announced or open bookings that this role cannot use."""
     return tuple(
         Announcement(each.role, wanted_of(each, agent), each.begin_ns, each.end_ns)
         for each in bookings_of(state, agent, state.now_ns)

@@ -1,4 +1,4 @@
-"""Victims: tasks that are in the way of a booking."""
+"""Selects the tasks that must stop to free a booking's resources."""
 
 from collections.abc import Iterator
 
@@ -13,7 +13,7 @@ from protocol.resources import Resources, sum_resources
 
 
 def in_the_way(state: State, agent: Agent, booking: Booking) -> Iterator[Task]:
-    """Return the tasks that would have to go, were the booking's window open now."""
+    """Return the tasks that would have to stop if the booking's window opened now."""
     offers = (each for each in offers_of(state, agent) if not each.rival_of)
     free = free_of(state, agent) + sum_resources(each.unreserved for each in offers)
     wanted = wanted_of(booking, agent)
@@ -22,9 +22,10 @@ def in_the_way(state: State, agent: Agent, booking: Booking) -> Iterator[Task]:
 
 
 def victims_of(state: State, agent: Agent, role: str, lacking: Resources) -> Iterator[Task]:
-    """Return the newest tasks that use what a role is lacking, and no more of them than needed.
+    """Yield the newest tasks of other roles that use the missing resources, until they are covered.
 
-    What the role's own tasks use, and those below it, it has. Who is ending anyway comes first.
+    Resources used by the role and its sub-roles count as covered. Tasks that are already being
+    killed are selected first.
     """
     tasks = [task for key in agent.tasks if not (task := state.tasks[key]).is_revocable]
     own = {task.key: None for task in tasks if is_within(task.role, role)}

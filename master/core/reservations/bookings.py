@@ -1,8 +1,8 @@
-"""Bookings: standing orders to reserve, kept true as agents come and go and as time passes.
+"""Bookings: scheduled or percentage reservations that are maintained on all matching agents.
 
-A booking makes one reservation of each agent that it concerns, and gives it what it lacks as soon
-as that is free. While it is announced it takes only what nobody has, and who is in its way is asked
-to leave; while its window is open it takes back offers, too, and if it may it kills tasks.
+A booking creates one reservation per agent and adds missing resources to it as they become free.
+While it is announced, it takes only free resources and sends inverse offers for conflicting tasks.
+While its window is open, it also rescinds offers and, if configured to, kills tasks.
 """
 
 from dataclasses import dataclass, replace
@@ -59,13 +59,13 @@ from protocol.support.decision import Refused
 from protocol.support.text import count_of
 
 MILLION = 1_000_000
-AGAIN_NS = 60 * SECOND_NS  # until what quotas held back is tried again on all agents
-NAMED_MAX = 10  # tasks, in an answer
+AGAIN_NS = 60 * SECOND_NS  # Retry interval for a booking that quotas hold back.
+NAMED_MAX = 10  # Tasks listed in a reply.
 
 
 @dataclass(frozen=True, slots=True)
 class SetBooking:
-    """Book, or change what is booked under this name; replied to with `Said`."""
+    """Create a booking, or replace the one with this name. The reply is a `Said`."""
 
     booking: Booking
     principal: str = ""
@@ -73,13 +73,13 @@ class SetBooking:
 
 @dataclass(frozen=True, slots=True)
 class RemoveBooking:
-    """Book this no more; its reservations end as their tasks do."""
+    """Remove a booking. Its reservations are released as their tasks end."""
 
     booking_id: str
 
 
 def decide_booking(state: State, command: SetBooking, now_ns: int, settings: Settings) -> Outcome:
-    """Remember it, and have all agents looked at.
+    """Record the booking and schedule an update of all agents.
 
     Refuses: BAD_ID, BAD_ROLE, BAD_RESOURCES, BAD_NAME, BAD_DURATION, BAD_BOOKING, TOO_MANY, and
     QUOTA_OVERCOMMITS unless forced.
@@ -109,7 +109,7 @@ def decide_booking(state: State, command: SetBooking, now_ns: int, settings: Set
     whole = sum_resources(wanted_of(booking, each) for each in agents)
     what = format_resources(Resources(whole.scalars)) or "nothing yet"
     of = count_of(len(agents), "agent")
-    text = f"booking {booking.id}: {what} of {of} for {booking.role}"
+    text = f"booking {booking.id}: {what} on {of} for {booking.role}"
     if booking.is_killing:
         text += _tell_victims(state, booking, agents)
     text += f"; {broken}" if broken else ""
@@ -119,7 +119,7 @@ def decide_booking(state: State, command: SetBooking, now_ns: int, settings: Set
 def decide_no_booking(
     state: State, command: RemoveBooking, now_ns: int, settings: Settings
 ) -> Outcome:
-    """Forget it, and let go of what it reserved. Refuses: UNKNOWN_BOOKING."""
+    """Remove the booking and release its reservations. Refuses: UNKNOWN_BOOKING."""
     booking = state.bookings.get(command.booking_id)
     if booking is None:
         return Refused(Reason.UNKNOWN_BOOKING, f"there is no booking {command.booking_id[:140]!r}")
@@ -131,12 +131,12 @@ def decide_no_booking(
     if had:
         what = format_resources(Resources(sum_resources(had).scalars))
         of = count_of(len(had), "agent")
-        text += f"; {what} of {of} let go as soon as no task or volume needs it"
+        text += f"; {what} on {of} will be unreserved once no task or volume uses it"
     return draft.decision(Said(text))
 
 
 def ring_booking_turns(draft: Draft, state: State, key: tuple[str, ...]) -> None:
-    """Begin what is due of a booking; after its last window it is forgotten."""
+    """Advance a booking to its next phase. Remove it after its last window."""
     booking = state.bookings.get(key[0])
     if booking is None:
         return
@@ -153,14 +153,15 @@ def ring_booking_turns(draft: Draft, state: State, key: tuple[str, ...]) -> None
 
 
 def ring_bookings_due(draft: Draft, state: State, key: tuple[str, ...]) -> None:
-    """Look at some agents that something has happened to, and at the others in the next turn."""
+    """Update the bookings of a batch of changed agents. The rest follow in the next tick."""
     lent = {each.offer.agent_id for each in draft.soft if isinstance(each, OfferMade)}
     seen = [
         agent_id
         for agent_id in islice(state.soft.unbooked, draft.settings.look_agents_max)
-        if agent_id not in lent  # the pass of this turn may have taken what is free
+        if agent_id not in lent  # This tick's allocation pass may have offered the free resources.
     ]
-    draft.soft.append(BookingsSeen(tuple(seen)))  # before what has them looked at again
+    # This must precede the events that mark the agents dirty again.
+    draft.soft.append(BookingsSeen(tuple(seen)))
     allowance = Allowance(state)
     for agent_id in seen:
         agent = state.agents.get(agent_id)
@@ -171,7 +172,7 @@ def ring_bookings_due(draft: Draft, state: State, key: tuple[str, ...]) -> None:
 
 
 def await_bookings(draft: Draft, state: State) -> None:
-    """Have a new leader look at everything that is booked, and wake up in time."""
+    """Set a new leader's timers for all bookings."""
     for booking in state.bookings.values():
         draft.alarm(AlarmKind.BOOKING_TURNS, (booking.id,), 0)
 
@@ -185,7 +186,7 @@ def apply_booking_removed(state: State, event: BookingRemoved) -> None:
 
 
 class _Look:
-    """One agent, and what is still free of it while its bookings take their parts."""
+    """Updates one agent's booked reservations, tracking its remaining free resources."""
 
     def __init__(self, draft: Draft, state: State, agent: Agent, allowance: Allowance) -> None:
         self._draft = draft
@@ -200,7 +201,7 @@ class _Look:
         ]
 
     def see(self) -> None:
-        """Let go of what is not booked any more, and take what is; have others asked to leave."""
+        """Release obsolete reservations, fill the current ones and refresh inverse offers."""
         now_ns = self._draft.now_ns
         standing = {name_of(each): each for each in bookings_of(self._state, self._agent, now_ns)}
         if self._agent.is_unreachable:
@@ -210,11 +211,12 @@ class _Look:
             ask_soon(self._draft, self._agent.id)
         for name, known in self._agent.reservations.items():
             if name.startswith(BOOKED) and is_over(self._state, self._agent, known, now_ns):
-                standing.pop(name, None)  # another role's until it is gone
+                # The name may belong to another role until it is released.
+                standing.pop(name, None)
                 before = len(self._draft.events)
                 draft_ending(self._draft, self._state, self._agent, known)
                 if len(self._draft.events) > before:
-                    return  # the rest when that is done
+                    return  # Continue after the release has been applied.
         for name, booking in standing.items():
             self._fulfil(name, booking)
 
@@ -251,7 +253,7 @@ class _Look:
             self._kill(booking.role, rest)
 
     def _take(self, lacking: Resources, *, is_open: bool) -> Resources:
-        """Return what is free of what is lacking, or can be taken back."""
+        """Take the missing resources that are free. In an open window, rescind offers for more."""
         while is_open and not self._free.contains(lacking) and self._lent:
             offer = self._lent.pop()
             if offer.unreserved & lacking:
@@ -269,7 +271,7 @@ class _Look:
 
 
 def _find_broken(state: State, booking: Booking, agents: list[Agent]) -> str:
-    """Return which guarantee would not hold while its window is open, once other tasks end."""
+    """Describe a guarantee that would break once the booking is fully reserved, if any."""
     if not state.quotas:
         return ""
     more: dict[str, int] = {}
@@ -284,7 +286,7 @@ def _find_broken(state: State, booking: Booking, agents: list[Agent]) -> str:
 
 
 def _tell_victims(state: State, booking: Booking, agents: list[Agent]) -> str:
-    """Say who would be killed, were the window open now."""
+    """Describe the tasks that would be killed if the window opened now."""
     victims: list[str] = []
     for agent in agents:
         victims += (
@@ -293,10 +295,10 @@ def _tell_victims(state: State, booking: Booking, agents: list[Agent]) -> str:
             if task.kill is None
         )
     if not victims:
-        return "; would end no task if it began now"
+        return "; would kill no task if it began now"
     more = ", …" if len(victims) > NAMED_MAX else ""
     names = ", ".join(victims[:NAMED_MAX]) + more
-    return f"; would end {count_of(len(victims), 'task')} if it began now: {names}"
+    return f"; would kill {count_of(len(victims), 'task')} if it began now: {names}"
 
 
 def _check(booking: Booking, now_ns: int, settings: Settings) -> Refused | None:
@@ -308,8 +310,8 @@ def _check(booking: Booking, now_ns: int, settings: Settings) -> Refused | None:
         or check_labels(booking.labels)
         or check_told(f"booking {booking.id}", booking.labels, booking.resources)
         or check_labels(booking.attributes)
-        or check_duration("the announcement of a booking", booking.lead_ns, settings.ttl_max_ns)
-        or check_duration("a window of a booking", booking.duration_ns, settings.ttl_max_ns)
+        or check_duration("booking lead time", booking.lead_ns, settings.ttl_max_ns)
+        or check_duration("booking window", booking.duration_ns, settings.ttl_max_ns)
     )
     return refused or _check_terms(booking, now_ns)
 
@@ -317,20 +319,20 @@ def _check(booking: Booking, now_ns: int, settings: Settings) -> Refused | None:
 def _check_terms(booking: Booking, now_ns: int) -> Refused | None:
     fault: str | None = None
     if booking.share_millionths > MILLION:
-        fault = "it is for more than all of each agent"
+        fault = "the share exceeds 100% of an agent"
     elif bool(booking.share_millionths) == bool(booking.resources):
-        fault = "it names either a share of each agent, or resources of each"
+        fault = "specify either a share or resources per agent"
     elif booking.cron:
         fault = check_cron(booking.cron)
         if fault is None and not booking.duration_ns:
-            fault = "its windows have no length"
+            fault = "a recurring booking needs a duration"
     elif booking.end_ns and booking.end_ns <= max(now_ns, booking.begin_ns):
-        fault = "its end is not after its beginning and now"
+        fault = "the end must be in the future and after the start"
     return Refused(Reason.BAD_BOOKING, f"booking {booking.id}: {fault}") if fault else None
 
 
 def _await_turn(draft: Draft, booking: Booking, *, is_held_back: bool = False) -> None:
-    """Wake up when its phase changes; `is_held_back`: and soon, as quotas may leave it more."""
+    """Set a timer for the next phase change, or for an earlier retry if `is_held_back` by quotas."""
     turn_ns = next_turn_ns(booking, draft.now_ns)
     after_ns = None if turn_ns is None else turn_ns - draft.now_ns
     if is_held_back:

@@ -1,7 +1,7 @@
-"""Endings: when a reservation has nothing to stand for any more.
+"""Decides whether a reservation has expired.
 
-That follows from its terms, so one that is renewed or booked again in time is as good as new;
-only what was let go by hand is marked as ending.
+Expiry is computed from the reservation's properties, so renewing or rebooking it in time undoes it.
+Only an explicit unreserve marks a reservation as ending.
 """
 
 from master.core.records import Agent
@@ -13,7 +13,7 @@ from protocol.model.ids import FrameworkId
 
 
 def is_over(state: State, agent: Agent, known: Reservation, now_ns: int) -> bool:
-    """Whether what is free of a reservation is to be let go, and the rest as tasks end."""
+    """Return whether the reservation must be released: its idle part now, the rest as tasks end."""
     if known.is_ending or (known.expires_ns and known.expires_ns <= now_ns):
         return True
     if known.parent and is_over(state, agent, agent.reservations[known.parent], now_ns):
@@ -23,7 +23,7 @@ def is_over(state: State, agent: Agent, known: Reservation, now_ns: int) -> bool
     if known.is_kept or not known.framework_id:
         return False
     if any(volume.reservation == known.id for volume in agent.volumes.values()):
-        return False  # what is in them is its role's
+        return False  # The data in its volumes belongs to the role, so it outlives the framework.
     framework = state.frameworks.get(FrameworkId(known.framework_id))
     return framework is None or framework.is_removed
 

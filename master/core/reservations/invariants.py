@@ -1,4 +1,4 @@
-"""What is true of reservations, volumes and operations in every state."""
+"""Invariants of reservations, volumes and operations."""
 
 from master.allocator.role_tree import is_within
 from master.core.records import Agent, Framework
@@ -13,11 +13,11 @@ from protocol.resources import sum_resources
 
 
 def check_reservations(state: State, agent: Agent) -> None:
-    """What is bound to a role is there, once, and used by nobody else."""
+    """Check that reserved resources exist, are reserved once and are used only by their role."""
     rest = agent.total
     for name, known in agent.reservations.items():
         assert known.id == name
-        rest = rest - known.resources  # raises when it was counted elsewhere
+        rest = rest - known.resources  # Raises if the resources are reserved twice.
         below = list(children_of(agent.reservations, name))
         assert known.resources or known.is_static or below, (agent.id, name)
         assert not (known.is_static and (known.parent or known.is_ending))
@@ -39,8 +39,8 @@ def check_reservations(state: State, agent: Agent) -> None:
 
 
 def check_volumes(state: State, agent: Agent) -> None:
-    """Every volume has its disk, and as many users as it may have."""
-    idle_of(state, agent)  # raises when volumes take what is not left of their reservations
+    """Check that every volume has reserved disk and only the users that it permits."""
+    idle_of(state, agent)  # Raises if the volumes exceed the remainder of their reservations.
     lent = [
         name
         for offer_id in state.soft.offers_by_agent.get(agent.id, ())

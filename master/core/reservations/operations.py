@@ -1,4 +1,4 @@
-"""Operations: how those that a framework gave an id went, told until it acknowledges."""
+"""Tracks the status of operations that have an id, and resends it until it is acknowledged."""
 
 from dataclasses import dataclass, replace
 
@@ -20,7 +20,7 @@ MESSAGE_CHARACTERS_MAX = 500
 
 @dataclass(frozen=True, slots=True)
 class AcknowledgeOperations:
-    """A framework has taken note; nobody waits for an answer."""
+    """A framework acknowledges operation statuses. There is no response."""
 
     framework_id: FrameworkId
     operations: tuple[str, ...]
@@ -28,7 +28,7 @@ class AcknowledgeOperations:
 
 @dataclass(frozen=True, slots=True)
 class ReconcileOperations:
-    """Ask how these operations went, or all that the masters remember."""
+    """Request the statuses of these operations, or of all recorded ones if none are listed."""
 
     framework_id: FrameworkId
     operations: tuple[str, ...]
@@ -37,7 +37,7 @@ class ReconcileOperations:
 def decide_acknowledge_operations(
     state: State, command: AcknowledgeOperations, now_ns: int, settings: Settings
 ) -> Outcome:
-    """Forget the operations that have ended; what is not remembered is ignored."""
+    """Drop the acknowledged operations that have ended. Unknown ids are ignored."""
     framework = state.frameworks.get(command.framework_id)
     known = {} if framework is None else framework.operations
     ended = [
@@ -53,7 +53,7 @@ def decide_acknowledge_operations(
 def decide_reconcile_operations(
     state: State, command: ReconcileOperations, now_ns: int, settings: Settings
 ) -> Outcome:
-    """Answer for each; one that is not remembered is UNKNOWN: it was refused, or acknowledged.
+    """Send each operation's status. A refused or acknowledged operation is UNKNOWN.
 
     Refuses: UNKNOWN_FRAMEWORK, FRAMEWORK_REMOVED, TOO_MANY.
     """
@@ -73,25 +73,25 @@ def decide_reconcile_operations(
 def check_operation(
     framework: Framework, name: str, drafted: dict[str, None], settings: Settings
 ) -> Refused | None:
-    """Check an operation's id: it is told apart by it from all that are not acknowledged."""
+    """Check that an operation id is valid and unique among the unacknowledged operations."""
     if not name:
         return None
     if fault := check_id(name):
         return Refused(Reason.BAD_ID, f"operation id {name[:140]!r}: {fault}")
     if name in framework.operations or name in drafted:
-        text = f"operation {name} exists already; acknowledge it, or use another id"
+        text = f"operation {name} already exists; acknowledge it, or use another id"
         return Refused(Reason.DUPLICATE_OPERATION, text)
     count = len(framework.operations) + len(drafted) + 1
-    what = "operations that are pending or not acknowledged"
+    what = "pending or unacknowledged operations"
     return check_count(what, count, settings.framework_operations_max)
 
 
 def draft_operation(
     draft: Draft, state: State, status: OperationStatus, *, is_known: bool = True
 ) -> None:
-    """Note how an operation goes, and tell it when that is the end.
+    """Record an operation's status, and send it if it is terminal.
 
-    Nothing is noted for one whose framework has gone.
+    Nothing is recorded if the framework has been removed.
     """
     framework = state.frameworks.get(FrameworkId(status.framework_id))
     if framework is None or framework.is_removed:
@@ -106,7 +106,7 @@ def draft_operation(
 
 
 def end_operation(draft: Draft, state: State, key: str, agent_id: str, fault: str = "") -> None:
-    """Say how the operation of this key (`framework/operation`) went; no key: nobody asked."""
+    """Finish the operation with this key (`framework/operation`). An empty key is ignored."""
     if key:
         framework_id, operation_id = split_key(TaskKey(key))
         ended = OperationState.FAILED if fault else OperationState.FINISHED
@@ -115,12 +115,12 @@ def end_operation(draft: Draft, state: State, key: str, agent_id: str, fault: st
 
 
 def operation_key(framework_id: str, operation_id: str) -> str:
-    """Return how a volume remembers whom to tell; nothing for an operation without an id."""
+    """Return the key under which a volume records its operation, or "" if that has no id."""
     return task_key(framework_id, operation_id) if operation_id else ""
 
 
 def remind_of_operations(draft: Draft, framework: Framework) -> None:
-    """Tell a scheduler that comes (back) soon of what it has not acknowledged."""
+    """Schedule the unacknowledged terminal statuses to be resent to a resubscribed scheduler."""
     for name, status in framework.operations.items():
         if status.state in ENDED:
             draft.alarm(AlarmKind.OPERATION_UNANSWERED, (framework.id, name), 0)

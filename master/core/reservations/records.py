@@ -1,4 +1,4 @@
-"""What the master remembers of each reservation and volume, and what is drawn of them."""
+"""State records of reservations and volumes. Their field names are stored in snapshots."""
 
 from dataclasses import dataclass
 
@@ -9,24 +9,24 @@ from protocol.resources import EMPTY, Resources, sum_resources
 
 @dataclass(slots=True)
 class Reservation:
-    """Resources of one agent bound to a role; what was refined out of it is in it no more."""
+    """Resources of one agent that are reserved for a role, excluding those in its refinements."""
 
     id: str
     role: str
     resources: Resources = EMPTY
-    parent: str = ""  # the reservation that it was refined out of
+    parent: str = ""  # The reservation that this one refines.
     is_static: bool = False
     principal: str = ""
-    framework_id: str = ""  # whose it is, if a framework's
+    framework_id: str = ""  # The owning framework; empty if no framework made it.
     labels: tuple[Label, ...] = ()
-    expires_ns: int = 0  # 0: never
-    is_kept: bool = False  # when its framework has ended
-    is_ending: bool = False  # never offered again, and let go as its tasks end
+    expires_ns: int = 0  # 0 if it never expires.
+    is_kept: bool = False  # It outlives its framework.
+    is_ending: bool = False  # It is no longer offered, and is released as its tasks end.
     made_ns: int = 0
-    allocated: Resources = EMPTY  # of it, to tasks
+    allocated: Resources = EMPTY  # The portion that tasks use.
 
     def tell(self, resources: Resources) -> wire.Reservation:
-        """Return what others see of it, with so much in it."""
+        """Return the wire form, with the given resources."""
         return wire.Reservation(
             id=self.id,
             role=self.role,
@@ -43,35 +43,35 @@ class Reservation:
 
 @dataclass(slots=True)
 class Volume:
-    """Reserved disk of one agent that outlives tasks: as it is wanted, and as its agent has it."""
+    """A persistent volume on reserved disk, with its desired and its confirmed size."""
 
     id: str
-    number: int  # never that of another volume
+    number: int  # Unique among all volumes ever created.
     reservation: str
     wanted_bytes: int
-    kept_bytes: int = 0  # 0: not made yet
+    kept_bytes: int = 0  # The size that the agent confirmed; 0 until it is created.
     is_shared: bool = False
     is_doomed: bool = False
     principal: str = ""
     framework_id: str = ""
-    operation: str = ""  # framework/operation that waits for the agent
-    fault: str = ""  # why its last change failed
+    operation: str = ""  # The `framework/operation` that is waiting for the agent.
+    fault: str = ""  # The error of the last change, if it failed.
     made_ns: int = 0
-    disk: str = ""  # which one, as the resource is named; empty: disk
+    disk: str = ""  # Name of the disk resource; empty for `disk`.
 
     @property
     def held(self) -> Resources:
-        """What it takes of the reservation."""
+        """The resources that the volume takes from its reservation."""
         return Resources({self.disk or "disk": self.held_bytes})
 
     @property
     def held_bytes(self) -> int:
-        """How much of the reservation it takes, until the agent has made it smaller, too."""
+        """The larger of the desired and the confirmed size."""
         return max(self.wanted_bytes, self.kept_bytes)
 
     @property
     def is_settled(self) -> bool:
-        """Whether its agent has it as it is wanted."""
+        """Whether the agent has confirmed the desired state."""
         return self.wanted_bytes == self.kept_bytes and not self.is_doomed
 
     @property
@@ -83,7 +83,7 @@ class Volume:
         return VolumeState.READY if self.is_settled else VolumeState.RESIZING
 
     def tell(self, role: str) -> wire.Volume:
-        """Return what others see of it."""
+        """Return the wire form."""
         return wire.Volume(
             id=self.id,
             number=self.number,
@@ -99,14 +99,14 @@ class Volume:
 
 
 def unreserved_of(resources: Resources, draws: tuple[Draw, ...]) -> Resources:
-    """Return what of some resources is not taken of reservations."""
+    """Return the portion of the resources that is not from reservations."""
     if not draws:
         return resources
     return resources - sum_resources(draw.resources for draw in draws)
 
 
 def part_of(resources: Resources, draws: tuple[Draw, ...], reservation: str) -> Resources:
-    """Return what of some resources is taken of one reservation; empty: of none."""
+    """Return the portion of the resources from one reservation ("" for unreserved)."""
     if not reservation:
         return unreserved_of(resources, draws)
     return sum_resources(draw.resources for draw in draws if draw.reservation == reservation)

@@ -1,4 +1,4 @@
-"""Reservations: resources of an agent bound to a role by an operator, and how they all end."""
+"""Operator commands that reserve and unreserve resources, and the release of expired reservations."""
 
 from dataclasses import dataclass
 
@@ -43,22 +43,22 @@ from protocol.model.ids import AgentId, FrameworkId
 from protocol.resources import EMPTY, Resources, format_resources, sum_resources
 from protocol.support.decision import Refused
 
-USERS_NAMED_MAX = 5  # in a refusal, which is one line
+USERS_NAMED_MAX = 5  # Users listed in a refusal, which is one line.
 
 
 @dataclass(frozen=True, slots=True)
 class ReserveByOperator:
-    """Bind resources that no task uses to a role; offers in the way are taken back."""
+    """Reserve unallocated resources for a role. Conflicting offers are rescinded."""
 
     agent_id: str
     request: Reserve
     principal: str = ""
-    is_forced: bool = False  # also what is kept free for others' guarantees
+    is_forced: bool = False  # Proceed even if another role's guarantee would break.
 
 
 @dataclass(frozen=True, slots=True)
 class UnreserveByOperator:
-    """Let go of so much of a reservation, or of all; `when_free`: as its tasks end."""
+    """Unreserve some resources of a reservation, or all. With `when_free`, wait for its tasks."""
 
     agent_id: str
     reservation: str
@@ -69,10 +69,10 @@ class UnreserveByOperator:
 def decide_reserve(
     state: State, command: ReserveByOperator, now_ns: int, settings: Settings
 ) -> Outcome:
-    """Reserve them; replied to with `Said`, which names the reservation.
+    """Reserve the resources. The reply is a `Said` that names the reservation.
 
-    Refuses: all that `check_reserve` and `plan_reserve` do, UNKNOWN_AGENT, AGENT_UNREACHABLE,
-    RESOURCES_IN_USE, OVER_CLAIMED, QUOTA_EXCEEDED, and QUOTA_OVERCOMMITS unless forced.
+    Refuses: UNKNOWN_AGENT, AGENT_UNREACHABLE, RESOURCES_IN_USE, OVER_CLAIMED, QUOTA_EXCEEDED,
+    QUOTA_OVERCOMMITS unless forced, and the refusals of `check_reserve` and `plan_reserve`.
     """
     request = command.request
     agent = find_agent(state, command.agent_id)
@@ -84,7 +84,7 @@ def decide_reserve(
     if isinstance(event, Refused):
         return event
     if not request.resources and request.reservation not in agent.reservations:
-        return Refused(Reason.BAD_RESOURCES, "nothing is to be reserved; name resources")
+        return Refused(Reason.BAD_RESOURCES, "specify the resources to reserve")
     before = agent.reservations[request.source].role if request.source else ""
     allowance = Allowance(state)
     short = allowance.breaks(request.role, request.resources, before)
@@ -107,10 +107,10 @@ def decide_reserve(
 def decide_unreserve(
     state: State, command: UnreserveByOperator, now_ns: int, settings: Settings
 ) -> Outcome:
-    """Give them back to what they were reserved from; replied to with `Said`.
+    """Return the resources to the parent reservation or the unreserved pool. Replies with a `Said`.
 
     Refuses: UNKNOWN_AGENT, UNKNOWN_RESERVATION, STATIC_RESERVATION, OVER_CLAIMED, and
-    RESOURCES_IN_USE unless it may wait.
+    RESOURCES_IN_USE unless `when_free` is set.
     """
     agent = state.agents.get(AgentId(command.agent_id))
     if agent is None:
@@ -126,11 +126,11 @@ def decide_unreserve(
         ended = draft_ending(draft, state, agent, known)
         if not known.is_ending and (known.allocated or _holds_more(agent, known)):
             draft.events.append(ReservationEnding(agent.id, known.id))
-        text = f"{name}: let go"
+        text = f"{name}: unreserved"
         if known.allocated:
-            text += f"; {format_resources(known.allocated)} as soon as its tasks end"
+            text += f"; {format_resources(known.allocated)} will follow when its tasks end"
         if held := [each.id for each in agent.volumes.values() if each.reservation == known.id]:
-            text += f"; what is in volumes when they are destroyed: {', '.join(held[:5])}"
+            text += f"; disk will follow when these volumes are destroyed: {', '.join(held[:5])}"
         return draft.decision(Said(text + rescinded(ended)))
     resources = command.resources or known.resources
     closed = check_whole(agent.id, agent.total, resources) or make_room(
@@ -140,15 +140,15 @@ def decide_unreserve(
         return closed
     draft.events.append(ResourcesUnreserved(agent.id, known.id, resources))
     draft.touch(agent.id)
-    to = known.parent or "everybody"
-    text = f"{name}: {format_resources(resources)} given back to {to}"
+    to = known.parent or "the unreserved pool"
+    text = f"{name}: {format_resources(resources)} returned to {to}"
     return draft.decision(Said(text + rescinded(closed)))
 
 
 def draft_ending(draft: Draft, state: State, agent: Agent, known: Reservation) -> list[Offer]:
-    """Let go of what is not in use of it, and of the rest later; return the offers taken back.
+    """Unreserve the unused part of a reservation, and return the offers rescinded for that.
 
-    What was refined out of it ends with it.
+    The remainder is released later. The reservation's refinements end with it.
     """
     for child in children_of(agent.reservations, known.id):
         draft.alarm(AlarmKind.RESERVATION_ENDS, (agent.id, child.id), 0)
@@ -170,14 +170,14 @@ def draft_ending(draft: Draft, state: State, agent: Agent, known: Reservation) -
 
 
 def _holds_more(agent: Agent, known: Reservation) -> bool:
-    """Whether it stays when no task is on it: for volumes, or what was refined out of it."""
+    """Return whether volumes or refinements keep the reservation alive even without tasks."""
     return any(children_of(agent.reservations, known.id)) or any(
         volume.reservation == known.id for volume in agent.volumes.values()
     )
 
 
 def ring_reservation_ends(draft: Draft, state: State, key: tuple[str, ...]) -> None:
-    """End a reservation whose time, or whose framework's time, is over; others were put off."""
+    """Release a reservation that has expired or lost its framework. Otherwise set the timer again."""
     agent = state.agents.get(AgentId(key[0]))
     known = agent.reservations.get(key[1]) if agent is not None else None
     if agent is None or known is None or known.is_static:
@@ -185,24 +185,25 @@ def ring_reservation_ends(draft: Draft, state: State, key: tuple[str, ...]) -> N
     if not is_over(state, agent, known, draft.now_ns):
         await_end(draft, agent, known)
     elif known.id.startswith(BOOKED) and agent.id in state.soft.unbooked:
-        return  # the look at its bookings lets go of it
+        return  # The booking update will release it.
     elif any(
         isinstance(each, OfferMade) and each.offer.agent_id == agent.id for each in draft.soft
     ):
-        draft.alarm(AlarmKind.RESERVATION_ENDS, key, 0)  # this tick's pass may just have lent it
+        # This tick's allocation pass may have just offered it.
+        draft.alarm(AlarmKind.RESERVATION_ENDS, key, 0)
     else:
         draft_ending(draft, state, agent, known)
 
 
 def await_end(draft: Draft, agent: Agent, known: Reservation) -> None:
-    """Wake up at a reservation's time, if it has one."""
+    """Set a timer for the reservation's expiry, if it has one."""
     if known.expires_ns:
         after_ns = known.expires_ns - draft.now_ns
         draft.alarm(AlarmKind.RESERVATION_ENDS, (agent.id, known.id), after_ns)
 
 
 def await_ends(draft: Draft, state: State) -> None:
-    """Set a new leader's alarms."""
+    """Set a new leader's timers for all reservations."""
     for agent in state.agents.values():
         for known in agent.reservations.values():
             if is_over(state, agent, known, draft.now_ns):
@@ -212,7 +213,7 @@ def await_ends(draft: Draft, state: State) -> None:
 
 
 def await_framework(draft: Draft, state: State, framework_id: FrameworkId) -> None:
-    """Have what a framework that ends had reserved end with it."""
+    """Schedule the release of a removed framework's reservations."""
     for agent in state.agents.values():
         for known in agent.reservations.values():
             if known.framework_id == framework_id and not known.is_kept:
@@ -265,7 +266,7 @@ def _unknown(agent_id: str) -> Refused:
 def make_room(
     draft: Draft, state: State, agent: Agent, source: str, wanted: Resources
 ) -> list[Offer] | Refused:
-    """Take back as many offers as lend what is wanted of a reservation, or of no one's."""
+    """Rescind offers until `wanted` is free in the reservation `source` ("" for unreserved)."""
     free = idle_of(state, agent)[source] if source else free_of(state, agent)
     closed: list[Offer] = []
     for offer in offers_of(state, agent):
@@ -291,7 +292,7 @@ def _refuse_room(
         if not each.is_revocable and part_of(each.held, each.draws, source) & wanted
     ]
     where = f"reservation {source} of agent {agent.id}" if source else f"agent {agent.id}"
-    text = f"{format_resources(free) or 'nothing'} is free of {where}, not "
+    text = f"{format_resources(free) or 'nothing'} is free in {where}, but the request needs "
     text += format_resources(wanted)
     users += [
         f"volume {each.id}"
@@ -306,11 +307,11 @@ def _refuse_room(
 
 
 def offers_of(state: State, agent: Agent) -> list[Offer]:
-    """Return the offers that are in the way of a reservation: revocable ones never are."""
+    """Return the agent's non-revocable offers. Revocable ones never conflict with a reservation."""
     offers = (state.soft.offers[each] for each in state.soft.offers_by_agent.get(agent.id, ()))
     return [offer for offer in offers if not offer.is_revocable]
 
 
 def rescinded(closed: list[Offer]) -> str:
     count = len(closed)
-    return f"; {count} offer{'s are' if count > 1 else ' is'} taken back" if count else ""
+    return f"; {count} offer{'s' if count > 1 else ''} rescinded" if count else ""

@@ -1,7 +1,7 @@
-"""Holdings: which parts of one agent are bound to roles, and how such bonds are changed.
+"""The tree of reservations on one agent, and the operations that change it.
 
-Reservations form a forest: one is made of what is unreserved, or refined out of another for a role
-below that one's. What is in one is in none of the others.
+A reservation is made from unreserved resources, or refines a parent reservation for a sub-role of
+the parent's role. Each resource is in at most one reservation.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -30,18 +30,20 @@ from protocol.model.ids import check_id
 from protocol.resources import Resources, sum_resources
 from protocol.support.decision import Refused
 
-STATIC = "static:"  # begins the names of reservations by configuration, and of no others
-ADOPTED = "adopted-"  # and of those of volumes that agents brought back
-LABELS_TOLD_MAX = 1024  # characters; an offer may name a hundred reservations, in half a frame
-PARTS_TOLD_MAX = 64  # nor may the rest of an agent come to be in too many pieces
-BOOKED = "booked:"  # and of those that bookings make
+STATIC = "static:"  # Name prefix of static reservations.
+ADOPTED = "adopted-"  # Name prefix of reservations for volumes adopted from an agent.
+# Characters. An offer may list 100 reservations and must fit in half a frame.
+LABELS_TOLD_MAX = 1024
+# Ranges and set items. This also bounds the fragmentation of the agent's remainder.
+PARTS_TOLD_MAX = 64
+BOOKED = "booked:"  # Name prefix of the reservations of bookings.
 
 Reservations = dict[str, Reservation]
 
 
 @dataclass(frozen=True, slots=True)
 class Maker:
-    """Who reserves: a framework's scheduler, or an operator."""
+    """The creator of a reservation: a framework or an operator."""
 
     principal: str
     framework_id: str = ""
@@ -50,12 +52,13 @@ class Maker:
 def plan_reserve(
     agent: Agent, reservations: Reservations, request: Reserve, maker: Maker, now_ns: int
 ) -> ResourcesReserved | Refused:
-    """Return the event that fulfils a request; whether the resources are there is another question.
+    """Return the event for a reserve request. The caller checks that the resources are available.
 
-    Taken from a reservation, they go to one for a role below its role, which is a refinement, or to
-    any other role: then they leave as many reservations as do not fit that role, all at once.
-    Refuses: BAD_RESOURCES for a part of what is whole, UNKNOWN_RESERVATION, STATIC_RESERVATION,
-    OTHER_RESERVATION, RESERVATION_ENDING.
+    Resources taken from a reservation for a sub-role form a refinement. For any other role, they
+    leave, in one step, every enclosing reservation whose role is not an ancestor of the new role.
+
+    Refuses: BAD_RESOURCES for part of an indivisible resource, UNKNOWN_RESERVATION,
+    STATIC_RESERVATION, OTHER_RESERVATION, RESERVATION_ENDING.
     """
     parent = check_whole(agent.id, agent.total, request.resources) or _parent_for(
         reservations, request.source, request.role
@@ -79,23 +82,23 @@ def plan_reserve(
 
 
 def check_reserve(request: Reserve, count: int, settings: Settings) -> Refused | None:
-    """Check what a request says, of an agent that has so many reservations."""
+    """Validate a reserve request for an agent that has `count` reservations."""
     name = request.reservation
     if name and ((fault := check_id(name)) or name.startswith((STATIC, ADOPTED, BOOKED))):
-        fault = fault or f"names that begin with {STATIC} {ADOPTED} {BOOKED} are not for callers"
+        fault = fault or f"the prefixes {STATIC} {ADOPTED} {BOOKED} are for internal use"
         return Refused(Reason.BAD_ID, f"reservation {name[:140]!r}: {fault}")
     return (
         check_reservable(request.role)
         or check_resources(f"a reservation for {request.role}", request.resources)
         or check_labels(request.labels)
         or check_told(f"a reservation for {request.role}", request.labels, request.resources)
-        or check_duration("the ttl of a reservation", request.ttl_ns, settings.ttl_max_ns)
-        or check_count("reservations of the agent", count + 1, settings.agent_reservations_max)
+        or check_duration("reservation TTL", request.ttl_ns, settings.ttl_max_ns)
+        or check_count("reservations on the agent", count + 1, settings.agent_reservations_max)
     )
 
 
 def find_reservation(agent: Agent, reservations: Reservations, name: str) -> Reservation | Refused:
-    """Return one that may be taken from. Refuses: UNKNOWN_RESERVATION."""
+    """Look up a reservation by name. Refuses: UNKNOWN_RESERVATION."""
     found = reservations.get(name)
     if found is None:
         text = f"agent {agent.id} has no reservation {name[:140]!r}"
@@ -104,7 +107,7 @@ def find_reservation(agent: Agent, reservations: Reservations, name: str) -> Res
 
 
 def check_told(what: str, labels: Iterable[wire.Label], resources: Resources) -> Refused | None:
-    """Bound what each offer of an agent repeats of it."""
+    """Bound the labels and ranges, which every offer of the agent repeats."""
     size = sum(len(each.name) + len(each.value) for each in labels)
     parts = sum(map(len, (*resources.ranges.values(), *resources.sets.values())))
     return check_count(f"characters in the labels of {what}", size, LABELS_TOLD_MAX) or check_count(
@@ -113,7 +116,7 @@ def check_told(what: str, labels: Iterable[wire.Label], resources: Resources) ->
 
 
 def check_dynamic(reservation: Reservation) -> Refused | None:
-    """Refuse to undo what an agent's configuration says."""
+    """Refuse to change a static reservation."""
     if not reservation.is_static:
         return None
     text = f"{reservation.id} is set by its agent's configuration; change it there"
@@ -121,7 +124,7 @@ def check_dynamic(reservation: Reservation) -> Refused | None:
 
 
 def draft_reserved(draft: Draft, event: ResourcesReserved) -> None:
-    """Add the event, and wake up when the reservation ends."""
+    """Add the event, and set a timer if the reservation expires."""
     draft.events.append(event)
     expires_ns = event.reservation.expires_ns
     key = (event.agent_id, event.reservation.id)
@@ -130,7 +133,7 @@ def draft_reserved(draft: Draft, event: ResourcesReserved) -> None:
 
 
 def reserve(reservations: Reservations, event: ResourcesReserved, now_ns: int) -> None:
-    """Let a reservation, which may be new, gain resources."""
+    """Add resources to a reservation, creating it if necessary."""
     told = event.reservation
     known = reservations.get(told.id)
     if known is None:
@@ -144,7 +147,7 @@ def reserve(reservations: Reservations, event: ResourcesReserved, now_ns: int) -
 
 
 def unreserve(reservations: Reservations, event: ResourcesUnreserved) -> None:
-    """Let a reservation lose resources to the one that it was refined out of, if any."""
+    """Move resources from a reservation to its parent, or unreserve them if it has none."""
     known = reservations[event.reservation]
     known.resources = known.resources - event.resources
     if known.parent:
@@ -156,9 +159,9 @@ def unreserve(reservations: Reservations, event: ResourcesUnreserved) -> None:
 def settle(
     agent: Agent | None, total: Resources, static: Iterable[StaticReservation]
 ) -> Reservations:
-    """Return an agent's reservations when its configuration says this.
+    """Return the agent's reservations after applying this total and these static reservations.
 
-    Raises: ValueError with a sentence when it leaves too little to what was reserved besides.
+    Raises: ValueError if the existing dynamic reservations no longer fit.
     """
     before = {} if agent is None else agent.reservations
     after: Reservations = {
@@ -174,29 +177,29 @@ def settle(
             try:
                 known.resources = known.resources - sum_resources(_refined(before, known.id))
             except ValueError:
-                raise ValueError(f"what was refined out of {known.id} is more than that") from None
+                raise ValueError(f"{known.id} is smaller than its refinements") from None
     rest = total
     for known in after.values():
         if not rest.contains(known.resources):
-            raise ValueError(f"it is too little for reservation {known.id}")
+            raise ValueError(f"that is too little for reservation {known.id}")
         rest = rest - known.resources
     return after
 
 
 def depth_first(reservations: Reservations) -> list[Reservation]:
-    """Return reservations, those refined out of another before it; by name among equals."""
+    """Sort reservations by descending depth, then by name."""
     return sorted(reservations.values(), key=lambda each: (-depth_of(reservations, each), each.id))
 
 
 def depth_of(reservations: Mapping[str, Reservation], reservation: Reservation) -> int:
-    """Return how many reservations this one was refined out of."""
+    """Return the number of the reservation's ancestors."""
     return sum(1 for _ in stack_of(reservations, reservation)) - 1
 
 
 def stack_of(
     reservations: Mapping[str, Reservation], reservation: Reservation
 ) -> Iterator[Reservation]:
-    """Return a reservation, the one that it was refined out of, and so on."""
+    """Yield the reservation and then its ancestors."""
     yield reservation
     while reservation.parent:
         reservation = reservations[reservation.parent]
@@ -204,7 +207,7 @@ def stack_of(
 
 
 def children_of(reservations: Mapping[str, Reservation], name: str) -> Iterator[Reservation]:
-    """Return what was refined out of a reservation itself."""
+    """Return the direct refinements of a reservation."""
     return (each for each in reservations.values() if each.parent == name)
 
 
@@ -216,11 +219,11 @@ def _new_name(agent: Agent, reservations: Reservations) -> str:
 
 
 def _parent_for(reservations: Reservations, source: str, role: str) -> str | Refused:
-    """Return what resources stay in when they leave `source` for a role."""
+    """Return the parent for a reservation that takes resources from `source` for this role."""
     if not source:
         return ""
     if source not in reservations:
-        text = f"there is no reservation {source[:140]!r} to take from"
+        text = f"source reservation {source[:140]!r} does not exist"
         return Refused(Reason.UNKNOWN_RESERVATION, text)
     for each in stack_of(reservations, reservations[source]):
         if role != each.role and is_within(role, each.role):
@@ -238,8 +241,8 @@ def _check_alike(agent: Agent, known: Reservation, made: Reservation) -> Refused
         ours, theirs = getattr(known, what), getattr(made, what)
         if ours != theirs:
             text = (
-                f"agent {agent.id} has a reservation {known.id} for role {known.role} already; "
-                f"its {what.replace('_', ' ')} differs, so choose another name"
+                f"agent {agent.id} already has a reservation {known.id} for role {known.role}; "
+                f"it differs in its {what.replace('_', ' ')}, so choose another name"
             )
             return Refused(Reason.OTHER_RESERVATION, text)
     return None
@@ -264,7 +267,7 @@ def _static_of(before: Reservations, role: str, resources: Resources) -> Reserva
 
 
 def _refined(reservations: Reservations, name: str) -> Iterator[Resources]:
-    """Return what is in the reservations below one."""
+    """Yield the resources of all of a reservation's descendants."""
     for child in children_of(reservations, name):
         yield child.resources
         yield from _refined(reservations, child.id)
@@ -279,7 +282,7 @@ def _is_needed(agent: Agent, known: Reservation) -> bool:
 
 
 def _drop_empty(reservations: Reservations, known: Reservation) -> None:
-    """Forget a reservation with nothing in it, and those that it leaves empty."""
+    """Delete an empty reservation, and any ancestors that this leaves empty."""
     while not (known.resources or known.is_static or any(children_of(reservations, known.id))):
         del reservations[known.id]
         if not known.parent:

@@ -1,4 +1,4 @@
-"""Views of what is bound to roles, agent by agent."""
+"""Listings of reservations, volumes, bookings and operations for operators."""
 
 from collections.abc import Iterator
 from dataclasses import replace
@@ -27,7 +27,7 @@ from protocol.resources import Resources, sum_resources
 def view_reservations(
     state: State, page: Page | None = None, now_ns: int = 0
 ) -> tuple[ReservationView, ...]:
-    """Return all reservations, named `agent/reservation`; `now_ns`: later than the log's time."""
+    """List reservations by `agent/reservation`. `now_ns` may be later than the log's time."""
     found: list[tuple[Agent, Reservation]] = list(_reservations_of(state))
     if page is not None:
         found = page.take(found, _key_of)
@@ -36,7 +36,7 @@ def view_reservations(
 
 
 def view_volumes(state: State, page: Page | None = None) -> tuple[VolumeView, ...]:
-    """Return all volumes, named `agent/volume`."""
+    """List volumes by `agent/volume`."""
     found = [(agent, each) for agent in state.agents.values() for each in agent.volumes.values()]
     if page is not None:
         found = page.take(found, _key_of)
@@ -56,7 +56,7 @@ def view_volumes(state: State, page: Page | None = None) -> tuple[VolumeView, ..
 def view_bookings(
     state: State, page: Page | None = None, now_ns: int = 0
 ) -> tuple[BookingView, ...]:
-    """Return all bookings, with what they want of how many agents, and what they have."""
+    """List bookings with their agent counts and their wanted and reserved resources."""
     names: list[str] = sorted(state.bookings)
     if page is not None:
         names = page.take(names, str)
@@ -65,7 +65,7 @@ def view_bookings(
 
 
 def view_operations(state: State, page: Page | None = None) -> tuple[OperationView, ...]:
-    """Return what is known of operations that have an id, named `framework/operation`."""
+    """List the recorded operations by `framework/operation`."""
     found = [each for known in state.frameworks.values() for each in known.operations.values()]
     if page is not None:
         found = page.take(found, _name_of)
@@ -117,7 +117,7 @@ def _view_reservation(
         draw.resources for offer in offers for draw in offer.draws if draw.reservation == known.id
     )
     kind = "static" if known.is_static else "dynamic"
-    stack = stack_of(agent.reservations, known)  # it ends with those it was refined out of
+    stack = stack_of(agent.reservations, known)  # A reservation expires with its ancestors.
     ends = [each.expires_ns for each in stack if each.expires_ns]
     return ReservationView(
         agent_id=agent.id,

@@ -1,7 +1,7 @@
-"""Disks: how volumes are made, resized and removed, whoever asks for it.
+"""Validation and events for creating, resizing and destroying volumes, for any caller.
 
-Reserved disk becomes a volume at once; it is the reservation's again when the agent has said that
-nothing is left of the volume.
+A volume takes its reserved disk immediately. The disk returns to the reservation when the agent
+confirms that the volume is deleted.
 """
 
 from collections.abc import Mapping
@@ -23,30 +23,30 @@ from master.core.timers import AlarmKind
 from master.core.validation import check_count
 from protocol.messages.values import Volume as WireVolume
 from protocol.model.ids import AgentId, TaskKey, check_id
-from protocol.resources import AMOUNT_MAX, DISKS, Resources, format_amount, is_whole
+from protocol.resources import AMOUNT_MAX, DISKS, Resources, format_amount, is_indivisible
 from protocol.support.decision import Refused
 
 Volumes = Mapping[str, Volume]
 
 
 def disk(size_bytes: int, name: str = "") -> Resources:
-    """Return so much of a disk, of the first one unless another is named."""
+    """Return this many bytes of the named disk resource (`disk` by default)."""
     return Resources({name or "disk": size_bytes}) if size_bytes else Resources()
 
 
 def check_disk(agent: Agent, name: str, size_bytes: int) -> Refused | None:
-    """Check that a volume of this size can be on a disk."""
+    """Check that the resource is a disk and can hold a volume of this size."""
     if name and not name.startswith(DISKS):
-        text = f"{name[:140]!r} is no disk: it is called disk, disk.… or mount.…"
+        text = f"{name[:140]!r} is not a disk resource: use disk, disk.NAME or mount.NAME"
         return Refused(Reason.BAD_RESOURCES, text)
     return check_whole(agent.id, agent.total, disk(size_bytes, name))
 
 
 def check_whole(agent_id: str, total: Resources, resources: Resources) -> Refused | None:
-    """Refuse a part of what is somebody's whole or not at all."""
+    """Refuse a partial amount of an indivisible resource."""
     for name, amount in resources.scalars.items():
         there = total.scalars.get(name, 0)
-        if is_whole(name) and amount != there:
+        if is_indivisible(name) and amount != there:
             text = (
                 f"{name} of agent {agent_id} cannot be divided: take all "
                 f"{format_amount(name, there)} of it, not {format_amount(name, amount)}"
@@ -56,7 +56,7 @@ def check_whole(agent_id: str, total: Resources, resources: Resources) -> Refuse
 
 
 def find_volume(agent: Agent, volumes: Volumes, name: str) -> Volume | Refused:
-    """Return one of an agent's volumes, or of those offered of it. Refuses: UNKNOWN_VOLUME."""
+    """Look up a volume among the agent's or the offered ones. Refuses: UNKNOWN_VOLUME."""
     found = volumes.get(name)
     if found is None:
         where = f"agent {agent.id} has" if volumes is agent.volumes else "the offers have"
@@ -67,40 +67,40 @@ def find_volume(agent: Agent, volumes: Volumes, name: str) -> Volume | Refused:
 def check_new(
     state: State, agent: Agent, volumes: Mapping[str, object], name: str, settings: Settings
 ) -> Refused | None:
-    """Check the name of a volume to be made beside those, and that its agent knows of volumes."""
+    """Check that the agent supports another volume and that the name is valid and unused."""
     if agent.id in state.soft.agent_links and agent.id not in state.soft.keepers:
-        text = f"agent {agent.id} of version {agent.version} keeps no volumes: upgrade it"
+        text = f"agent {agent.id} of version {agent.version} does not support volumes: upgrade it"
         return Refused(Reason.AGENT_TOO_OLD, text)
     if fault := check_id(name):
         return Refused(Reason.BAD_ID, f"volume {name[:140]!r}: {fault}")
     if name in volumes:
-        text = f"agent {agent.id} has a volume {name} already; choose another name"
+        text = f"agent {agent.id} already has a volume {name}; choose another name"
         return Refused(Reason.DUPLICATE_VOLUME, text)
-    return check_count("volumes of the agent", len(volumes) + 1, settings.agent_volumes_max)
+    return check_count("volumes on the agent", len(volumes) + 1, settings.agent_volumes_max)
 
 
 def check_size(name: str, size_bytes: int) -> Refused | None:
-    """Check that a volume can be of such a size."""
+    """Check that a volume size is in range."""
     if 0 < size_bytes <= AMOUNT_MAX:
         return None
-    text = f"volume {name} is to have {size_bytes} bytes, 1 to {AMOUNT_MAX} are possible"
+    text = f"volume {name} would have {size_bytes} bytes, 1 to {AMOUNT_MAX} are allowed"
     return Refused(Reason.BAD_RESOURCES, text)
 
 
 def check_change(state: State, agent: Agent, volume: Volume, verb: str) -> Refused | None:
-    """Check that a volume is as it was wanted last, and, if it is to go, that nobody uses it."""
+    """Check that the volume has no pending change, and no users if it is to be destroyed."""
     name = f"volume {volume.id} of agent {agent.id}"
     if not volume.is_settled:
-        text = f"{name} is {volume.state.name.lower()}; wait until its agent has done that"
+        text = f"{name} is {volume.state.name.lower()}; wait until the agent has finished"
         return Refused(Reason.VOLUME_BUSY, text)
     if verb == "destroy" and (users := users_of(state, agent, volume.id)):
-        text = f"{name} is in use by {', '.join(users[:5])}; end them first"
+        text = f"{name} is in use by {', '.join(users[:5])}; stop these tasks first"
         return Refused(Reason.VOLUME_IN_USE, text)
     return None
 
 
 def users_of(state: State, agent: Agent, name: str) -> list[TaskKey]:
-    """Return the tasks that have a volume mounted."""
+    """Return the tasks that mount the volume."""
     return [
         key
         for key in agent.tasks
@@ -109,7 +109,7 @@ def users_of(state: State, agent: Agent, name: str) -> list[TaskKey]:
 
 
 def draft_created(draft: Draft, agent: Agent, volume: WireVolume, operation: str) -> Volume:
-    """Make it, and return it."""
+    """Create the volume and return its record."""
     draft.events.append(VolumeCreated(agent.id, volume, operation))
     made = volume_of(volume, operation, draft.now_ns)
     order_volume(draft, agent.id, made, volume.role)
@@ -119,21 +119,21 @@ def draft_created(draft: Draft, agent: Agent, volume: WireVolume, operation: str
 def draft_resized(
     draft: Draft, agent: Agent, volume: Volume, role: str, size_bytes: int, operation: str
 ) -> None:
-    """Want it larger or smaller."""
+    """Request a new size for the volume."""
     draft.events.append(VolumeResizing(agent.id, volume.id, size_bytes, operation))
-    volume.wanted_bytes = size_bytes  # of a copy
+    volume.wanted_bytes = size_bytes  # `volume` is a copy.
     order_volume(draft, agent.id, volume, role)
 
 
 def draft_doomed(draft: Draft, agent: Agent, volume: Volume, role: str, operation: str) -> None:
-    """Want it gone."""
+    """Mark the volume for deletion."""
     draft.events.append(VolumeDoomed(agent.id, volume.id, operation))
-    volume.is_doomed = True  # of a copy
+    volume.is_doomed = True  # `volume` is a copy.
     order_volume(draft, agent.id, volume, role)
 
 
 def order_volume(draft: Draft, agent_id: AgentId, volume: Volume, role: str) -> None:
-    """Tell the agent, and repeat it until it says that it is so."""
+    """Send the volume's desired state to the agent, and resend it until it is confirmed."""
     parcels = draft.errands.removed if volume.is_doomed else draft.errands.kept
     put(parcels, agent_id, volume.tell(role))
     key = (agent_id, volume.id)
@@ -141,7 +141,7 @@ def order_volume(draft: Draft, agent_id: AgentId, volume: Volume, role: str) -> 
 
 
 def volume_of(told: WireVolume, operation: str, now_ns: int) -> Volume:
-    """Return the record of a volume that is to be made."""
+    """Build the record of a new volume."""
     return Volume(
         id=told.id,
         number=told.number,

@@ -1,4 +1,4 @@
-"""Volumes: what operators want of them, and what agents say of them."""
+"""Operator commands for volumes, and the processing of agents' volume reports."""
 
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
@@ -40,7 +40,7 @@ from protocol.support.decision import Refused
 
 @dataclass(frozen=True, slots=True)
 class ChangeVolumeByOperator:
-    """Have a volume made, resized or destroyed; replied to with `Said` before it is done."""
+    """Create, resize or destroy a volume. The reply, a `Said`, does not wait for the agent."""
 
     change: ChangeVolume
     principal: str = ""
@@ -48,7 +48,7 @@ class ChangeVolumeByOperator:
 
 @dataclass(frozen=True, slots=True)
 class ReportVolumes:
-    """An agent says what it has done about volumes."""
+    """An agent reports the results of volume changes."""
 
     agent_id: AgentId
     reports: tuple[VolumeReport, ...]
@@ -57,7 +57,7 @@ class ReportVolumes:
 def decide_change_volume(
     state: State, command: ChangeVolumeByOperator, now_ns: int, settings: Settings
 ) -> Outcome:
-    """Want it; offers that lend the volume, or the disk, are taken back.
+    """Request the change, and rescind the offers that hold the volume or the disk it needs.
 
     Refuses: UNKNOWN_AGENT, AGENT_UNREACHABLE, AGENT_DRAINING, UNKNOWN_RESERVATION, UNKNOWN_VOLUME,
     BAD_ID, BAD_RESOURCES, DUPLICATE_VOLUME, TOO_MANY, OVER_CLAIMED, RESOURCES_IN_USE, VOLUME_BUSY,
@@ -73,7 +73,7 @@ def decide_change_volume(
     elif command.change.verb in ("resize", "destroy"):
         said = _change(draft, state, agent, command.change)
     else:
-        said = Refused(Reason.BAD_NAME, f"{command.change.verb[:40]!r} cannot be done to a volume")
+        said = Refused(Reason.BAD_NAME, f"unknown volume operation {command.change.verb[:40]!r}")
     if isinstance(said, Refused):
         return said
     draft.touch(agent.id)
@@ -81,9 +81,9 @@ def decide_change_volume(
 
 
 def decide_report(state: State, command: ReportVolumes, now_ns: int, settings: Settings) -> Outcome:
-    """Note what an agent has done.
+    """Record an agent's volume reports.
 
-    Refuses: AGENT_NOT_LINKED for an agent that has not registered with this leader.
+    Refuses: AGENT_NOT_LINKED if the agent has not registered with this leader.
     """
     agent = state.agents.get(command.agent_id)
     if agent is None or command.agent_id not in state.soft.agent_links:
@@ -99,7 +99,7 @@ def decide_report(state: State, command: ReportVolumes, now_ns: int, settings: S
 
 
 def strays_of(agent: Agent | None, told: Iterable[WireVolume]) -> list[WireVolume]:
-    """Return what an agent keeps that we do not know, or not any more."""
+    """Return the valid reported volumes that the master has no record of."""
     known = {} if agent is None else agent.volumes
     numbers = {each.number for each in known.values()}
     return [
@@ -112,10 +112,10 @@ def strays_of(agent: Agent | None, told: Iterable[WireVolume]) -> list[WireVolum
 def draft_adopted(
     draft: Draft, agent_id: AgentId, strays: Iterable[WireVolume], free: Resources
 ) -> None:
-    """Make volumes that an agent brought back their roles' again, as far as there is disk for them.
+    """Adopt unknown volumes into new reservations for their roles, as far as free disk allows.
 
-    We do not know of one when we were restored from a backup, or had given the agent up. What is in
-    it is not ours to delete.
+    A volume is unknown after a restore from backup or after its agent was removed. The master must
+    not delete its data.
     """
     for each in strays:
         size = disk(each.size_bytes, each.disk)
@@ -129,7 +129,7 @@ def draft_adopted(
 
 
 def await_volumes(draft: Draft, agent: Agent) -> None:
-    """Order anew what an agent that comes back has not confirmed."""
+    """Schedule the unconfirmed volume changes to be resent to a reregistered agent."""
     for volume in agent.volumes.values():
         if not volume.is_settled:
             draft.alarm(AlarmKind.VOLUME_UNANSWERED, (agent.id, volume.id), 0)
@@ -149,9 +149,7 @@ def _create(
 ) -> str | Refused:
     change = command.change
     if agent.drain and agent.drain.marks_gone:
-        text = (
-            f"agent {agent.id} is given up for good as soon as it is empty, with all that it keeps"
-        )
+        text = f"agent {agent.id} will be declared gone once drained, and its volumes will be lost"
         return Refused(Reason.AGENT_DRAINING, text)
     known = find_reservation(agent, agent.reservations, change.reservation)
     if isinstance(known, Refused):
@@ -192,12 +190,12 @@ def _change(draft: Draft, state: State, agent: Agent, change: ChangeVolume) -> s
     close_offers(draft, state, [each.id for each in closed], is_told=True)
     if change.verb == "destroy":
         draft_doomed(draft, agent, volume, role, "")
-        return f"{agent.id} {known.id}: destroyed with all that is in it{rescinded(closed)}"
+        return f"{agent.id} {known.id}: destroying the volume and its data{rescinded(closed)}"
     size_bytes = change.size_bytes
     if refused := check_size(known.id, size_bytes) or check_disk(agent, known.disk, size_bytes):
         return refused
     if change.size_bytes == known.wanted_bytes:
-        return f"{agent.id} {known.id}: {format_amount('disk', change.size_bytes)} as before"
+        return f"{agent.id} {known.id}: {format_amount('disk', change.size_bytes)}, unchanged"
     more = max(0, change.size_bytes - known.held_bytes)
     others = make_room(draft, state, agent, known.reservation, disk(more, known.disk))
     if isinstance(others, Refused):
@@ -207,13 +205,13 @@ def _change(draft: Draft, state: State, agent: Agent, change: ChangeVolume) -> s
         format_amount("disk", each) for each in (known.wanted_bytes, change.size_bytes)
     )
     closed += [each for each in others if each not in closed]
-    return f"{agent.id} {known.id}: {after} instead of {before}{rescinded(closed)}"
+    return f"{agent.id} {known.id}: resizing from {before} to {after}{rescinded(closed)}"
 
 
 def _hear(draft: Draft, state: State, agent: Agent, volume: Volume, report: VolumeReport) -> None:
-    """Take one report; what does not answer what is wanted is an older one."""
+    """Process one report. A report that does not match the desired state is stale and ignored."""
     told, operation = report.volume, volume.operation
-    fault = report.message or "its agent does not say why"
+    fault = report.message or "the agent gave no reason"
     if told.state is VolumeState.GONE and volume.is_doomed:
         draft.events.append(VolumeGone(agent.id, volume.id))
         end_operation(draft, state, operation, agent.id)
@@ -229,10 +227,11 @@ def _hear(draft: Draft, state: State, agent: Agent, volume: Volume, report: Volu
         draft.events.append(VolumeGone(agent.id, volume.id))
         end_operation(draft, state, operation, agent.id, fault)
     draft.touch(agent.id)
-    draft.alarm(AlarmKind.RESERVATION_ENDS, (agent.id, volume.reservation), 0)  # if it may by now
+    # The reservation may have been waiting for this volume.
+    draft.alarm(AlarmKind.RESERVATION_ENDS, (agent.id, volume.reservation), 0)
 
 
 def _is_sound(told: WireVolume) -> bool:
-    """Whether what an agent says of a volume can be believed."""
+    """Return whether a reported volume has a valid number, name, role and size."""
     is_named = told.number > 0 and check_id(told.id) is None
     return is_named and not check_reservable(told.role) and not check_size(told.id, told.size_bytes)

@@ -1,0 +1,1 @@
+"""Sharing between roles: weights, quotas, preemption and revocable resources."""

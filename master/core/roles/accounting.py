@@ -1,4 +1,4 @@
-"""Accounts: what tasks hold of agents, for frameworks and roles; revocable ones have their own."""
+"""Charges tasks to their agents, frameworks and roles. Revocable tasks have separate accounts."""
 
 from master.core.records import Agent, Task, unreserved_quantities
 from master.core.state import (
@@ -11,7 +11,7 @@ from master.core.state import (
 
 
 def take_up(state: State, task: Task) -> None:
-    """Count what a task holds from its launch on."""
+    """Charge a task's resources when it is launched."""
     framework, agent = state.frameworks[task.framework_id], state.agents[task.agent_id]
     amounts = task.held.quantities
     if task.is_revocable:
@@ -29,7 +29,7 @@ def take_up(state: State, task: Task) -> None:
 
 
 def give_back(state: State, task: Task) -> None:
-    """Count it no more."""
+    """Release a task's resources when it ends."""
     framework, agent = state.frameworks[task.framework_id], state.agents[task.agent_id]
     amounts = task.held.quantities
     if task.is_revocable:
@@ -47,7 +47,7 @@ def give_back(state: State, task: Task) -> None:
 
 
 def take_draws(state: State, agent: Agent, task: Task) -> None:
-    """Count what a task uses of its agent's reservations."""
+    """Charge a task's reserved portions to the agent's reservations."""
     for draw in task.draws:
         known = agent.reservations[draw.reservation]
         known.allocated = known.allocated + draw.resources
@@ -55,7 +55,7 @@ def take_draws(state: State, agent: Agent, task: Task) -> None:
 
 
 def return_draws(state: State, agent: Agent, task: Task) -> None:
-    """Count it no more."""
+    """Release a task's reserved portions."""
     for draw in task.draws:
         known = agent.reservations[draw.reservation]
         known.allocated = known.allocated - draw.resources

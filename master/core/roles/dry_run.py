@@ -1,4 +1,4 @@
-"""Foreseen: what a change of shares would do to offers and to tasks, told before it is made."""
+"""Predicts how a weight, quota or policy change would affect offers and tasks (`--plan`)."""
 
 from dataclasses import replace
 
@@ -9,12 +9,12 @@ from master.core.settings import SECOND_NS, Settings
 from master.core.state import State
 from protocol.support.text import count_of
 
-LOOKS_MAX = 10  # that are foreseen, some 8 ms each where there are 5,000 agents
+LOOKS_MAX = 10  # Preemption rounds to simulate. Each takes about 8 ms with 5,000 agents.
 NAMED_MAX = 10
 
 
 def copy_shares(state: State) -> State:
-    """Return a state whose weights, quotas, policies and reclaims are its own, for a try."""
+    """Return a shallow copy of the state with its own weights, quotas, policies and preemptions."""
     return replace(
         state,
         weights=dict(state.weights),
@@ -25,23 +25,23 @@ def copy_shares(state: State) -> State:
 
 
 def tell_change(closed: int, before: State, after: State, settings: Settings) -> Said:
-    """Return how many offers a change takes back, and which tasks would be asked to end for it.
+    """Describe the offers that a change rescinds and the additional tasks that it would preempt.
 
-    Both states are tries, and used up.
+    Both states must come from `copy_shares`, because the simulation modifies them.
     """
     anyway = {task.key: None for task in _foresee(before, settings)}
     going = [task.key for task in _foresee(after, settings) if task.key not in anyway]
-    text = f"changed; {count_of(closed, 'offer') if closed else 'no offer'} taken back"
+    text = f"changed; {count_of(closed, 'offer') if closed else 'no offer'} rescinded"
     if going:
         span_s = LOOKS_MAX * settings.reclaim_look_ns // SECOND_NS
         names = ", ".join(going[:NAMED_MAX]) + (", …" if len(going) > NAMED_MAX else "")
         tasks = count_of(len(going), "task")
-        text += f"; {tasks} of others asked to end within {span_s} s: {names}"
+        text += f"; {tasks} preempted within {span_s} s: {names}"
     return Said(text)
 
 
 def _foresee(state: State, settings: Settings) -> list[Task]:
-    """Return the tasks that the next looks would ask back."""
+    """Simulate the next preemption rounds and return their victims."""
     going: list[Task] = []
     waiting = list(waiting_in(state))
     for look in range(LOOKS_MAX if waiting else 0):

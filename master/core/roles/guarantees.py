@@ -1,4 +1,4 @@
-"""Promises: what roles are guaranteed, held against what is reserved for others."""
+"""Checks reservations against quota limits and against the guarantees of other roles."""
 
 from collections.abc import Iterator, Mapping
 from functools import cached_property
@@ -17,7 +17,7 @@ Amounts = Mapping[str, int]
 
 
 class Allowance:
-    """What quotas let be reserved, while one reservation after the other is made."""
+    """Tracks quota headroom across a sequence of reservations."""
 
     def __init__(self, state: State) -> None:
         self._state = state
@@ -29,14 +29,14 @@ class Allowance:
 
     @cached_property
     def _used(self) -> Rations:
-        """Without offers: they can be taken back."""
+        """Consumption without offers, which can be rescinded."""
         used = charged_by_role(self._state, is_offered=False)
         return Rations(self._quotas, used, self._state.capacity)
 
     def exceeds(self, role: str, resources: Resources, before: str = "") -> Refused | None:
-        """Refuse to reserve for a role what it, or one above it, may not have.
+        """Refuse a reservation that would exceed the limit of the role or of an ancestor.
 
-        `before` is the role that the resources count for as yet.
+        `before` is the role to which the resources are currently charged, if any.
         """
         if not self._quotas or role == before:
             return None
@@ -47,7 +47,7 @@ class Allowance:
         return refused
 
     def breaks(self, role: str, resources: Resources, before: str = "") -> dict[str, int]:
-        """Return what guarantees would lack more of with so much for a role."""
+        """Return the guarantee shortfalls that would grow if these resources were reserved."""
         if not self._quotas or role == before:
             return {}
         short, amounts = self._used.shortage(), resources.quantities
@@ -57,7 +57,7 @@ class Allowance:
         return broken
 
     def charge(self, role: str, resources: Resources, before: str = "") -> None:
-        """Count what is reserved for a role."""
+        """Charge a reservation to a role."""
         if self._quotas and role != before:
             for rations in (self._held, self._used):
                 _move(rations, resources.quantities, before, role)
@@ -72,19 +72,19 @@ class Allowance:
 
 
 def check_forced(broken: str, *, is_forced: bool) -> Refused | None:
-    """Refuse to break a guarantee, unless an operator insists."""
+    """Refuse to break a guarantee unless the operator forces the change."""
     if not broken or is_forced:
         return None
-    return Refused(Reason.QUOTA_OVERCOMMITS, f"{broken}; force it if that is meant")
+    return Refused(Reason.QUOTA_OVERCOMMITS, f"{broken}; use --force to proceed")
 
 
 def grown(before: Amounts, after: Amounts) -> dict[str, int]:
-    """Return the shortages that are larger than they were."""
+    """Return the shortfalls that have increased."""
     return {name: short for name, short in after.items() if short > before.get(name, 0)}
 
 
 def tell_broken(quotas: Mapping[str, Quota], short: Amounts) -> str:
-    """Say what is left of the first guarantee that lacks something, nothing when none does."""
+    """Describe the first guarantee with a shortfall, or return "" if there is none."""
     if not short:
         return ""
     name = min(short)
@@ -99,7 +99,7 @@ def tell_broken(quotas: Mapping[str, Quota], short: Amounts) -> str:
 
 
 def _promised(quotas: Mapping[str, Quota], name: str) -> Iterator[str]:
-    """Return the roles that are guaranteed something, without those whose parents are."""
+    """Yield the topmost roles that have a guarantee for the named resource."""
     having = {role for role, quota in quotas.items() if name in quota.guarantee}
     for role in sorted(having):
         if having.intersection(lineage(role)) == {role}:
@@ -107,7 +107,7 @@ def _promised(quotas: Mapping[str, Quota], name: str) -> Iterator[str]:
 
 
 def _move(rations: Rations, amounts: Amounts, before: str, after: str) -> None:
-    """Count amounts for another role, or for one instead of nobody, or for nobody any more."""
+    """Move a charge from one role to another. An empty role stands for uncharged."""
     if before:
         rations.take_back(before, amounts)
     if after:

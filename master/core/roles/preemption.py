@@ -1,4 +1,4 @@
-"""Preemption: a role that has less than its share gets it back from those that have more."""
+"""Preemption: a role below its fair share takes resources from roles that are above theirs."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -30,16 +30,16 @@ from protocol.messages.framework import Recall
 from protocol.messages.values import TaskReason
 from protocol.model.ids import FrameworkId
 
-AGENTS_MAX = 100  # looked at for one want, another part of them each time
-WANTS_MAX = 2  # tried in one turn, of those that have least of their part
-RECLAIMS_MAX = 100  # tasks that are asked back at once, of the whole cluster
+AGENTS_MAX = 100  # Agents examined per request. Each round examines a different subset.
+WANTS_MAX = 2  # Requests tried per round, starting with the roles furthest below their share.
+RECLAIMS_MAX = 100  # Concurrent preemptions in the whole cluster.
 
 assert WHOLE == SHARE_UNITS
 
 
 @dataclass(frozen=True, slots=True)
 class Wish:
-    """What a framework has asked for in a role that reclaims, and how many are not offered it."""
+    """A request in a role that may preempt, with the number of its tasks that are not offered."""
 
     taker: Taker
     want: Want
@@ -52,21 +52,21 @@ class Wish:
 
 @dataclass(frozen=True, slots=True)
 class Victims:
-    """Preemptible tasks of one agent whose end makes room for a want."""
+    """Preemptible tasks on one agent that together make room for one requested task."""
 
     agent: Agent
     tasks: tuple[Task, ...]
 
     @property
     def cost(self) -> tuple[int, int]:
-        """What is to be small: the highest priority, and how many they are."""
+        """The cost to minimize: the highest victim priority, then the number of victims."""
         return max(task.description.priority for task in self.tasks), len(self.tasks)
 
 
 def ring_reclaim_due(draft: Draft, state: State, key: tuple[str, ...]) -> None:
-    """End what was asked back in time enough; ask back what makes room for one more task.
+    """Run a preemption round: kill victims whose notice expired, and make room for one more task.
 
-    What was asked back for a role that waits no more is spared.
+    A preemption is cancelled if its role no longer has an unmet request.
     """
     waiting = list(waiting_in(state))
     needed = {each.role: None for each in waiting}
@@ -86,7 +86,7 @@ def ring_reclaim_due(draft: Draft, state: State, key: tuple[str, ...]) -> None:
 
 
 def _is_spared(state: State, task: Task, reclaim: Reclaim, needed: dict[str, None]) -> bool:
-    """Whether what was asked back is not wanted any more."""
+    """Return whether the task's resources are no longer needed."""
     if task.kill is not None:
         return False
     if task.is_revocable:
@@ -95,7 +95,7 @@ def _is_spared(state: State, task: Task, reclaim: Reclaim, needed: dict[str, Non
 
 
 def _reclaim(draft: Draft, state: State, waiting: list[Wish]) -> None:
-    """Ask back one task's worth a turn, so that shares follow."""
+    """Preempt for one task per round, so that the shares are recomputed in between."""
     found = find_next(state, draft.settings, waiting, draft.now_ns)
     if found is None:
         return
@@ -114,7 +114,7 @@ def _reclaim(draft: Draft, state: State, waiting: list[Wish]) -> None:
 def find_next(
     state: State, settings: Settings, waiting: list[Wish], now_ns: int
 ) -> tuple[str, Victims] | None:
-    """Return the first role that may have one task more, and whose end makes room for it."""
+    """Return the first role that is entitled to another task, and the victims that make room."""
     if not waiting:
         return None
     books = Books(state, [each.role for each in waiting], settings.fairness_excludes)
@@ -136,10 +136,10 @@ def find_next(
 
 
 class Books:
-    """Shares, entitlements and guarantees, while tasks are marked to go.
+    """Tracks shares, entitlements and guarantees while victims are selected.
 
-    What a role is offered counts when it is to gain more, but not when it is to give up tasks: it
-    may decline the offer, and would be left with less than its own.
+    Offers count towards a role's share when it is to gain resources, but not when it is to lose
+    tasks. It might decline the offers and be left below its entitlement.
     """
 
     def __init__(self, state: State, wanting: list[str], excludes: frozenset[str]) -> None:
@@ -151,15 +151,15 @@ class Books:
         self._rations = Rations(state.quotas, charged_by_role(state), state.capacity)
         used = charged_by_role(state, is_offered=False)
         self._used_rations = Rations(state.quotas, used, state.capacity)
-        self._sets: dict[int, None] = {}  # of tasks that are asked back together
-        self.coming: dict[str, int] = {}  # tasks that room is being made for
+        self._sets: dict[int, None] = {}  # Victim sets that are already counted.
+        self.coming: dict[str, int] = {}  # By role, the tasks for which room is being made.
         for key, reclaim in state.soft.reclaims.items():
             task = state.tasks.get(key)
             if task is not None and not (task.is_ended or task.is_revocable):
                 self._hand_over(task, reclaim)
 
     def _hand_over(self, task: Task, reclaim: Reclaim) -> None:
-        """Count what was asked back as if it had changed hands."""
+        """Account for a preemption in progress as if the resources had already moved."""
         amounts, unreserved = task.resources.quantities, task.unreserved.quantities
         if reclaim.first not in self._sets:
             self._sets[reclaim.first] = None
@@ -172,11 +172,11 @@ class Books:
             rations.take_back(task.role, unreserved)
 
     def surplus(self, role: str) -> int:
-        """Return how much more than its part a role has, below 0 when it is less."""
+        """Return the role's share minus its entitlement."""
         return self._share(self._held.get(role, {})) - self._parts[role]
 
     def may_gain(self, role: str, want: Want) -> bool:
-        """Whether one task more leaves a role within its part, and its limits let it have one."""
+        """Return whether one more task keeps the role within its entitlement and quota limits."""
         room = self._rations.room(role)
         if any(amount > room.get(name, amount) for name, amount in want.amounts.items()):
             return False
@@ -186,7 +186,7 @@ class Books:
         return self._share(more) <= self._parts[role]
 
     def give_up(self, task: Task) -> bool:
-        """Take a task off its role if that leaves it its part, and all above it their promises."""
+        """Deduct a task, unless its role would fall below its entitlement or a guarantee."""
         amounts = task.resources.quantities
         used = self._used.get(task.role, {})
         less = {name: used[name] - amounts.get(name, 0) for name in used}
@@ -222,9 +222,9 @@ class Books:
 def find_victims(
     state: State, settings: Settings, books: Books, wish: Wish, now_ns: int
 ) -> Victims | None:
-    """Return the cheapest tasks whose end makes room: newest and of lowest priority first.
+    """Return the cheapest victims that make room, preferring low priority and then recent launch.
 
-    Each turn looks at another part of the agents.
+    Each round examines a different subset of the agents.
     """
     agent_ids = list(state.soft.agent_links)
     best: Victims | None = None
@@ -261,7 +261,7 @@ def _victims_on(state: State, books: Books, agent: Agent, wish: Wish) -> Victims
             break
         if books.give_up(task):
             going.append(task)
-            free = free + task.unreserved  # what it draws of reservations stays reserved
+            free = free + task.unreserved  # The task's reserved portion stays reserved.
     books.restore(going)
     if going and want.fits(free.quantities):
         return Victims(agent, tuple(going))
@@ -269,9 +269,9 @@ def _victims_on(state: State, books: Books, agent: Agent, wish: Wish) -> Victims
 
 
 def _may_wait(state: State) -> bool:
-    """Whether anything that a role which reclaims has asked for is not launched.
+    """Return whether a role that may preempt has requested tasks that are not launched yet.
 
-    What is offered may be declined, and who is silent may revive: then they wait again.
+    Offered and suppressed requests count, because a decline or a revive makes them unmet again.
     """
     return any(
         any(demand.counts) and policy_of(state, role).reclaims
@@ -281,7 +281,7 @@ def _may_wait(state: State) -> bool:
 
 
 def waiting_in(state: State) -> Iterator[Wish]:
-    """Return what roles that reclaim have asked for and are not offered."""
+    """Yield the unmet requests of the roles that may preempt."""
     for framework_id, by_role in state.soft.demands.items():
         for role, demand in by_role.items():
             is_silent = role in state.frameworks[framework_id].suppressed

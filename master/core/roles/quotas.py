@@ -1,4 +1,4 @@
-"""Quotas: what roles are promised, and the most that they may have."""
+"""Sets and validates the quota guarantees and limits of roles."""
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
@@ -28,10 +28,10 @@ from protocol.support.decision import Decision, Refused
 
 @dataclass(frozen=True, slots=True)
 class SetQuota:
-    """Promise a role and all below it so much, and bound them; nothing of both: no quota.
+    """Set the guarantee and limit of a role and its sub-roles. Two empty values remove the quota.
 
-    `is_forced` lets it promise more than there is, and bound a role below what it has. `others` are
-    set at the same moment, or none is: so a guarantee moves from one role to another.
+    `is_forced` allows guarantees above the capacity and a limit below the current usage. The quotas
+    in `others` are set atomically with this one, so a guarantee can move between roles.
     """
 
     role: str
@@ -42,10 +42,10 @@ class SetQuota:
 
 
 def decide_quota(state: State, command: SetQuota, now_ns: int, settings: Settings) -> Outcome:
-    """Set it, and take back open offers that it forbids, or that lend what it promises.
+    """Set the quotas, and rescind offers that exceed a limit or hold guaranteed resources.
 
-    Refuses: BAD_ROLE, BAD_RESOURCES, TOO_MANY; QUOTA_BROKEN for what contradicts itself or the
-    quotas above and below; unless forced QUOTA_OVERCOMMITS and QUOTA_EXCEEDED.
+    Refuses: BAD_ROLE, BAD_RESOURCES, TOO_MANY; QUOTA_BROKEN if a quota contradicts itself, a parent
+    or a child; QUOTA_OVERCOMMITS and QUOTA_EXCEEDED unless forced.
     """
     wanted = {command.role: Quota(dict(command.guarantee), dict(command.limit)), **command.others}
     for role, quota in wanted.items():
@@ -71,7 +71,7 @@ def decide_quota(state: State, command: SetQuota, now_ns: int, settings: Setting
     close_offers(draft, state, _in_the_way(state, tuple(news), after), is_told=True)
     draft.soft.append(AllTouched(now_ns + settings.allocation_delay_ns))
     if state.bookings:
-        draft.soft.append(BookingsTouched(now_ns))  # they may have waited for more
+        draft.soft.append(BookingsTouched(now_ns))  # The old quotas may have held bookings back.
     return draft.decision()
 
 
@@ -100,7 +100,7 @@ def _check_amounts(role: str, quota: Quota) -> Refused | None:
 
 
 def _check_tree(role: str, quotas: Mapping[str, Quota]) -> Refused | None:
-    """No branch may be promised more than is promised, or allowed, above it."""
+    """Check that the guarantees of sub-roles fit within each ancestor's guarantee and limit."""
     for branch in lineage(role):
         quota = quotas.get(branch)
         if quota is None:
@@ -119,7 +119,7 @@ def _check_tree(role: str, quotas: Mapping[str, Quota]) -> Refused | None:
 
 
 def _check_promises(state: State, quotas: Mapping[str, Quota]) -> Refused | None:
-    """Refuse to promise more than there is beside what others have reserved."""
+    """Refuse guarantees that exceed the capacity left after other roles' reservations."""
     before = Rations(state.quotas, state.reserved, state.capacity).shortage()
     after = Rations(quotas, state.reserved, state.capacity).shortage()
     short = grown(before, after)
@@ -131,13 +131,13 @@ def _check_promises(state: State, quotas: Mapping[str, Quota]) -> Refused | None
     is_reserved = any(name in amounts for amounts in state.reserved.values())
     text = (
         f"all guarantees together would be {format_quantities({name: amount})}, but the cluster "
-        f"has {has}{' beside what is reserved' if is_reserved else ''}; add agents, or force it"
+        f"has {has}{' excluding reservations' if is_reserved else ''}; add agents or use --force"
     )
     return Refused(Reason.QUOTA_OVERCOMMITS, text)
 
 
 def _check_limit(state: State, role: str, quotas: Mapping[str, Quota]) -> Refused | None:
-    """Refuse a limit that is exceeded already."""
+    """Refuse a limit that the role already exceeds."""
     if role in quotas:
         rations = Rations(
             {role: quotas[role]}, charged_by_role(state, is_offered=False), state.capacity
@@ -146,16 +146,16 @@ def _check_limit(state: State, role: str, quotas: Mapping[str, Quota]) -> Refuse
         for name, limit in quotas[role].limit.items():
             if held.get(name, 0) > limit:
                 text = (
-                    f"tasks in {role} use {format_quantities({name: held[name]})}, with what is "
-                    f"reserved, more than the limit of {format_quantities({name: limit})}; force "
-                    "it to let them end first"
+                    f"tasks in {role} use {format_quantities({name: held[name]})}, including "
+                    f"reservations, more than the limit of {format_quantities({name: limit})}; "
+                    "use --force to set it anyway (running tasks continue)"
                 )
                 return Refused(Reason.QUOTA_EXCEEDED, text)
     return None
 
 
 def _in_the_way(state: State, roles: Iterable[str], quotas: Mapping[str, Quota]) -> Iterable[str]:
-    """Return the open offers that break a limit of these roles, or lend out what they are owed."""
+    """Return the open offers that exceed these roles' limits or hold guaranteed resources."""
     rations = Rations(quotas, charged_by_role(state), state.capacity)
     closed: list[Offer] = []
     is_lending = {

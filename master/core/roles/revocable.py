@@ -1,8 +1,8 @@
-"""Revocable: what nobody misses of agents is lent, and asked back as soon as it is wanted.
+"""Oversubscription: offers idle resources as revocable, and revokes them when they are needed.
 
-What is free, kept back by quotas or reserved and idle goes to frameworks that take it like this,
-and what tasks hold without using it. None of it is missing anywhere: owners are offered, and use,
-what is theirs as if nobody were there. The tasks in their way are asked to end, then killed.
+Revocable offers draw on resources that are free, withheld by quotas, reserved but idle, or
+allocated but unused (slack). Owners are offered and use their resources as if revocable tasks did
+not exist. Revocable tasks that no longer fit get a preemption notice and are then killed.
 """
 
 from collections.abc import Iterable, Iterator
@@ -40,14 +40,14 @@ LENDERS_NAMED_MAX = 3
 
 @dataclass(frozen=True, slots=True)
 class ReportSlack:
-    """An agent estimates what its tasks hold and are not going to use."""
+    """An agent's estimate of the resources that its tasks hold but will not use."""
 
     agent_id: AgentId
     resources: Resources
 
 
 def decide_slack(state: State, command: ReportSlack, now_ns: int, settings: Settings) -> Outcome:
-    """Lend it, or take back what is not there any more.
+    """Record the slack. The next pass offers an increase or revokes a decrease.
 
     Refuses: BAD_RESOURCES.
     """
@@ -55,7 +55,7 @@ def decide_slack(state: State, command: ReportSlack, now_ns: int, settings: Sett
         return Refused(Reason.BAD_RESOURCES, f"slack of agent {command.agent_id}: {fault}")
     is_known = state.soft.slack.get(command.agent_id) == command.resources
     if is_known or command.agent_id not in state.soft.agent_links:
-        return Decision()  # it says so again and again
+        return Decision()  # Agents repeat their estimate periodically.
     draft = Draft(now_ns, settings)
     draft.soft.append(SlackKnown(command.agent_id, command.resources))
     draft.touch(command.agent_id)
@@ -65,7 +65,7 @@ def decide_slack(state: State, command: ReportSlack, now_ns: int, settings: Sett
 def find_spare(
     state: State, agent_ids: Iterable[AgentId], allotment: Allotment, wishes: Wishes
 ) -> dict[str, Supply]:
-    """Return by agent what a pass leaves of them to lend."""
+    """Return each agent's revocable supply that remains after the grants of a pass."""
     supplies: dict[str, Supply] = {}
     if not state.soft.takers:
         return supplies
@@ -86,7 +86,7 @@ def lend_spare(
     wishes: Wishes,
     only: tuple[FrameworkId, str] | None = None,
 ) -> tuple[tuple[Grant, ...], tuple[AgentId, ...]]:
-    """Return grants by the standings of borrowers, and which agents have more to lend."""
+    """Allocate revocable supplies. Returns the grants and the agents that have a remainder."""
     wishes.is_lending = True
     grants = ledger.allocate(supplies.values(), wishes, only).grants
     left = dict(supplies)
@@ -97,7 +97,7 @@ def lend_spare(
 
 
 def revoke_excess(draft: Draft, state: State, agent_ids: Iterable[AgentId]) -> None:
-    """Take back what is lent of agents and wanted by its owners: offers first, then tasks."""
+    """Revoke resources that their owners need: rescind offers first, then preempt tasks."""
     for agent_id in agent_ids:
         agent = state.agents.get(agent_id)
         if agent is None or agent_id not in state.soft.agent_links:
@@ -112,7 +112,7 @@ def revoke_excess(draft: Draft, state: State, agent_ids: Iterable[AgentId]) -> N
 
 
 def explain_lending(state: State, framework_id: FrameworkId, role: str) -> Iterator[Finding]:
-    """Say what there is to lend for a framework that takes it."""
+    """Report the available revocable resources to a framework that accepts them."""
     if framework_id not in state.soft.takers:
         return
     spare: dict[str, int] = {}
@@ -122,13 +122,13 @@ def explain_lending(state: State, framework_id: FrameworkId, role: str) -> Itera
             lenders.append(agent_id)
             charge(spare, amounts)
     only = "only " if takes_only_lent(state, framework_id) else ""
-    has = format_quantities(spare) if spare else "nothing"
-    text = f"it takes {only}what may be taken back: {has} is to be had"
+    has = format_quantities(spare) if spare else "none"
+    text = f"accepts {only}revocable resources: {has} available"
     yield Finding(role, "REVOCABLE", text, len(lenders), tuple(lenders[:LENDERS_NAMED_MAX]))
 
 
 def _ask_back(draft: Draft, state: State, agent: Agent, excess: dict[str, int]) -> None:
-    """Have the newest tasks of the lowest priority end, and no more of them than needed."""
+    """Preempt revocable tasks until the excess is covered, lowest priority and newest first."""
     tasks = [task for task in borrowers_of(state, agent) if not is_going(state, task)]
     tasks.sort(key=lambda task: (task.description.priority, -task.launch))
     grace_ns = draft.settings.reclaim_grace_ns
@@ -147,9 +147,7 @@ def _ask_back(draft: Draft, state: State, agent: Agent, excess: dict[str, int]) 
 
 
 def standings_of_borrowers(state: State, excludes: frozenset[str]) -> Standings:
-    """Return who takes what is revocable, by what they have of it: shares of other things, and
-    quotas, do not count.
-    """
+    """Collect the revocable allocator's input. It ignores quotas and non-revocable allocations."""
     held: dict[str, dict[str, int]] = {}
     claimants = []
     for framework_id in state.soft.takers:

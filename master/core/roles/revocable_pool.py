@@ -1,4 +1,4 @@
-"""Spare: what of agents nobody misses now, what of it is lent, and what is too much of that."""
+"""Computes an agent's available revocable resources, and the excess that must be revoked."""
 
 from collections.abc import Iterator
 
@@ -8,11 +8,11 @@ from protocol.messages.framework import Revocable
 from protocol.model.ids import AgentId, FrameworkId
 from protocol.resources import EMPTY, Resources
 
-LENT = ("cpus", "mem")  # what a machine can take from a running process at once
+LENT = ("cpus", "mem")  # Resources that a host can take from a running process immediately.
 
 
 def spare_of(state: State, agent_id: AgentId, given: Resources = EMPTY) -> Resources:
-    """Return what can be lent of an agent beside what is, and what is `given` just now."""
+    """Return the agent's available revocable resources, less those `given` in the current pass."""
     agent = state.agents.get(agent_id)
     if agent is None or agent_id not in state.soft.lenders or not agent.is_active:
         return EMPTY
@@ -26,10 +26,10 @@ def spare_of(state: State, agent_id: AgentId, given: Resources = EMPTY) -> Resou
 
 
 def excess_of(state: State, agent: Agent, *, is_all: bool = False) -> dict[str, int]:
-    """Return how much more is lent of an agent than nobody misses.
+    """Return the amount by which revocable tasks and offers exceed the agent's idle resources.
 
-    Tasks that are going count only if all do. Nothing is missed before the agent has said what of
-    it is slack: a new leader does not know.
+    Tasks that are already stopping count only if `is_all`. The excess is empty until the agent has
+    reported its slack, which a new leader does not know.
     """
     offers = lent_offers(state, agent.id)
     if not (agent.borrowed or offers) or agent.id not in state.soft.slack:
@@ -51,7 +51,7 @@ def excess_of(state: State, agent: Agent, *, is_all: bool = False) -> dict[str, 
 
 
 def cover(excess: dict[str, int], resources: Resources) -> None:
-    """Take off an excess what these resources make up of it."""
+    """Subtract these resources from the excess, in place."""
     for name, amount in resources.scalars.items():
         if name in excess:
             excess[name] -= amount
@@ -60,29 +60,29 @@ def cover(excess: dict[str, int], resources: Resources) -> None:
 
 
 def lent_offers(state: State, agent_id: AgentId) -> list[Offer]:
-    """Return the open offers of what is revocable of an agent, oldest first."""
+    """Return the agent's open revocable offers, oldest first."""
     offers = (state.soft.offers[each] for each in state.soft.offers_by_agent.get(agent_id, ()))
     return [offer for offer in offers if offer.is_revocable]
 
 
 def borrowers_of(state: State, agent: Agent) -> Iterator[Task]:
-    """Return the revocable tasks of an agent."""
+    """Yield the agent's revocable tasks."""
     if agent.borrowed:
         yield from (task for key in agent.tasks if (task := state.tasks[key]).is_revocable)
 
 
 def is_going(state: State, task: Task) -> bool:
-    """Whether a task is to end already."""
+    """Return whether the task is already being killed or preempted."""
     return task.kill is not None or task.key in state.soft.reclaims
 
 
 def takes_only_lent(state: State, framework_id: FrameworkId) -> bool:
-    """Whether a framework wants nothing that it could keep."""
+    """Return whether the framework accepts only revocable resources."""
     return state.soft.takers.get(framework_id) is Revocable.ONLY
 
 
 def _room(state: State, agent: Agent) -> dict[str, int]:
-    """Return what an agent has in all, with what its tasks hold and do not use counted twice."""
+    """Return the agent's total resources plus its slack."""
     slack, held = state.soft.slack.get(agent.id, EMPTY).scalars, agent.allocated.scalars
     return {
         name: agent.total.scalars.get(name, 0) + min(slack.get(name, 0), held.get(name, 0))

@@ -1,4 +1,4 @@
-"""Roles: their weights, and which frameworks want offers in them."""
+"""Role weights, and the suppression and revival of offers in a role."""
 
 from dataclasses import dataclass
 
@@ -17,12 +17,13 @@ from protocol.messages.framework import Revive, Suppress
 from protocol.model.ids import FrameworkId
 from protocol.support.decision import Decision, Refused
 
-WEIGHT_MILLI_MAX = 1_000_000_000  # beyond a million to one nobody is fair to the others
+# A weight of one million. Larger ratios would starve the other roles.
+WEIGHT_MILLI_MAX = 1_000_000_000
 
 
 @dataclass(frozen=True, slots=True)
 class ReviveOffers:
-    """Want offers again, also from refused agents."""
+    """Resume offers and clear the decline filters."""
 
     framework_id: FrameworkId
     revive: Revive
@@ -30,7 +31,7 @@ class ReviveOffers:
 
 @dataclass(frozen=True, slots=True)
 class SuppressOffers:
-    """Want no offers until revived."""
+    """Stop offers until they are revived."""
 
     framework_id: FrameworkId
     suppress: Suppress
@@ -43,9 +44,10 @@ class SetWeight:
 
 
 def decide_revive(state: State, command: ReviveOffers, now_ns: int, settings: Settings) -> Outcome:
-    """Forget the framework's refusals in these roles, or in all, and that it wanted nothing.
+    """Clear suppression and decline filters in the listed roles, or in all roles if none are
+    listed.
 
-    Who declines and revives in turn stays backed off.
+    A framework that alternates between decline and revive stays backed off.
 
     Refuses: UNKNOWN_FRAMEWORK, FRAMEWORK_REMOVED, NOT_ITS_ROLE.
     """
@@ -69,7 +71,7 @@ def decide_revive(state: State, command: ReviveOffers, now_ns: int, settings: Se
 def decide_suppress(
     state: State, command: SuppressOffers, now_ns: int, settings: Settings
 ) -> Outcome:
-    """Make no more offers in these roles, or in all; those that are open stay so.
+    """Stop offers in the listed roles, or in all roles if none are listed. Open offers remain.
 
     Refuses: UNKNOWN_FRAMEWORK, FRAMEWORK_REMOVED, NOT_ITS_ROLE.
     """
@@ -84,7 +86,7 @@ def decide_suppress(
 
 
 def decide_weight(state: State, command: SetWeight, now_ns: int, settings: Settings) -> Outcome:
-    """Entitle a role to more or less than the others from the next pass on.
+    """Set a role's weight, effective from the next allocation pass.
 
     Refuses: BAD_ROLE, BAD_WEIGHT, TOO_MANY.
     """
@@ -126,7 +128,7 @@ def apply_weight_set(state: State, event: WeightSet) -> None:
 
 
 def _roles_of(framework: Framework, roles: tuple[str, ...]) -> tuple[str, ...] | Refused:
-    """Return the roles that a call speaks of: none named are all."""
+    """Return the roles that a call refers to. An empty list means all of the framework's roles."""
     for role in roles:
         if role not in framework.roles:
             text = f"framework {framework.id} is not in role {role[:140]!r}"

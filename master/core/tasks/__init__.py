@@ -1,1 +1,1 @@
-"""Tasks from their launch to the last status that their framework acknowledged."""
+"""Task lifecycle, from the launch to the acknowledgement of the terminal status."""

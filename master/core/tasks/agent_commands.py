@@ -1,4 +1,4 @@
-"""Orders: what is said to agents and frameworks about a task, and said again until answered."""
+"""Builds task commands and status updates, and sets the timers that resend them."""
 
 from dataclasses import replace
 
@@ -12,13 +12,13 @@ from protocol.model.ids import TaskKey
 
 
 def launch_of(state: State, task: Task) -> Launch:
-    """Return the order that starts the task."""
+    """Return the launch command for an existing task."""
     framework = state.frameworks[task.framework_id]
     return order_of(framework, task.launch, task.role, task.description)
 
 
 def order_of(framework: Framework, launch: int, role: str, description: TaskDescription) -> Launch:
-    """Return the order for a launch of the framework, with what agents need to know of it."""
+    """Build a launch command, including the framework's user and principal."""
     return Launch(
         launch=launch,
         framework_id=framework.id,
@@ -30,44 +30,44 @@ def order_of(framework: Framework, launch: int, role: str, description: TaskDesc
 
 
 def kill_of(task: Task, kill: KillOrder) -> Kill:
-    """Return the order that ends the task; a grace of 0 is the agent's own."""
+    """Return the kill command for a task. A grace period of 0 selects the agent's default."""
     grace_ns = kill.grace_ns or task.description.kill_grace_ns
     return Kill(task.framework_id, task.task_id, task.launch, grace_ns, kill.reason)
 
 
 def acknowledgement_of(status: TaskStatus) -> StatusAcknowledgement:
-    """Return what lets the agent stop repeating the status."""
+    """Return the acknowledgement that stops the agent from resending the status."""
     return StatusAcknowledgement(
         status.framework_id, status.task_id, status.launch, status.sequence
     )
 
 
 def answer_of(status: TaskStatus) -> TaskStatus:
-    """Return the status as an answer to a question, outside the stream of updates."""
+    """Return the status as a reconciliation result, which has no sequence number."""
     return replace(status, sequence=0, reason=TaskReason.RECONCILIATION)
 
 
 def order_launch(draft: Draft, state: State, task: Task) -> None:
-    """Send the launch, and repeat it until the agent speaks of the task."""
+    """Send the launch, and resend it until the agent reports on the task."""
     put(draft.launches, task.agent_id, launch_of(state, task))
     await_launch(draft, task.key)
 
 
 def order_kill(draft: Draft, task: Task, kill: KillOrder) -> None:
-    """Send the kill, and repeat it until the task has ended."""
+    """Send the kill, and resend it until the task ends."""
     put(draft.kills, task.agent_id, kill_of(task, kill))
     await_kill(draft, task.key)
 
 
 def order_resize(draft: Draft, task: Task, order: ResizeOrder) -> None:
-    """Send the resize, and repeat it until the agent has settled it."""
+    """Send the resize, and resend it until the agent completes or refuses it."""
     resize = Resize(task.framework_id, task.task_id, task.launch, order.number, order.resources)
     put(draft.resizes, task.agent_id, resize)
     draft.alarm(AlarmKind.RESIZE_UNANSWERED, (task.key,), draft.settings.kill_resend_ns)
 
 
 def order_updates(draft: Draft, task: Task) -> None:
-    """Send all that the framework has not acknowledged, and repeat it until it has."""
+    """Send the task's pending updates, and resend them until the framework acknowledges them."""
     draft.updates.setdefault(task.framework_id, []).extend(task.pending)
     await_acknowledgement(draft, task.key)
 

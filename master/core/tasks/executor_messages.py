@@ -1,4 +1,4 @@
-"""Notes between frameworks and their executors: passed on, and kept nowhere."""
+"""Forwards messages between schedulers and their executors. Messages are not stored."""
 
 from dataclasses import dataclass
 
@@ -18,7 +18,7 @@ NOTE_BYTES_MAX = 256 << 10
 
 @dataclass(frozen=True, slots=True)
 class PassToExecutor:
-    """A scheduler has something to say to one of its executors."""
+    """A message from a scheduler to one of its executors."""
 
     framework_id: FrameworkId
     note: Note
@@ -26,7 +26,7 @@ class PassToExecutor:
 
 @dataclass(frozen=True, slots=True)
 class PassToFramework:
-    """An executor has something to say to its scheduler."""
+    """A message from an executor to its scheduler."""
 
     agent_id: AgentId
     note: PassedNote
@@ -35,12 +35,12 @@ class PassToFramework:
 def decide_to_executor(
     state: State, command: PassToExecutor, now_ns: int, settings: Settings
 ) -> Outcome:
-    """Send it to the executor's agent. Refuses: UNKNOWN_EXECUTOR, TOO_MANY."""
+    """Forward the message to the executor's agent. Refuses: UNKNOWN_EXECUTOR, TOO_MANY."""
     note = command.note
     task = state.tasks.get(task_key(command.framework_id, note.task_id))
     if task is None or task.is_ended or not task.description.execution.is_executor:
-        return Refused(Reason.UNKNOWN_EXECUTOR, f"task {note.task_id[:140]!r} is no executor")
-    if refused := check_count("bytes in a note", len(note.content), NOTE_BYTES_MAX):
+        return Refused(Reason.UNKNOWN_EXECUTOR, f"task {note.task_id[:140]!r} is not an executor")
+    if refused := check_count("bytes in a message", len(note.content), NOTE_BYTES_MAX):
         return refused
     passed = PassedNote(command.framework_id, note.task_id, note.content)
     return Decision(effects=(SendPassedNote(task.agent_id, passed),))
@@ -49,11 +49,11 @@ def decide_to_executor(
 def decide_to_framework(
     state: State, command: PassToFramework, now_ns: int, settings: Settings
 ) -> Outcome:
-    """Send it to the scheduler. Refuses: UNKNOWN_EXECUTOR, TOO_MANY."""
+    """Forward the message to the scheduler. Refuses: UNKNOWN_EXECUTOR, TOO_MANY."""
     note = command.note
     task = state.tasks.get(task_key(note.framework_id, note.task_id))
     if task is None or task.agent_id != command.agent_id:
-        return Refused(Reason.UNKNOWN_EXECUTOR, f"task {note.task_id[:140]!r} is not there")
-    if refused := check_count("bytes in a note", len(note.content), NOTE_BYTES_MAX):
+        return Refused(Reason.UNKNOWN_EXECUTOR, f"task {note.task_id[:140]!r} is not on this agent")
+    if refused := check_count("bytes in a message", len(note.content), NOTE_BYTES_MAX):
         return refused
     return Decision(effects=(SendNote(task.framework_id, Note(note.task_id, note.content)),))

@@ -1,4 +1,4 @@
-"""Tasks: launched, wanted dead, asked about."""
+"""Task launches, kills and reconciliation."""
 
 from dataclasses import dataclass
 
@@ -27,14 +27,14 @@ from protocol.model.ids import AgentId, FrameworkId, TaskId, task_key
 from protocol.model.task import TERMINAL
 from protocol.support.decision import Refused
 
-# A framework may have more tasks than its link takes statuses at once, which is 16 MiB of them.
+# Reconciliation is paged, because a framework's statuses may exceed the 16 MiB send buffer.
 PORTION_BYTES_MAX = 512 << 10
-PORTIONS_AT_ONCE = 12  # then it is waited for the link, and behind other commands
+PORTIONS_AT_ONCE = 12  # Further pages wait for a writable connection and behind other commands.
 
 
 @dataclass(frozen=True, slots=True)
 class KillTasks:
-    """Kill tasks of one's own; one that is not known is answered with a status UNKNOWN."""
+    """Kill tasks of the calling framework. An unknown task gets the status UNKNOWN."""
 
     framework_id: FrameworkId
     kills: tuple[KillTask, ...]
@@ -49,9 +49,9 @@ class KillByOperator:
 
 @dataclass(frozen=True, slots=True)
 class ReconcileTasks:
-    """Ask for the statuses of these tasks, or of all that have not ended.
+    """Request the statuses of these tasks, or of all active tasks if none are listed.
 
-    `after`: of those of later launches than this one.
+    In the second case, only launch numbers greater than `after` are included.
     """
 
     framework_id: FrameworkId
@@ -60,7 +60,7 @@ class ReconcileTasks:
 
 
 def decide_kill(state: State, command: KillTasks, now_ns: int, settings: Settings) -> Outcome:
-    """Want the tasks dead until they are.
+    """Request the kills. They are retried until the tasks end.
 
     Refuses: UNKNOWN_FRAMEWORK, FRAMEWORK_REMOVED, TOO_MANY, BAD_DURATION.
     """
@@ -78,7 +78,7 @@ def decide_kill(state: State, command: KillTasks, now_ns: int, settings: Setting
 def decide_kill_by_operator(
     state: State, command: KillByOperator, now_ns: int, settings: Settings
 ) -> Outcome:
-    """As `decide_kill`, on behalf of an operator, who wants to know when there is nothing to kill.
+    """Kill a task for an operator. Unlike `decide_kill`, this refuses an unknown or ended task.
 
     Refuses: UNKNOWN_FRAMEWORK, UNKNOWN_TASK, TASK_ENDED, BAD_DURATION.
     """
@@ -91,7 +91,7 @@ def decide_kill_by_operator(
     if task is None:
         return Refused(Reason.UNKNOWN_TASK, f"{name} is not known")
     if task.is_ended:
-        return Refused(Reason.TASK_ENDED, f"{name} has ended already: {task.status.state.name}")
+        return Refused(Reason.TASK_ENDED, f"{name} has already ended: {task.status.state.name}")
     if refused := check_duration("kill grace", command.grace_ns, settings.grace_max_ns):
         return refused
     draft = Draft(now_ns, settings)
@@ -102,7 +102,7 @@ def decide_kill_by_operator(
 def decide_reconcile(
     state: State, command: ReconcileTasks, now_ns: int, settings: Settings
 ) -> Outcome:
-    """Answer for each task with what is known; replicated state makes every answer definite.
+    """Send each task's latest status. The state is replicated, so every result is authoritative.
 
     Refuses: UNKNOWN_FRAMEWORK, FRAMEWORK_REMOVED, TOO_MANY.
     """
@@ -121,7 +121,7 @@ def decide_reconcile(
 
 
 def check_kills(kills: tuple[KillTask, ...], settings: Settings) -> Refused | None:
-    """Check how many there are, and their graces."""
+    """Validate the number of kills and their grace periods."""
     if refused := check_count("kills", len(kills), OPERATIONS_MAX):
         return refused
     for kill in kills:
@@ -132,7 +132,7 @@ def check_kills(kills: tuple[KillTask, ...], settings: Settings) -> Refused | No
 
 
 def draft_kill(draft: Draft, state: State, framework: Framework, kill: KillTask) -> None:
-    """Want a framework's task dead; answer with its status when there is nothing to kill."""
+    """Kill a framework's task, or send its status if it is unknown or has ended."""
     task = find_task(state, framework, kill.task_id)
     if task is None or task.is_ended:
         status = status_of(state, framework, kill.task_id, draft.now_ns)
@@ -142,13 +142,13 @@ def draft_kill(draft: Draft, state: State, framework: Framework, kill: KillTask)
 
 
 def find_task(state: State, framework: Framework, task_id: str) -> Task | None:
-    """Return the task, also when it is history."""
+    """Look up a task among the framework's current tasks and in its history."""
     task = state.tasks.get(task_key(framework.id, task_id))
     return task or framework.history.get(TaskId(task_id))
 
 
 def status_of(state: State, framework: Framework, task_id: str, now_ns: int) -> TaskStatus:
-    """Return the answer to a question after one task."""
+    """Return the reconciliation result for one task."""
     task = find_task(state, framework, task_id)
     if task is not None:
         return answer_of(task.status)
@@ -157,7 +157,7 @@ def status_of(state: State, framework: Framework, task_id: str, now_ns: int) -> 
         task_id=task_id,
         state=TaskState.UNKNOWN,
         reason=TaskReason.RECONCILIATION,
-        message="the master knows no such task",
+        message="the task is not known to the master",
         stamp_ns=now_ns,
     )
 
@@ -165,9 +165,9 @@ def status_of(state: State, framework: Framework, task_id: str, now_ns: int) -> 
 def draft_answers(
     draft: Draft, state: State, framework: Framework, after: int = 0, portion: int = 1
 ) -> list[TaskStatus]:
-    """Return the answers for tasks that have not ended, of the launches after this one.
+    """Return one page of reconciliation results for the active tasks launched after `after`.
 
-    It is a portion of them. Some follow in the next turns, the others once the link has room.
+    The first pages follow in the next ticks, and the rest when the connection is writable.
     """
     answers: list[TaskStatus] = []
     size = last = 0
@@ -230,7 +230,7 @@ def apply_kill_requested(state: State, event: KillRequested) -> None:
 
 
 def want_dead(draft: Draft, state: State, task: Task, reason: TaskReason, grace_ns: int) -> None:
-    """Note the kill and send it; who repeats one with another grace has it sent again."""
+    """Record and send a kill. A repeated kill is logged only if its grace period differs."""
     kill = KillOrder(reason, grace_ns, draft.now_ns)
     before = task.kill
     if before is None or before.grace_ns != grace_ns:

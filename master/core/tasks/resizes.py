@@ -1,6 +1,6 @@
-"""Resizes: running tasks get more or less of their agent, one change of each at a time.
+"""Resizes the CPU and memory of running tasks, one resize per task at a time.
 
-While one is under way the task is on all accounts with the larger of both amounts.
+During a resize, the task is charged the larger of the old and the new amount.
 """
 
 from collections.abc import Iterable, Mapping
@@ -40,7 +40,7 @@ RESIZABLE = ("cpus", "mem")
 
 @dataclass(frozen=True, slots=True)
 class ResizeTask:
-    """Give a running task other amounts of cpus, memory or both; what is not named stays."""
+    """Change a running task's cpus, mem or both. Resources that are not listed stay unchanged."""
 
     framework_id: FrameworkId
     task_id: TaskId
@@ -48,10 +48,11 @@ class ResizeTask:
 
 
 def decide_resize(state: State, command: ResizeTask, now_ns: int, settings: Settings) -> Outcome:
-    """Reserve what it lacks, taking offers back for it, and have its agent change the limits.
+    """Allocate the extra resources, rescinding offers if needed, and send the resize to the agent.
 
-    What became of it is told by the task's next status: RESIZED, or RESIZE_REFUSED with the
-    reason when it uses more memory than it shall have.
+    The task's next status gives the result: RESIZED, or RESIZE_REFUSED if the task uses more memory
+    than its new amount.
+
     Refuses: UNKNOWN_FRAMEWORK, FRAMEWORK_REMOVED, UNKNOWN_TASK, TASK_ENDED, BAD_RESOURCES,
     NOT_RUNNING, RESIZE_UNDERWAY, AGENT_NOT_LINKED, AGENT_TOO_OLD, OVER_CLAIMED, QUOTA_EXCEEDED.
     """
@@ -80,7 +81,7 @@ def decide_resize(state: State, command: ResizeTask, now_ns: int, settings: Sett
     order_resize(draft, task, order)
     draft.touch(agent.id)
     taken = count_of(len(closed), "offer") if closed else "no offer"
-    return draft.decision(Said(f"given {format_resources(wanted)}; {taken} taken back"))
+    return draft.decision(Said(f"resizing to {format_resources(wanted)}; {taken} rescinded"))
 
 
 def apply_resize_ordered(state: State, event: ResizeOrdered) -> None:
@@ -115,23 +116,23 @@ def _find(state: State, command: ResizeTask) -> Task | Refused:
     if task is None:
         return Refused(Reason.UNKNOWN_TASK, f"{name} is not known")
     if task.is_ended:
-        return Refused(Reason.TASK_ENDED, f"{name} has ended already: {task.status.state.name}")
+        return Refused(Reason.TASK_ENDED, f"{name} has already ended: {task.status.state.name}")
     return task
 
 
 def _check_change(task: Task, resources: Resources) -> Refused | None:
     fault = validate(resources)
     if not fault and not resources:
-        fault = "nothing is to change"
+        fault = "no resources were specified"
     names = [*resources.scalars, *resources.ranges, *resources.sets]
     if other := [name for name in names if name not in RESIZABLE]:
-        fault = f"{other[0]} of a running task cannot change, only {' and '.join(RESIZABLE)}"
+        fault = f"only {' and '.join(RESIZABLE)} can be resized, not {other[0]}"
     return Refused(Reason.BAD_RESOURCES, f"resize of task {task.key}: {fault}") if fault else None
 
 
 def _check_state(state: State, task: Task) -> Refused | None:
     if task.is_revocable:
-        text = f"task {task.key} runs on revocable resources, which cannot be resized: launch anew"
+        text = f"task {task.key} is revocable and cannot be resized: launch a new task"
         return Refused(Reason.IS_REVOCABLE, text)
     if task.resize is not None:
         text = (
@@ -154,7 +155,7 @@ def _check_state(state: State, task: Task) -> Refused | None:
 
 
 def _check_room(state: State, task: Task, wanted: Resources) -> Refused | None:
-    """Check the agent and the quotas, offers aside."""
+    """Check the agent's capacity and the quotas. Offered resources count as free."""
     agent = state.agents[task.agent_id]
     more = _more(task, wanted)
     left = _beside_tasks(state, agent)
@@ -162,15 +163,15 @@ def _check_room(state: State, task: Task, wanted: Resources) -> Refused | None:
         has = left.get(name, 0)
         if amount > has:
             text = (
-                f"task {task.key} asks for {name} {format_amount(name, amount)} more; agent "
-                f"{agent.id} has {format_amount(name, has)} beside its tasks"
+                f"task {task.key} requests {name} {format_amount(name, amount)} more; agent "
+                f"{agent.id} has {format_amount(name, has)} available"
             )
             return Refused(Reason.OVER_CLAIMED, text)
     return _check_quotas(state, task, more)
 
 
 def _check_quotas(state: State, task: Task, more: dict[str, int]) -> Refused | None:
-    """Refuse what a launch would not get either: what limits forbid, or guarantees keep free."""
+    """Refuse growth that exceeds a quota limit or uses resources guaranteed to other roles."""
     if not state.quotas:
         return None
     rations = Rations(state.quotas, charged_by_role(state, is_offered=False), state.capacity)
@@ -188,15 +189,15 @@ def _check_quotas(state: State, task: Task, more: dict[str, int]) -> Refused | N
     for name, amount in more.items():
         if amount > (cap := caps.get(name, amount)):
             text = (
-                f"task {task.key} asks for {name} {format_amount(name, amount)} more; what other "
-                f"roles are guaranteed leaves {format_amount(name, cap)}"
+                f"task {task.key} requests {name} {format_amount(name, amount)} more; the "
+                f"guarantees of other roles leave {format_amount(name, cap)}"
             )
             return Refused(Reason.QUOTA_EXCEEDED, text)
     return None
 
 
 def _more(task: Task, wanted: Resources) -> dict[str, int]:
-    """Return how much more than now the task shall have, of what it shall have more of."""
+    """Return the increase of each resource that grows."""
     now = task.resources.scalars
     return {
         name: amount - now.get(name, 0)
@@ -206,7 +207,7 @@ def _more(task: Task, wanted: Resources) -> dict[str, int]:
 
 
 def _in_the_way(state: State, agent: Agent, more: Mapping[str, int]) -> Iterable[str]:
-    """Return the agent's open offers that lend what the task needs, the oldest first."""
+    """Return the offers to rescind in order to free the increase, oldest first."""
     free = dict(free_of(state, agent).scalars)
     closed = []
     for offer_id in state.soft.offers_by_agent.get(agent.id, ()):
@@ -220,7 +221,7 @@ def _in_the_way(state: State, agent: Agent, more: Mapping[str, int]) -> Iterable
 
 
 def _beside_tasks(state: State, agent: Agent) -> dict[str, int]:
-    """Return what the agent has for anybody beside its tasks, offered or not."""
+    """Return the agent's unreserved resources that tasks do not use, whether offered or not."""
     left = dict(free_of(state, agent).scalars)
     for offer_id in state.soft.offers_by_agent.get(agent.id, ()):
         offer = state.soft.offers[offer_id]
@@ -230,7 +231,7 @@ def _beside_tasks(state: State, agent: Agent) -> dict[str, int]:
 
 
 def _within(draws: tuple[Draw, ...], resources: Resources) -> tuple[Draw, ...]:
-    """Return what a task goes on to draw of reservations when it has only so much in all."""
+    """Shrink a task's reserved portions to fit within its new resources."""
     rest, kept = resources, []
     for draw in draws:
         if part := draw.resources & rest:
@@ -240,7 +241,7 @@ def _within(draws: tuple[Draw, ...], resources: Resources) -> tuple[Draw, ...]:
 
 
 def _recharge(state: State, task: Task, before: Resources, drawn: tuple[Draw, ...]) -> None:
-    """Put a task on all accounts with what it holds and draws now instead of before."""
+    """Replace the task's previous charge with its current one in all accounts."""
     agent, framework = state.agents[task.agent_id], state.frameworks[task.framework_id]
     agent.allocated = agent.allocated - before + task.held
     for draw in task.draws:

@@ -1,4 +1,4 @@
-"""Telling: how a status becomes news of a task, and who hears of it."""
+"""Validates task state transitions and turns them into events, updates and acknowledgements."""
 
 from dataclasses import dataclass, replace
 
@@ -15,7 +15,7 @@ from protocol.messages.values import TaskReason, TaskState, TaskStatus
 from protocol.model.ids import AgentId, TaskKey, task_key
 from protocol.model.task import TERMINAL
 
-# An agent may report what is not below its last report; the other states are the master's to say.
+# An agent's reports must not decrease in rank. Only the master assigns the states not listed here.
 RANKS = {
     TaskState.STAGING: 0,
     TaskState.STARTING: 1,
@@ -27,13 +27,13 @@ RANKS = {
     TaskState.ERROR: 4,
     TaskState.DROPPED: 4,
 }
-MESSAGE_CHARACTERS_MAX = 1024  # kept in the log and sixteen times in a task's pending updates
-TOLD_BYTES_MAX = 256 << 10  # of news in one decision, as all of it goes into one entry of the log
+MESSAGE_CHARACTERS_MAX = 1024  # A message is stored in the log and in up to 16 pending updates.
+TOLD_BYTES_MAX = 256 << 10  # Status bytes per decision, which must fit in one log entry.
 
 
 @dataclass(slots=True)
 class Progress:
-    """How far a task is, the events of the decision in the making included."""
+    """A task's state, including the events of the decision that is being built."""
 
     state: TaskState
     reported: TaskState
@@ -42,7 +42,7 @@ class Progress:
 
 
 class Telling:
-    """Folds statuses into a draft, those of one task in the order in which they come."""
+    """Adds task statuses to a decision, preserving their order for each task."""
 
     def __init__(self, draft: Draft, state: State) -> None:
         self._draft = draft
@@ -53,11 +53,11 @@ class Telling:
 
     @property
     def is_full(self) -> bool:
-        """Whether the decision holds as much news as one entry of the log should."""
+        """Whether the decision has reached the size limit for status updates."""
         return self._told_bytes > TOLD_BYTES_MAX
 
     def progress_of(self, task: Task) -> Progress:
-        """Return how far the task is by now."""
+        """Return the task's progress within this decision."""
         progress = self._progress.get(task.key)
         if progress is None:
             progress = Progress(
@@ -67,16 +67,16 @@ class Telling:
         return progress
 
     def state_of(self, task: Task) -> TaskState:
-        """Return the task's state by now."""
+        """Return the task's state within this decision."""
         progress = self._progress.get(task.key) if self._progress else None
         return progress.state if progress else task.status.state
 
     def hear(self, agent_id: AgentId, status: TaskStatus) -> None:
-        """Take what an agent says: acknowledge it, and tell it when it is news.
+        """Acknowledge a status from an agent, and record and forward it if it is new.
 
-        A task that we do not know there is killed; it is acknowledged only when it has ended, so
-        that the agent goes on repeating its status, and we the kill, until then. What is too much
-        for one decision is not heard at all: it is repeated too.
+        A task that the master does not know on that agent is killed. Only its terminal status is
+        acknowledged, so the agent resends the status, and the master the kill, until the task ends.
+        If the decision is full, the status is ignored and the agent resends it.
         """
         if self.is_full:
             return
@@ -95,7 +95,7 @@ class Telling:
         self._acknowledge(agent_id, status)
         self._settle(task, status)
         if status.sequence <= task.agent_sequence:
-            return  # said before: an agent that returns repeats it of all its tasks
+            return  # A duplicate. A reregistering agent resends the status of every task.
         progress = self.progress_of(task)
         rank = RANKS.get(status.state, 0)
         is_news = status.sequence > progress.agent_sequence
@@ -108,7 +108,7 @@ class Telling:
             self._tell(task, status, True)
 
     def assume(self, task: Task, state: TaskState, reason: TaskReason, message: str) -> None:
-        """Tell what the master itself concludes about a task."""
+        """Record and forward a state that the master itself has determined."""
         status = replace(
             task.status,
             state=state,
@@ -120,11 +120,11 @@ class Telling:
         self._tell(task, status, False)
 
     def is_settled(self, task: Task) -> bool:
-        """Whether this decision says what became of the task's resize."""
+        """Return whether this decision records the result of the task's resize."""
         return task.key in self._settled
 
     def _settle(self, task: Task, status: TaskStatus) -> None:
-        """Note what became of a resize, which later statuses say as well; an end says it all."""
+        """Record a resize result. Later statuses repeat it, and a terminal status supersedes it."""
         order = task.resize
         if order is None or status.resize != order.number or status.state in TERMINAL:
             return
@@ -158,7 +158,7 @@ class Telling:
                 self._draft.alarm(AlarmKind.FRAMEWORK_IDLE, (task.framework_id,), 0)
 
     def _let_go(self, task: Task) -> None:
-        """See to the reservations that wait for the task's end to end, too."""
+        """Schedule the release of expired reservations that were waiting for the task to end."""
         for draw in task.draws:
             agent = self._state.agents[task.agent_id]
             known = agent.reservations[draw.reservation]
@@ -172,13 +172,13 @@ class Telling:
 
 
 def weigh_status(status: TaskStatus) -> int:
-    """Return about how many bytes it takes in the log, rather more than fewer."""
+    """Return a generous estimate of a status's size in the log."""
     texts = (status.framework_id, status.task_id, status.agent_id, status.message)
     return 128 + sum(map(weigh_text, texts))
 
 
 def number_status(status: TaskStatus, sequence: int) -> TaskStatus:
-    """Return the status under its number for the framework, mostly the one that it has."""
+    """Return the status with the framework's sequence number. It is copied only if that differs."""
     return status if status.sequence == sequence else replace(status, sequence=sequence)
 
 

@@ -1,4 +1,4 @@
-"""Updates: statuses from agents, kept for the framework until it acknowledges them."""
+"""Stores status updates until the framework acknowledges them, and keeps the task history."""
 
 from dataclasses import dataclass
 from itertools import islice
@@ -18,21 +18,22 @@ from protocol.model.ids import AgentId, FrameworkId, TaskKey, task_key
 from protocol.resources import Resources
 from protocol.support.decision import Decision, Refused
 
-# Part of what `apply` does, so these are the same on every master and never settings.
-PENDING_MAX = 16  # of one task; beyond it the newest but one gives way
-HISTORY_MAX = 1000  # ended tasks of one framework
-REMOVED_HISTORY_MAX = 50  # ended tasks of a framework that is no more
-REMOVED_MAX = 100  # frameworks that are no more
+# `apply` uses these limits, so they must be equal on every master and cannot be settings.
+PENDING_MAX = 16  # Per task. At the limit, a new update replaces the latest pending one.
+HISTORY_MAX = 1000  # Ended tasks per framework.
+REMOVED_HISTORY_MAX = 50  # Ended tasks per removed framework.
+REMOVED_MAX = 100  # Removed frameworks kept on record.
 
-HISTORY_BYTES_MAX = 4096  # of an ended task's description; what exceeds it is cut down to less
-COMMAND_CHARS_MAX = 1024  # what is left of its command then
+HISTORY_BYTES_MAX = 4096  # An ended task's description is abridged above this size.
+COMMAND_CHARS_MAX = 1024  # Length of the command in an abridged description.
 
-ACKNOWLEDGED_MAX = 2000  # heeded of one call, half an entry of the log; the others are asked again
+# Acknowledgements processed per call: half of a log entry. The other updates are resent.
+ACKNOWLEDGED_MAX = 2000
 
 
 @dataclass(frozen=True, slots=True)
 class UpdateStatuses:
-    """An agent says what became of tasks."""
+    """An agent reports task statuses."""
 
     agent_id: AgentId
     statuses: tuple[TaskStatus, ...]
@@ -40,7 +41,7 @@ class UpdateStatuses:
 
 @dataclass(frozen=True, slots=True)
 class AcknowledgeUpdates:
-    """A framework has taken note; nobody waits for an answer."""
+    """A framework acknowledges status updates. There is no response."""
 
     framework_id: FrameworkId
     acknowledgements: tuple[Acknowledgement, ...]
@@ -49,9 +50,9 @@ class AcknowledgeUpdates:
 def decide_update(
     state: State, command: UpdateStatuses, now_ns: int, settings: Settings
 ) -> Outcome:
-    """Note what is news, acknowledge everything.
+    """Acknowledge the statuses and record the new ones.
 
-    Refuses: AGENT_NOT_LINKED for an agent that has not registered with this leader.
+    Refuses: AGENT_NOT_LINKED if the agent has not registered with this leader.
     """
     if command.agent_id not in state.soft.agent_links:
         text = f"agent {command.agent_id} has not registered with this master"
@@ -66,7 +67,7 @@ def decide_update(
 def decide_acknowledge(
     state: State, command: AcknowledgeUpdates, now_ns: int, settings: Settings
 ) -> Outcome:
-    """Forget the updates up to each acknowledged one; what is not pending is ignored."""
+    """Drop each task's pending updates up to the acknowledged one. Ignore stale acknowledgements."""
     acknowledged: dict[TaskKey, UpdateAcknowledged] = {}
     for each in command.acknowledgements[:ACKNOWLEDGED_MAX]:
         task = state.tasks.get(task_key(command.framework_id, each.task_id))
@@ -111,13 +112,13 @@ def apply_update_acknowledged(state: State, event: UpdateAcknowledged) -> None:
 
 
 def count(counts: dict[str, int], task: Task) -> None:
-    """Count the task under its state."""
+    """Increment the counter for the task's state."""
     name = task.status.state.name
     counts[name] = counts.get(name, 0) + 1
 
 
 def retire(state: State, framework: Framework, task: Task) -> None:
-    """Move an ended task that nobody waits for to its framework's history."""
+    """Move an ended, fully acknowledged task to its framework's history."""
     assert task.is_ended
     assert not task.pending
     del state.tasks[task.key]
@@ -131,7 +132,7 @@ def retire(state: State, framework: Framework, task: Task) -> None:
 
 
 def abridge(description: TaskDescription) -> TaskDescription:
-    """Return what history keeps: the whole if it is small, else what a list shows of a task."""
+    """Return the description for the history. A large one keeps only the fields shown in listings."""
     if weigh_description(description) <= HISTORY_BYTES_MAX:
         return description
     command: list[str] = []
@@ -157,7 +158,7 @@ def abridge(description: TaskDescription) -> TaskDescription:
 
 
 def trim_history(framework: Framework) -> None:
-    """Drop the oldest tasks beyond the bound."""
+    """Drop the oldest tasks that exceed the history limit."""
     tasks_max = REMOVED_HISTORY_MAX if framework.is_removed else HISTORY_MAX
     excess = max(0, len(framework.history) - tasks_max)
     for task_id in tuple(islice(framework.history, excess)):
@@ -165,7 +166,7 @@ def trim_history(framework: Framework) -> None:
 
 
 def forget_removed(state: State) -> None:
-    """Drop the frameworks that were removed first, beyond the bound."""
+    """Drop the oldest removed frameworks that exceed `REMOVED_MAX`."""
     over = [each for each in state.frameworks.values() if each.is_removed and not each.tasks]
     over.sort(key=lambda each: each.removed_ns)
     for framework in over[: max(0, len(over) - REMOVED_MAX)]:
@@ -175,7 +176,7 @@ def forget_removed(state: State) -> None:
 
 
 def _end(state: State, framework: Framework, task: Task) -> None:
-    """Free what the task held, exactly once."""
+    """Release the resources of a task that has ended. This runs once per task."""
     framework.live -= 1
     del state.agents[task.agent_id].tasks[task.key]
     give_back(state, task)

@@ -1,4 +1,4 @@
-"""Executions: tasks that run in an executor of their framework, and the executors."""
+"""Validation of a task's executor, health checks and task group."""
 
 from collections.abc import Mapping
 from dataclasses import replace
@@ -16,13 +16,13 @@ DATA_BYTES_MAX = 64 << 10
 
 
 def check_execution(description: TaskDescription) -> Refused | None:
-    """Refuse what an executor could not give its task."""
+    """Validate the executor settings, and refuse fields that a task in an executor cannot have."""
     execution = description.execution
     fault = ""
     if len(execution.data) > DATA_BYTES_MAX:
         fault = f"it has {len(execution.data)} bytes of data, at most {DATA_BYTES_MAX} are allowed"
     elif execution.executor and (wrong := check_id(execution.executor)):
-        fault = f"its executor is {execution.executor[:140]!r}: {wrong}"
+        fault = f"invalid executor {execution.executor[:140]!r}: {wrong}"
     elif execution.executor:
         given = {
             "command": description.command,
@@ -31,11 +31,11 @@ def check_execution(description: TaskDescription) -> Refused | None:
             "volumes": description.volumes,
             "container": description.container != Container(),
             "group": description.group != Group(),
-            "tasks to run": execution.is_executor,
-            "check by command": any(each.kind is CheckKind.COMMAND for each in description.checks),
+            "executor flag": execution.is_executor,
+            "command check": any(each.kind is CheckKind.COMMAND for each in description.checks),
         }
         if names := [name for name, value in given.items() if value]:
-            fault = f"it runs in executor {execution.executor} and has no {names[0]} of its own"
+            fault = f"it runs in executor {execution.executor} and cannot have its own {names[0]}"
     if not fault:
         return None
     return Refused(Reason.BAD_DESCRIPTION, f"task {description.task_id}: {fault}")
@@ -48,7 +48,7 @@ def check_executor(
     launched: Mapping[str, TaskLaunched],
     description: TaskDescription,
 ) -> Refused | None:
-    """Refuse a task whose executor is not there: it has to be launched before, on that agent."""
+    """Check that the task's executor is running on this agent or is launched earlier in the accept."""
     name = description.execution.executor
     if not name:
         return None
@@ -57,19 +57,19 @@ def check_executor(
     else:
         task = state.tasks.get(task_key(framework.id, name))
         if task is None or task.is_ended or task.kill:
-            text = f"executor {name} of task {description.task_id} does not run, or is to end"
+            text = f"executor {name} of task {description.task_id} is not running or is stopping"
             return Refused(Reason.UNKNOWN_EXECUTOR, text)
         found, where = task.description, task.agent_id
     if not found.execution.is_executor:
-        text = f"task {name} is no executor, and cannot run task {description.task_id}"
+        text = f"task {name} is not an executor and cannot run task {description.task_id}"
         return Refused(Reason.UNKNOWN_EXECUTOR, text)
     if where != agent_id:
         text = f"executor {name} of task {description.task_id} runs on agent {where}, the offers "
-        return Refused(Reason.UNKNOWN_EXECUTOR, f"{text}are of {agent_id}")
+        return Refused(Reason.UNKNOWN_EXECUTOR, f"{text}are for {agent_id}")
     return None
 
 
-CHECKS_MAX = 8  # of one task
+CHECKS_MAX = 8  # Per task.
 PATH_CHARACTERS_MAX = 1024
 SECOND_NS = 1_000_000_000
 INTERVAL_MIN_NS = SECOND_NS // 10
@@ -79,9 +79,9 @@ NETWORKED = (CheckKind.HTTP, CheckKind.HTTPS, CheckKind.TCP)
 
 
 def check_checks(description: TaskDescription) -> Refused | None:
-    """Refuse what an agent could not ask."""
+    """Validate the task's health and readiness checks."""
     if len(description.checks) > CHECKS_MAX:
-        text = f"{len(description.checks)} checks of one task, at most {CHECKS_MAX} are allowed"
+        text = f"{len(description.checks)} checks in one task, at most {CHECKS_MAX} are allowed"
         return Refused(Reason.TOO_MANY, text)
     for check in description.checks:
         if fault := _fault_of(description, check):
@@ -92,24 +92,24 @@ def check_checks(description: TaskDescription) -> Refused | None:
 
 def _fault_of(description: TaskDescription, check: Check) -> str:
     if check.kind is CheckKind.UNKNOWN:
-        return "it names no kind: command, http, https or tcp"
+        return "the kind is missing: use command, http, https or tcp"
     if check.kind is CheckKind.COMMAND:
         if not check.command or not check.command[0] or "\0" in "".join(check.command):
-            return "it has no command that could be run"
+            return "the command is empty or contains a NUL character"
     elif check.command:
-        return f"{check.kind.name.lower()} takes no command"
+        return f"{check.kind.name.lower()} checks cannot have a command"
     elif not check.port and not description.resources.ranges.get("ports"):
-        return "it names no port, and the task is given none"
+        return "no port is specified, and the task has no ports"
     if check.path and (not check.path.startswith("/") or not _is_sendable(check.path)):
-        return f"path {check.path[:80]!r} is none that can be asked for"
+        return f"path {check.path[:80]!r} is not a valid HTTP path"
     if check.failures_max > FAILURES_MAX:
         return f"{check.failures_max} failures, at most {FAILURES_MAX} are allowed"
     if 0 < check.interval_ns < INTERVAL_MIN_NS:
         every_s, least_s = (each / SECOND_NS for each in (check.interval_ns, INTERVAL_MIN_NS))
-        return f"every {every_s:g} s is too often, it may be asked every {least_s:g} s"
+        return f"the interval of {every_s:g} s is below the minimum of {least_s:g} s"
     times = (check.delay_ns, check.interval_ns, check.timeout_ns, check.grace_ns)
     if not all(0 <= each <= DURATION_MAX_NS for each in times):
-        return "its times must be 0 s to a day"
+        return "its durations must be between 0 s and 1 day"
     return ""
 
 
@@ -119,14 +119,14 @@ def _is_sendable(path: str) -> bool:
 
 
 class Roll:
-    """Calls the tasks of one accept, in their order."""
+    """Checks that the task groups in an accept are complete and in order."""
 
     def __init__(self) -> None:
-        self._next: Group | None = None  # whom the group that is being called lacks
+        self._next: Group | None = None  # The member that must come next, inside a group.
         self._names: dict[str, None] = {}
 
     def call(self, description: TaskDescription) -> Refused | None:
-        """Take the next task. Refuses: BAD_GROUP."""
+        """Check the next task of the accept. Refuses: BAD_GROUP."""
         group = description.group
         told = replace(group, is_expendable=False, is_leading=False)
         if self._next is not None and told != self._next:
@@ -134,7 +134,7 @@ class Roll:
         if not group.size:
             return None
         if self._next is None and (fault := self._fault_of(group)):
-            text = f"task {description.task_id} is of group {group.name[:140]!r}: {fault}"
+            text = f"task {description.task_id} is in group {group.name[:140]!r}: {fault}"
             return Refused(Reason.BAD_GROUP, text)
         self._names[group.name] = None
         is_last = group.place == group.size - 1
@@ -142,12 +142,12 @@ class Roll:
         return None
 
     def close(self) -> Refused | None:
-        """Refuse what is not whole: BAD_GROUP."""
+        """Check that the current group is complete. Refuses: BAD_GROUP."""
         lacked = self._next
         if lacked is None:
             return None
         text = (
-            f"group {lacked.name} has {lacked.size} tasks, to be launched one after the other in "
+            f"group {lacked.name} has {lacked.size} tasks, which must be consecutive in "
             f"one accept; its task {lacked.place} is missing"
         )
         return Refused(Reason.BAD_GROUP, text)
@@ -158,5 +158,5 @@ class Roll:
         if group.size > GROUP_MAX:
             return f"it has {group.size} tasks, at most {GROUP_MAX} are allowed"
         if group.place:
-            return f"its task 0 is to be launched first, not task {group.place}"
-        return "another group of the accept has that name" if group.name in self._names else ""
+            return f"its task 0 must be launched first, not task {group.place}"
+        return "the accept has another group of that name" if group.name in self._names else ""

@@ -1,4 +1,4 @@
-"""Shortages: what stands between a framework and what it has asked for."""
+"""Explains why a framework's resource requests are not being met."""
 
 from collections.abc import Iterator
 
@@ -17,7 +17,7 @@ WANTS_NAMED_MAX = 5
 def explain_demand(
     state: State, settings: Settings, taker: Taker, demand: Demand
 ) -> Iterator[Finding]:
-    """Say what is asked for, what of it is offered, and what no agent has."""
+    """Yield each request, how much of it is offered, and any shortage that blocks it."""
     _, role = taker
     pairs = [
         (want, count, left)
@@ -25,20 +25,21 @@ def explain_demand(
         if count
     ]
     if not pairs:
-        yield Finding(role, "WANTS_NOTHING", "it has asked for nothing in this role")
+        yield Finding(role, "WANTS_NOTHING", "no resources requested in this role")
     for want, count, left in pairs[:WANTS_NAMED_MAX]:
         tasks = count_of(count, "task")
-        offered = "offered it" if not left else f"{left} not offered it yet"
-        yield Finding(role, "DEMAND", f"it asks for {tasks} of {describe_want(want)}: {offered}")
+        offered = "all offered" if not left else f"{left} not offered yet"
+        yield Finding(role, "DEMAND", f"requests {tasks} of {describe_want(want)}: {offered}")
     for want, _, left in pairs[:WANTS_NAMED_MAX]:
         if left and (text := find_shortage(state, settings, taker, want)):
             yield Finding(role, "SHORTAGE", text)
 
 
 def find_shortage(state: State, settings: Settings, taker: Taker, want: Want) -> str:
-    """Return what no agent can give that a task needs, empty when one can.
+    """Describe the shortage if no agent can fit one task of the request. Otherwise return "".
 
-    What is lent or kept for others counts as free here: it may come back.
+    Resources that are offered to or reserved for other frameworks count as free, because they may
+    be released.
     """
     agents = [state.agents[agent_id] for agent_id in state.soft.agent_links]
     admitted = [each for each in agents if obstacle_of(state, settings, taker, each, want) is None]
@@ -52,11 +53,11 @@ def find_shortage(state: State, settings: Settings, taker: Taker, want: Want) ->
         most = max(amounts.get(name, 0) for amounts in free)
         if most < amount:
             wanted, found = (format_quantities({name: each}) for each in (amount, most))
-            return f"no agent offers {wanted} (the most is {found.partition(':')[2]})"
+            return f"no agent offers {wanted} (the maximum is {found.partition(':')[2]})"
     return f"no agent offers all of {format_quantities(want.amounts)} at once"
 
 
 def describe_want(want: Want) -> str:
-    """Return a task's size, and where it may be."""
+    """Format a request's task size and constraints."""
     where = f" ({format_constraints(want.constraints)})" if want.constraints else ""
     return f"{format_quantities(want.amounts)}{where}"

@@ -1,4 +1,4 @@
-"""Explaining: why a framework or a role is, or is not, offered anything."""
+"""Implements `quorate explain`: why a framework or a role does or does not receive offers."""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
@@ -32,17 +32,16 @@ from protocol.resources import sum_resources
 from protocol.support.text import count_of
 
 EXAMPLES_MAX = 3
-NAMED_MAX = 5  # roles or frameworks that are named as served earlier
+NAMED_MAX = 5  # Roles or frameworks that are listed as being ahead in the offer order.
 SECOND_NS = 1_000_000_000
 
 
 def explain(
     settings: Settings, state: State, question: Explain, now_ns: int
 ) -> tuple[Finding, ...]:
-    """Return what stands in the way of a framework's roles, or how a role stands.
+    """Return the findings for the task, framework or role that the question names.
 
-    Of a task: what became of it, and what it waits for. Nothing is found of a framework or a task
-    that is not known.
+    The result is empty for an unknown framework or task.
     """
     if question.task_id:
         task = find_launch(state, FrameworkId(question.framework_id), TaskId(question.task_id))
@@ -72,22 +71,22 @@ class _Explainer:
     def explain_framework(self, framework: Framework) -> Iterator[Finding]:
         name = framework.id
         if framework.is_removed:
-            yield Finding(name, "REMOVED", f"it was removed: {framework.removal}")
+            yield Finding(name, "REMOVED", f"the framework was removed: {framework.removal}")
             return
         if framework.has_left:
-            yield Finding(name, "LEFT", "its scheduler has left for good; it ends with its tasks")
+            yield Finding(name, "LEFT", "the scheduler has left; removal follows its last task")
             return
         if not self._state.soft.is_leading:
             yield from self._explain_leaderless(name)
         elif framework.id not in self._state.soft.framework_links:
-            yield Finding(name, "NOT_CONNECTED", "its scheduler is not connected to the leader")
+            yield Finding(name, "NOT_CONNECTED", "the scheduler is not connected to the leader")
             return
         if held := len(self._state.soft.offers_by_framework.get(framework.id, ())):
-            text = f"it holds {count_of(held, 'offer')} that it has not answered"
+            text = f"holds {count_of(held, 'unanswered offer')}"
             yield Finding(name, "OFFERS_OPEN", text)
         for role in framework.roles:
             if role in framework.suppressed:
-                text = "it wants no offers in this role until it revives them"
+                text = "offers are suppressed in this role until the framework revives them"
                 yield Finding(role, "SUPPRESSED", text)
                 continue
             if policy_of(self._state, role).is_open:
@@ -108,7 +107,7 @@ class _Explainer:
             yield from self._explain_agents(framework.id, role)
 
     def _explain_leaderless(self, about: str) -> Iterator[Finding]:
-        text = "nobody leads the masters: nothing is offered or launched until one does"
+        text = "the masters have no leader: offers and launches resume after an election"
         yield Finding(about, "NO_LEADER", text)
 
     def explain_role(self, role: str) -> Iterator[Finding]:
@@ -117,13 +116,13 @@ class _Explainer:
             for each in self._state.frameworks.values()
             if not each.is_removed and any(role in lineage(mine) for mine in each.roles)
         ]
-        text = f"{count_of(len(inside), 'framework')} in it or below it"
+        text = f"{count_of(len(inside), 'framework')} in this role or its sub-roles"
         yield Finding(role, "FRAMEWORKS", text, len(inside), _named(each.id for each in inside))
         wanting = {claim.role for claim in self._taking_part.claimants}
         if not self._state.soft.is_leading:
             yield from self._explain_leaderless(role)
         elif not any(role in lineage(each) for each in wanting):
-            yield Finding(role, "NOBODY_WANTS", "none of them is connected and wants offers in it")
+            yield Finding(role, "NOBODY_WANTS", "no connected framework wants offers in this role")
         elif policy_of(self._state, role).is_open:
             yield self._explain_open(role)
         elif role in wanting:
@@ -131,21 +130,23 @@ class _Explainer:
         yield from self._explain_quota(role)
 
     def _explain_open(self, role: str) -> Finding:
-        text = "only what is reserved for it is offered: its frameworks make transactions"
+        text = "open role: frameworks use transactions, and only reserved resources are offered"
         return Finding(role, "OPEN", text)
 
     def _explain_turn(self, role: str) -> Iterator[Finding]:
-        """Say how many roles are served before this one, and what decides that."""
+        """Report the role's position in the offer order and the shares that determine it."""
         order = list(dict.fromkeys(each for each, _ in self._order))
         if role not in order:
             return
         place = order.index(role) + 1
         before = order[: place - 1]
-        text = f"number {place} of {len(order)} roles to be served, {self._shares_of(role, order)}"
+        text = (
+            f"position {place} of {len(order)} roles in offer order, {self._shares_of(role, order)}"
+        )
         yield Finding(role, "TURN", text, len(before), _named(before, NAMED_MAX))
 
     def _shares_of(self, role: str, order: list[str]) -> str:
-        """Return what the role has over its weight, and each branch that it goes by before."""
+        """Format the weighted dominant shares of the role and its ancestors."""
         held, weights = self._taking_part.held, self._taking_part.weights_milli
         sums = sum_up(held)
         shares = Sorter(self._taking_part.total)
@@ -157,13 +158,13 @@ class _Explainer:
             branches[HERE] = "its own frameworks"
         told = {name: f"{100 * shares.share_of(name) / SHARE_UNITS:.1f}%" for name in branches}
         if len(told) == 1:
-            return f"at {told[role]} over its weight"
-        return "over weights: " + ", ".join(f"{branches[name]} at {told[name]}" for name in told)
+            return f"weighted share {told[role]}"
+        return "weighted shares: " + ", ".join(f"{branches[name]} at {told[name]}" for name in told)
 
     def _explain_reclaims(self, role: str) -> Iterator[Finding]:
         found = [key for key, each in self._state.soft.reclaims.items() if each.role == role]
         if found:
-            text = f"{count_of(len(found), 'task')} of others asked back for it: {found[0]}"
+            text = f"{count_of(len(found), 'task')} being preempted for this role: {found[0]}"
             more = ", …" if len(found) > 1 else ""
             yield Finding(role, "RECLAIMING", text + more)
 
@@ -172,17 +173,17 @@ class _Explainer:
         if back_off is not None and back_off.is_paused:
             seconds = -(-(back_off.until_ns - self._state.now_ns) // SECOND_NS)
             text = (
-                f"backed off: {back_off.rounds} times in a row it used nothing of what it was "
-                f"offered; nothing is for {max(1, seconds)} s more"
+                f"backed off: offers went unused {back_off.rounds} times in a row; "
+                f"offers resume in {max(1, seconds)} s"
             )
             yield Finding(role, "BACKED_OFF", text)
 
     def _explain_rank(self, framework_id: str, role: str) -> Iterator[Finding]:
-        """Say who in the role is served earlier."""
+        """Report the frameworks of the same role that are ahead of this one."""
         order = [each for of_role, each in self._order if of_role == role]
         if framework_id in order and len(order) > 1:
             place = order.index(framework_id) + 1
-            text = f"number {place} of {len(order)} frameworks in the role"
+            text = f"position {place} of {len(order)} frameworks in the role"
             before = order[: place - 1]
             yield Finding(role, "RANK", text, len(before), _named(before, NAMED_MAX))
 
@@ -192,7 +193,7 @@ class _Explainer:
             if quota is not None:
                 yield from self._explain_limit(branch, quota)
         if owed := {name: amount for name, amount in self._rations.owed(role).items() if amount}:
-            text = f"it goes first: it lacks {format_quantities(owed)} of what it is guaranteed"
+            text = f"served first: {format_quantities(owed)} below its quota guarantee"
             yield Finding(role, "GUARANTEED", text)
 
     def _explain_limit(self, branch: str, quota: Quota) -> Iterator[Finding]:
@@ -207,7 +208,7 @@ class _Explainer:
             yield Finding(branch, "LIMIT_REACHED" if is_reached else "LIMIT", text)
 
     def _explain_agents(self, framework_id: str, role: str) -> Iterator[Finding]:
-        """Say of every agent why it is not offered now, those of one reason together."""
+        """Report why each agent is not offered now, grouping the agents by reason."""
         found: dict[_Reason, list[str]] = {}
         for agent in self._state.agents.values():
             found.setdefault(self._reason_of(agent, framework_id, role), []).append(agent.id)
@@ -232,41 +233,43 @@ class _Explainer:
                 if not (offer := state.soft.offers[each]).is_revocable
             ]
             if framework_id in holders:
-                return _Reason("OFFERED_TO_IT", "offered to it already")
+                return _Reason("OFFERED_TO_IT", "already offered to this framework")
             if holders:
-                return _Reason("OFFERED", "offered to others, who have not answered")
+                return _Reason("OFFERED", "offered to other frameworks, not yet answered")
             if supply.reserved:
-                return _Reason("RESERVED", "free only where it is reserved for other roles")
-            return _Reason("IN_USE", f"in use but for less than {self._smallest()}")
+                return _Reason("RESERVED", "the free resources are reserved for other roles")
+            return _Reason("IN_USE", f"in use, less than {self._smallest()} free")
         caps: Mapping[str, int] = {}
         if state.quotas:
             caps = self._rations.caps(role, free.quantities, is_owed=False)
         supply = Supply(agent.id, free.capped(caps), own)
         if not own and not self._wishes.is_worth_offering(supply.resources):
-            return _Reason("KEPT_BY_QUOTAS", "kept back by quotas: limits, or others' guarantees")
+            return _Reason("KEPT_BY_QUOTAS", "withheld by a quota limit or guarantee")
         back_off = back_off_of(state, FrameworkId(framework_id), role)
         if back_off is not None and back_off.is_paused:
-            return _Reason("BACKED_OFF", "free, but it is backed off")
+            return _Reason("BACKED_OFF", "free, but the framework is backed off")
         if unfit := self._unfit(agent, framework_id, role, supply):
             return unfit
         if self._wishes.part_for(framework_id, role, supply, {}) is None:
             refusal = state.soft.refusals.get(FrameworkId(framework_id), {}).get((role, agent.id))
-            if refusal is None:  # what quotas leave is too little for what it asks for
-                return _Reason("KEPT_BY_QUOTAS", "kept back by quotas: limits, or guarantees")
+            if refusal is None:  # Quotas leave too little for the request.
+                return _Reason("KEPT_BY_QUOTAS", "withheld by a quota limit or guarantee")
             seconds = max(1, (refusal.until_ns - self._now_ns) // SECOND_NS)
             limit = format_duration(_rounded(seconds) * SECOND_NS)
-            return _Reason("REFUSED", f"refused by it for up to {limit} more; a revive ends that")
-        return _Reason("FREE", "free: offered in its turn")
+            return _Reason(
+                "REFUSED", f"declined for up to {limit} more; a revive clears the filter"
+            )
+        return _Reason("FREE", "free: will be offered in fair-share order")
 
     def _unfit(self, agent: Agent, framework_id: str, role: str, supply: Supply) -> _Reason | None:
-        """Return why it is not what the framework, or its role, takes."""
+        """Return why the agent does not suit the framework or its role, or None if it does."""
         demand = demand_of(self._state, FrameworkId(framework_id), role)
         wants: list[Want | None] = [None]
         if demand is not None:
             pairs = zip(demand.wants, demand.left, strict=True)
             wants = [want for want, left in pairs if left]
         if not wants:
-            text = "free: it has all it asked for, or asked for nothing"
+            text = "free, but the framework has no unmet request"
             return _Reason("NOT_NEEDED", text)
         found = [self._wishes.obstacle(framework_id, role, supply, want) for want in wants]
         if found[0] and all(found):
@@ -276,12 +279,12 @@ class _Explainer:
         free = (free_of(self._state, agent) + own).quantities
         if fitting[0] and not any(want and want.fits(free) for want in fitting):
             least = format_quantities(fitting[0].amounts)
-            return _Reason("TOO_SMALL", f"with less free than {least}")
+            return _Reason("TOO_SMALL", f"less than {least} free")
         if self._wishes.is_filtered(framework_id, role, supply):
             return self._describe(Obstacle.FILTERED, agent, (framework_id, role), None)
         if not self._wishes.is_large_enough(role, supply.resources):
             least = format_quantities(policy_of(self._state, role).least)
-            return _Reason("BELOW_LEAST", f"with less free than the role is offered: {least}")
+            return _Reason("BELOW_LEAST", f"less free than the role's minimum offer: {least}")
         return None
 
     def _describe(
@@ -291,14 +294,16 @@ class _Explainer:
         match obstacle:
             case Obstacle.SCARCE:
                 names = " or ".join(scarce_of(agent, self._settings.scarce_resources))
-                text = f"kept for those who ask for their {names}"
+                text = f"offered only to frameworks that request {names}"
             case Obstacle.CONSTRAINED:
-                text = f"not {format_constraints(want.constraints if want else ())}"
+                text = (
+                    f"excluded by constraint {format_constraints(want.constraints if want else ())}"
+                )
             case Obstacle.OTHER_REGION:
-                text = f"in region {region_of(agent)}, and it did not say that it knows of regions"
+                text = f"in region {region_of(agent)}, and the framework is not region-aware"
             case Obstacle.FILTERED:
                 filters = self._state.soft.filters[FrameworkId(framework_id)]
-                text = f"not what it said it can use: {describe_filters(filters, role)}"
+                text = f"excluded by the offer filters: {describe_filters(filters, role)}"
         return _Reason(obstacle.name, text)
 
     def _smallest(self) -> str:
@@ -307,7 +312,7 @@ class _Explainer:
 
 
 def _rounded(seconds: int) -> int:
-    """Return at least so many: few different ones, so that agents group."""
+    """Round up to one of a few steps, so that agents with similar filters are grouped."""
     return next((step for step in (1, 5, 15, 60, 300, 3600, 86_400) if seconds <= step), seconds)
 
 

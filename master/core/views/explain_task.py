@@ -1,4 +1,4 @@
-"""Explaining a task: what became of it, and whom it waits for."""
+"""Explains a task's current state and the event that it is waiting for."""
 
 from collections.abc import Iterator
 
@@ -16,7 +16,7 @@ PORTS_TOLD_MAX = 5
 
 
 def find_launch(state: State, framework_id: FrameworkId, task_id: TaskId) -> Task | None:
-    """Return the newest launch of a task that is remembered."""
+    """Return the latest launch of a task, including one in the framework's history."""
     task = state.tasks.get(task_key(framework_id, task_id))
     if task is not None:
         return task
@@ -25,7 +25,7 @@ def find_launch(state: State, framework_id: FrameworkId, task_id: TaskId) -> Tas
 
 
 def explain_task(state: State, task: Task, now_ns: int) -> Iterator[Finding]:
-    """Return how a task is, and what stands between it and its next state."""
+    """Yield the task's state and everything that delays its next transition."""
     for reason, text in (
         _describe(state, task, now_ns),
         *(() if task.is_ended else _obstacles(state, task, now_ns)),
@@ -47,7 +47,7 @@ def _describe(state: State, task: Task, now_ns: int) -> tuple[str, str]:
     since = _ago(now_ns - task.launched_ns)
     held = format_resources(task.resources)
     if task.is_revocable:
-        held += ", lent: it ends when that is wanted back"
+        held += ", revocable: preempted when the owner needs the resources"
     return task.status.state.name, f"{task.status.state.name} on {where}, launched {since}, {held}"
 
 
@@ -63,30 +63,32 @@ def _obstacles(state: State, task: Task, now_ns: int) -> Iterator[tuple[str, str
     if agent is not None and agent.is_unreachable:
         silent = _ago(now_ns - agent.unreachable_ns)
         text = (
-            f"its agent became unreachable {silent}: it may still run there; what becomes of it is "
-            "known when the agent returns or is removed"
+            f"its agent became unreachable {silent}: the task may still be running; its state is "
+            "resolved when the agent reconnects or is removed"
         )
         yield "AGENT_UNREACHABLE", text
     elif not is_linked:
-        text = "its agent is not connected to the leader: orders and statuses wait for that"
+        text = "its agent is not connected to the leader: commands and status updates are delayed"
         yield "AGENT_NOT_LINKED", text
     elif task.reported == TaskState.STAGING:
-        yield "LAUNCH_SENT", "its agent was told to launch it, and has not said more yet"
+        yield "LAUNCH_SENT", "the launch was sent to the agent, which has not responded yet"
     elif task.status.state is TaskState.STARTING and task.status.message:
-        yield "PREPARING", f"not begun yet: {task.status.message}"
+        yield "PREPARING", f"not started yet: {task.status.message}"
     elif task.key in state.soft.reclaims and task.kill is None:
         left = _seconds(state.soft.reclaims[task.key].until_ns - now_ns)
-        yield "ASKED_BACK", f"what it runs on is wanted by others: it is killed in {left}"
+        yield "ASKED_BACK", f"the task is being preempted and will be killed in {left}"
     if task.kill is not None:
         by = task.kill.reason.name.lower().replace("_", " ")
         ordered = _ago(now_ns - task.kill.ordered_ns)
         grace_ns = task.kill.grace_ns or task.description.kill_grace_ns
-        grace = f"{_seconds(grace_ns)} after SIGTERM" if grace_ns else "after its agent's grace"
-        yield "KILL_ORDERED", f"to be killed, as asked {ordered} ({by}); SIGKILL follows {grace}"
+        grace = (
+            f"{_seconds(grace_ns)} after SIGTERM" if grace_ns else "after the default grace period"
+        )
+        yield "KILL_ORDERED", f"kill requested {ordered} ({by}); SIGKILL follows {grace}"
 
 
 def _grouped(state: State, task: Task) -> Iterator[tuple[str, str]]:
-    """Say with whom it began, and how they are."""
+    """Report the other tasks of the task's group and their states."""
     group = task.description.group
     if not group.size or task.is_ended:
         return
@@ -97,11 +99,11 @@ def _grouped(state: State, task: Task) -> Iterator[tuple[str, str]]:
         for each in tasks
         if each.launch in members and each is not task
     ]
-    yield "GROUP", f"in group {group.name} with {', '.join(others) or 'nobody any more'}"
+    yield "GROUP", f"in group {group.name} with {', '.join(others) or 'no other active task'}"
 
 
 def _executed(state: State, task: Task) -> Iterator[tuple[str, str]]:
-    """Say how the program is that runs the task."""
+    """Report the state of the task's executor."""
     name = task.description.execution.executor
     executor = state.tasks.get(task_key(task.framework_id, name)) if name else None
     if executor is not None and not task.is_ended:
@@ -109,7 +111,7 @@ def _executed(state: State, task: Task) -> Iterator[tuple[str, str]]:
 
 
 def _checked(task: Task) -> Iterator[tuple[str, str]]:
-    """Say what the task is asked, and what came of it."""
+    """Report the task's health and readiness checks and their results."""
     if not task.description.checks or task.is_ended:
         return
     for name, word, is_readiness in (
@@ -122,11 +124,11 @@ def _checked(task: Task) -> Iterator[tuple[str, str]]:
             if each.is_readiness == is_readiness
         ]
         if asked:
-            yield name, f"{word or 'no word yet'}, by {', '.join(asked)}"
+            yield name, f"{word or 'no result yet'}, checked by {', '.join(asked)}"
 
 
 def _ports(state: State, task: Task) -> Iterator[tuple[str, str]]:
-    """Say where others reach what it serves."""
+    """Report the host and ports at which the task can be reached."""
     agent = state.agents.get(task.agent_id)
     network = task.description.container.network
     found = find_published(network, task.resources, PORTS_TOLD_MAX + 1)
@@ -134,19 +136,19 @@ def _ports(state: State, task: Task) -> Iterator[tuple[str, str]]:
         host = agent.address.rpartition(":")[0]
         ports = ", ".join(map(format_published, found[:PORTS_TOLD_MAX]))
         more = ", …" if len(found) > PORTS_TOLD_MAX else ""
-        yield "REACHED_AT", f"reached at {host}, port {ports}{more}"
+        yield "REACHED_AT", f"reachable at {host}, port {ports}{more}"
 
 
 def _unheard(state: State, task: Task) -> Iterator[tuple[str, str]]:
-    """Say what the scheduler has not acknowledged, and why that may be."""
+    """Report unacknowledged status updates and whether the scheduler is connected."""
     if not task.pending:
         return
     count = len(task.pending)
-    statuses = "1 status waits" if count == 1 else f"{count} statuses wait"
+    statuses = "1 status update" if count == 1 else f"{count} status updates"
     is_connected = task.framework_id in state.soft.framework_links
     whose = "connected" if is_connected else "not connected"
     oldest = task.pending[0].state.name
-    text = f"{statuses} for its scheduler, which is {whose}, to acknowledge, first {oldest}"
+    text = f"{statuses} unacknowledged (oldest: {oldest}); the scheduler is {whose}"
     yield "UNACKNOWLEDGED", text
 
 

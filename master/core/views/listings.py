@@ -1,4 +1,4 @@
-"""Views: what operators and metrics see of the state; they share nothing that `apply` changes."""
+"""Listings of the state for operators. A view shares no mutable data with the state."""
 
 from collections.abc import Callable, Iterable, Iterator, Set
 from dataclasses import dataclass
@@ -40,10 +40,10 @@ T = TypeVar("T")
 
 @dataclass(frozen=True, slots=True)
 class Page:
-    """A part of a list: at most so many, in the order of their ids, after the one named.
+    """Selects at most `count_max` records with ids greater than `after`, in id order.
 
-    Only what is on the page is viewed, so that a large cluster can be listed in small turns.
-    Tasks are in the order of their launches, and `after` is such a number.
+    Views are built only for the selected records, so listing a large cluster does not stall the
+    event loop. Tasks are ordered by launch number, and `after` is then a launch number.
     """
 
     after: str
@@ -53,7 +53,7 @@ class Page:
         return nsmallest(self.count_max, (r for r in records if key(r) > self.after), key=key)
 
     def take_tasks(self, live: Iterable[Task], past: Iterable[Task]) -> list[Task]:
-        """`live` ones come in the order of their launches already."""
+        """Select a page of tasks. `live` must already be in launch order."""
         after = int(self.after) if self.after.isdecimal() else 0
         first = islice((task for task in live if task.launch > after), self.count_max)
         others = nsmallest(
@@ -72,7 +72,7 @@ def view_agents(state: State, page: Page | None = None) -> tuple[AgentView, ...]
 def view_frameworks(
     state: State, *, is_all: bool, page: Page | None = None
 ) -> tuple[FrameworkView, ...]:
-    """Return the frameworks; those that were removed too if asked for."""
+    """List the frameworks, including removed ones if `is_all`."""
     frameworks: Iterable[Framework] = (
         each for each in state.frameworks.values() if is_all or not each.is_removed
     )
@@ -90,9 +90,9 @@ def view_tasks(
     agent_id: str = "",
     page: Page | None = None,
 ) -> tuple[TaskView, ...]:
-    """Return tasks by launch, of one framework, agent or name (`task`, `framework/task`) if given.
+    """List tasks in launch order, filtered by framework, agent or name (`[framework/]task`).
 
-    Those that have ended are among them if asked for, or if one is asked for by name.
+    Ended tasks are included if `is_all` is set or a name is given.
     """
     owner, slash, task_id = task.rpartition("/")
     if slash:
@@ -127,11 +127,10 @@ def view_offers(state: State, page: Page | None = None) -> tuple[OfferView, ...]
 def view_roles(
     state: State, page: Page | None = None, excludes: Set[str] = frozenset()
 ) -> tuple[RoleView, ...]:
-    """Return the roles that a framework is in, that hold something, or that an operator has set,
-    reserved or booked something for.
+    """List the roles that have frameworks, allocations, settings, reservations or bookings.
 
-    Those above them in the tree stand before them; each has what all below it hold. What the
-    master `excludes` from fairness counts for no share.
+    Ancestors are listed before their sub-roles, and a role's totals include its sub-roles.
+    Resources in `excludes` do not count towards shares.
     """
     frameworks: dict[str, int] = {}
     for framework in state.frameworks.values():
@@ -167,7 +166,7 @@ def view_roles(
 
 
 def view_quotas(state: State, page: Page | None = None) -> tuple[QuotaView, ...]:
-    """Return the quotas with what is used and offered of what they speak of."""
+    """List the quotas with the used and offered amounts of the resources that they name."""
     names = sorted(state.quotas)
     if page is not None:
         names = page.take(names, str)
@@ -214,12 +213,12 @@ def agent_state(state: State, agent: Agent) -> str:
     if agent.is_unreachable:
         return "unreachable"
     if not state.soft.is_leading:
-        return "unknown"  # only a leader has links to agents
+        return "unknown"  # Only the leader has connections to agents.
     return "connected" if agent.id in state.soft.agent_links else "disconnected"
 
 
 def duty_of(agent: Agent) -> str:
-    """Return what operators made of the agent."""
+    """Return the agent's scheduling eligibility, as set by operators."""
     if agent.gone:
         return "gone"
     if agent.drain:
@@ -297,7 +296,7 @@ def _view_framework(state: State, framework: Framework) -> FrameworkView:
 
 
 def _live_tasks(state: State, framework_id: str) -> Iterable[Task]:
-    """Return what is not in a history, in the order of launches."""
+    """Return the tasks that have not moved to a history, in launch order."""
     if not framework_id:
         return state.tasks.values()
     framework = state.frameworks.get(FrameworkId(framework_id))

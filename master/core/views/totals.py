@@ -1,4 +1,4 @@
-"""Totals: numbers of the whole cluster, for metrics."""
+"""Cluster-wide totals for metrics."""
 
 from dataclasses import dataclass
 
@@ -13,30 +13,30 @@ VOLUME_STATES = ("creating", "ready", "resizing", "destroying")
 
 @dataclass(frozen=True, slots=True)
 class Totals:
-    """Numbers of the whole cluster; amounts as in `Resources.scalars`."""
+    """Cluster-wide totals. Amounts use the units of `Resources.scalars`."""
 
-    capacity: Amounts  # of all agents that are not unreachable
+    capacity: Amounts  # Total of all reachable agents.
     allocated: Amounts
     offered: Amounts
-    reserved: Amounts  # of the capacity, in use or not
-    borrowed: Amounts  # by revocable tasks, in no other account
-    slack: Amounts  # held by tasks and not used, as agents estimate
-    agents: dict[str, int]  # by state, as the other counts
+    reserved: Amounts  # The reserved portion of the capacity, whether in use or not.
+    borrowed: Amounts  # Used by revocable tasks; not included in the other amounts.
+    slack: Amounts  # Allocated but unused, as estimated by the agents.
+    agents: dict[str, int]  # Counts by state, as are the next three fields.
     volumes: dict[str, int]
     frameworks: dict[str, int]
     tasks: dict[str, int]
-    tasks_ended: dict[str, int]  # ever
+    tasks_ended: dict[str, int]  # Cumulative.
     offers: int
     roles: tuple[RoleView, ...]
-    backed_off: int  # frameworks, in any of their roles
-    agents_held: int  # silent for too long, and not given up because too many are
-    offers_taken: int  # ever, by this leader: they were shared, and somebody else accepted
-    placements: dict[str, int]  # of transactions, likewise
-    reclaims: int  # tasks that were asked back and have not ended
+    backed_off: int  # Frameworks that are backed off in at least one role.
+    agents_held: int  # Timed-out agents that the mass-failure guard is holding.
+    offers_taken: int  # Shared offers lost to another framework under this leader.
+    placements: dict[str, int]  # Transaction placements under this leader, by outcome.
+    reclaims: int  # Tasks that have a preemption notice and have not ended.
 
 
 def totals(state: State, excludes: frozenset[str] = frozenset()) -> Totals:
-    """Return the numbers; cheap, whatever the number of tasks. `excludes` counts for no share."""
+    """Compute the totals without iterating over tasks. Shares ignore the `excludes` resources."""
     allocated: Amounts = {}
     for amounts in state.allocated.values():
         charge(allocated, amounts)

@@ -1,1 +1,1 @@
-"""What operators do with agents: one at a time, many, and in windows of time."""
+"""Empty package, kept so that imports written against release 0.1.0 succeed."""

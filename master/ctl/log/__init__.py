@@ -1,1 +1,1 @@
-"""What operators do with the masters' log, and how the cluster came to be as it is."""
+"""Empty package, kept so that imports written against release 0.1.0 succeed."""

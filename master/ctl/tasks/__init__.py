@@ -1,1 +1,1 @@
-"""What operators do with tasks: look into them, join them, change them."""
+"""Empty package, kept so that imports written against release 0.1.0 succeed."""

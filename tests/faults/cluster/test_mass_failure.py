@@ -58,7 +58,7 @@ def test_agents_that_fall_silent_at_once_keep_their_tasks(cluster: Cluster) -> N
     kill_agents(cluster)
     await_held(cluster)
     wait_for(
-        lambda: "none of them is given up" in cluster.embedded.masters[0].log.read_text(),
+        lambda: "mass-failure guard tripped" in cluster.embedded.masters[0].log.read_text(),
         "the leader to say so",
     )
     assert states(cluster) == ["connected", *SILENT * ["disconnected"]]

@@ -67,7 +67,7 @@ def test_quota_is_set_listed_and_removed(cluster: Cluster, tmp_path: Path) -> No
     assert (ran.returncode, ran.stdout) == (0, "bounded: limit cpus:1;mem:1GiB\n")
     planned = cluster.quorate("quota", "set", "bounded", "--limit", "cpus:2", "--plan").stdout
     assert planned == (
-        "bounded: limit cpus:2; would be changed; no offer taken back; nothing was done\n"
+        "bounded: limit cpus:2; would be changed; no offer rescinded; nothing was done\n"
     )
     (quota,) = cluster.ask("quota")
     assert quota["limit"] == {"cpus_milli": 1000, "mem_bytes": 1 << 30}
@@ -114,7 +114,7 @@ def test_booking_is_set_fulfilled_and_removed(cluster: Cluster) -> None:
     ran = cluster.quorate("booking", "set", "night", "batch", "--resources", "cpus:0.1", *cron)
     assert (ran.returncode, ran.stdout) == (
         0,
-        "booking night: cpus:0.1 of 1 agent for batch\n",
+        "booking night: cpus:0.1 on 1 agent for batch\n",
     )
     wait_for(lambda: cluster.ask("reservations"), "it to be reserved")
     (booking,) = cluster.ask("booking")
@@ -122,7 +122,7 @@ def test_booking_is_set_fulfilled_and_removed(cluster: Cluster) -> None:
     assert "night" in cluster.quorate("booking").stdout
     bad = cluster.quorate("booking", "set", "night", "batch", "--share", "10", "--cron", "x")
     assert (bad.returncode, "0 22 * * mon-fri" in bad.stderr) == (1, True)
-    what = "cpus:0.1 of 1 agent let go as soon as no task or volume needs it"
+    what = "cpus:0.1 on 1 agent will be unreserved once no task or volume uses it"
     removed = f"booking night: removed; {what}"
     planned = cluster.quorate("booking", "remove", "night", "--plan")
     assert planned.stdout == f"would be done: {removed}\n"
@@ -135,7 +135,7 @@ def test_explain_says_why_nothing_is_offered(cluster: Cluster) -> None:
     task = cluster.running("taker-0")
     ran = cluster.quorate("explain", task["framework_id"])
     assert ran.returncode == 0, ran.stderr
-    assert "it wants no offers in this role until it revives them" in ran.stdout
+    assert "offers are suppressed in this role until the framework revives them" in ran.stdout
     ran = cluster.quorate("explain", "greedy", "-o", "json")
     assert "NOBODY_WANTS" in {finding["reason"] for finding in json.loads(ran.stdout)}
     ran = cluster.quorate("explain", "taker-0")
@@ -168,7 +168,7 @@ def test_policy_is_remembered_until_it_is_removed(cluster: Cluster) -> None:
         "mem:1GiB",
     ]
     planned = cluster.quorate("policy", "set", "heavy", "--reclaim", "--plan").stdout
-    told = "would be changed; no offer taken back; nothing was done"
+    told = "would be changed; no offer rescinded; nothing was done"
     assert planned == f"heavy: least cpus:2;mem:1GiB, reclaims its share; {told}\n"
     ran = cluster.quorate("policy", "set", "heavy", "--reclaim")
     assert ran.stdout == "heavy: least cpus:2;mem:1GiB, reclaims its share\n"

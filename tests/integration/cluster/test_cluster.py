@@ -94,7 +94,7 @@ def test_minority_of_masters_says_what_is_missing(cluster: Cluster) -> None:
     assert "nobody leads" in known.stderr
     assert "left-0" in known.stdout
     assert (
-        "nothing is offered or launched until one does" in cluster.quorate("explain", "left").stdout
+        "offers and launches resume after an election" in cluster.quorate("explain", "left").stdout
     )
     listed = cluster.quorate("masters")
     assert listed.stdout.count("unreachable") == 2

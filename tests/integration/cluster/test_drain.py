@@ -83,9 +83,7 @@ def test_last_agent_stays_unless_the_operator_insists(cluster: Cluster) -> None:
         for ran in (cluster.quorate(*command), cluster.quorate(*command, "--plan")):
             assert ran.returncode == 1
             assert "needed-0" in ran.stdout
-            assert (
-                f"no agent that takes tasks would be left: {agent_id(cluster, host)}" in ran.stderr
-            )
+            assert f"no active agent would remain: {agent_id(cluster, host)}" in ran.stderr
     assert "do it all the same?" in answer(cluster, "n", *commands[1])
     assert agent_of(cluster, host)["duty"] == "active"
     answer(cluster, "y", *commands[1])

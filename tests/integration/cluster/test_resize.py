@@ -124,4 +124,4 @@ def test_task_may_use_more_than_is_set_aside_up_to_its_limits(cluster: Cluster) 
         assert read_limit(cluster, launch, "cpu", "cpu.cfs_quota_us") == 80_000
     refused = cluster.quorate("run", "--mem", "64MiB", "--mem-limit", "32MiB", "--", "true")
     assert refused.returncode != 0
-    assert "less than it asks for" in refused.stderr
+    assert "less than the requested" in refused.stderr

@@ -115,7 +115,7 @@ def test_data_outlives_task_framework_and_agent(cluster: Cluster) -> None:
     assert os.listdir(directory / "data.1") == ["file"]
     name = volume["agent_id"]
     planned = cluster.quorate("volume", "destroy", name, "data", "--plan")
-    assert planned.stdout == f"would be done: {name} data: destroyed with all that is in it\n"
+    assert planned.stdout == f"would be done: {name} data: destroying the volume and its data\n"
     assert cluster.quorate("volume", "destroy", name, "data", "--yes").returncode == 0
     assert os.listdir(directory) == []
     wait_for(lambda: cluster.ask("reservations") == [], "the reservation to end with it")

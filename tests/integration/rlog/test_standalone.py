@@ -277,4 +277,4 @@ def test_master_and_log_do_not_open_each_others_directories(one: LoneLog) -> Non
     assert "cluster" in told.stderr.splitlines()[-1]
     told = one.quorate("master", *words, "--cluster", "rlog")
     assert told.returncode == 1
-    assert "an entry of the log cannot be read" in told.stderr.splitlines()[-1]
+    assert "a log entry cannot be read" in told.stderr.splitlines()[-1]
