@@ -6,7 +6,7 @@ import time
 from typing import NamedTuple
 
 from agent.cgroups.bpf_ports import allow_ports
-from agent.cgroups.hierarchy import Hierarchy, Limits, Wishes
+from agent.cgroups.hierarchy import ExtraLimits, Hierarchy, Limits
 from agent.cgroups.mounts import restore_hierarchy
 from agent.containerizer.runtime_dir import LaunchSpec, StepError
 
@@ -14,12 +14,11 @@ END_TRIES_MAX = 2000  # at 5 ms: what a killed task may take to leave its groups
 
 
 class CgroupPaths(NamedTuple):
-    """Where a process of a container belongs."""
+    """The paths through which a process enters a container's cgroups."""
 
-    entrances: list[str]  # files to which it writes `0`
-    birthplace: str  # the group that it must be born in, if there is one
-    counting: str = ""  # the entrance of the group that limits processes
-    accounts: tuple[str, str, str] = ("", "", "")  # as `Hierarchy.accounts`
+    join_files: list[str]  # v1 `tasks` files. A process joins by writing "0".
+    clone_target: str  # The v2 cgroup for CLONE_INTO_CGROUP, or empty.
+    pids_join_file: str = ""  # The join file of the pids controller.
 
 
 def find_cgroup_paths(spec: LaunchSpec) -> CgroupPaths:
@@ -31,21 +30,31 @@ def find_cgroup_paths(spec: LaunchSpec) -> CgroupPaths:
 
 def encode_cgroup_paths(cgroups: CgroupPaths) -> str:
     """Return them as lines, for who shall not have to look for them again."""
-    return "\n".join((cgroups.birthplace, cgroups.counting, *cgroups.accounts, *cgroups.entrances))
+    return "\n".join((cgroups.clone_target, cgroups.pids_join_file, *cgroups.join_files))
 
 
 def decode_cgroup_paths(text: str) -> CgroupPaths:
     """Return what `encode_cgroup_paths` was given."""
-    birthplace, counting, times, peak, kills, *entrances = text.split("\n")
-    return CgroupPaths(entrances, birthplace, counting, (times, peak, kills))
+    clone_target, pids_join_file, *join_files = text.split("\n")
+    return CgroupPaths(join_files, clone_target, pids_join_file)
+
+
+def open_cgroups(cgroups: CgroupPaths) -> list[int]:
+    """Open the join files for `enter_cgroup`. The cpu controller's comes last."""
+    return [os.open(path, os.O_WRONLY | os.O_CLOEXEC) for path in cgroups.join_files]
+
+
+def enter_cgroup(join_file: int) -> None:
+    """Move the calling process into a cgroup, and close its join file."""
+    os.write(join_file, b"0")
+    os.close(join_file)
 
 
 def _find(hierarchy: Hierarchy, container: str) -> CgroupPaths:
     return CgroupPaths(
-        hierarchy.entrances(container),
-        hierarchy.birthplace(container),
-        hierarchy.counting(container),
-        hierarchy.accounts(container),
+        hierarchy.join_files(container),
+        hierarchy.clone_target(container),
+        hierarchy.pids_join_file(container),
     )
 
 
@@ -58,7 +67,7 @@ def create_cgroups(spec: LaunchSpec) -> CgroupPaths:
         return CgroupPaths([], "")
     hierarchy = restore_hierarchy(spec.hierarchy)
     limits = _limits_of(spec)
-    if problem := hierarchy.explain_disk(limits.wishes):
+    if problem := hierarchy.explain_disk(limits.extras):
         raise StepError("cgroup", problem)
     mask = os.umask(0o022)  # containers read their control groups, whoever they are
     try:
@@ -109,13 +118,13 @@ def _limits_of(spec: LaunchSpec) -> Limits:
     )
 
 
-def _optional_limits_of(spec: LaunchSpec) -> Wishes:
+def _optional_limits_of(spec: LaunchSpec) -> ExtraLimits:
     weight, read_max, write_max = spec.io
     disk = _find_disk(spec.sandbox) if read_max or write_max else ""
     devices = (
         () if spec.runtime else tuple(map(read_device_numbers, spec.devices))
     )  # it allows them
-    return Wishes(spec.cpus, weight, read_max, write_max, disk, devices, spec.huge_bytes)
+    return ExtraLimits(spec.cpus, weight, read_max, write_max, disk, devices, spec.huge_bytes)
 
 
 def read_device_numbers(path: str) -> tuple[int, int, int]:

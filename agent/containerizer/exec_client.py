@@ -10,7 +10,7 @@ import socket
 import struct
 from typing import Any, TypeVar
 
-from agent.containerizer.exec_helper import REQUEST_BYTES_MAX, STREAMS, TERMINAL, ExecRequest
+from agent.containerizer.exec_request import REQUEST_BYTES_MAX, STREAMS, TERMINAL, ExecRequest
 from agent.containerizer.interface import LaunchFailed
 from agent.containerizer.launcher_client import LauncherConnection
 from agent.containerizer.supervisor.console import HANDLES_BYTES_MAX, INPUT_ENDED, SOCKET

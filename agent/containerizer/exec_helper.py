@@ -17,9 +17,10 @@ import struct
 import termios
 import time
 import traceback
-from typing import NamedTuple, NoReturn
+from typing import NoReturn
 
-from agent.containerizer.cgroup_setup import find_cgroup_paths
+from agent.containerizer.cgroup_setup import enter_cgroup, find_cgroup_paths, open_cgroups
+from agent.containerizer.exec_request import REQUEST_BYTES_MAX, STREAMS, TERMINAL, ExecRequest
 from agent.containerizer.linux.namespaces import (
     CLONE_NEWNET,
     CLONE_NEWPID,
@@ -39,30 +40,12 @@ from agent.containerizer.linux.processes import (
 )
 from agent.containerizer.linux.userns import find_owner, read_first_id
 from agent.containerizer.runtime_dir import LaunchSpec, StepError, read_pid, read_spec
-from agent.containerizer.supervisor.child_exec import confine, run_command
-from agent.containerizer.supervisor.child_setup import (
-    enter_cgroup,
-    exit_with_failure,
-    open_cgroups,
-    reset_process_state,
-)
+from agent.containerizer.supervisor.child_exec import confine, reset_process_state, run_command
+from agent.containerizer.supervisor.control import exit_with_failure
 
-REQUEST_BYTES_MAX = 128 << 10
-STREAMS = struct.Struct("3i")
-TERMINAL = struct.Struct("i")
 WINDOW_SIZE = struct.Struct("4H")  # struct winsize: rows, columns, and pixels that nobody knows
 LAUNCHER = "launcher"  # the step that fails for want of something that is not the task's
 HANG_UP_S = 2.0  # from SIGHUP to SIGKILL, when nobody looks on any more
-
-
-class ExecRequest(NamedTuple):
-    """What is to be run in a container; with a terminal of its own, or with three streams."""
-
-    argv: list[str]
-    environment: dict[str, str]
-    has_terminal: bool = False
-    rows: int = 0
-    columns: int = 0
 
 
 def run_exec_helper(control: socket.socket, directory: str, oom: str) -> NoReturn:
@@ -130,7 +113,7 @@ def _fork_command(
     task, namespaces, pid = joined
     join_namespaces(task, namespaces & CLONE_NEWPID)
     received, report = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
-    command = fork_into_cgroup(find_cgroup_paths(spec).birthplace)
+    command = fork_into_cgroup(find_cgroup_paths(spec).clone_target)
     if command == 0:
         try:
             joined = (task, namespaces & ~CLONE_NEWPID, pid)

@@ -6,7 +6,7 @@ import os
 from dataclasses import dataclass, field
 
 from agent.cgroups.bpf_ports import allow_ports
-from agent.cgroups.hierarchy import Hierarchy, Wishes
+from agent.cgroups.hierarchy import ExtraLimits, Hierarchy
 from agent.cgroups.mounts import OURS, find_hierarchy, parse_mounts
 from agent.cgroups.orphans import lock_tree
 from agent.cgroups.v1 import HierarchyV1
@@ -80,8 +80,6 @@ def choose_isolation(
             text = "tasks that run as root may read what only root may read"
             reductions.append(f"{text}, give tasks a user: {missing_features.users}")
     reductions.append("tasks that ask for no network of their own share the machine's")
-    if missing_features.outputs:
-        reductions.append(f"`> /dev/stdout` empties a task's output: {missing_features.outputs}")
     if DEFAULT_FILTER:
         enforced.append("seccomp")
     else:
@@ -143,7 +141,7 @@ def _prepare_hierarchy(work_dir: str, runtime: Runtime) -> tuple[Hierarchy | Non
         hierarchy.prepare(holds_devices=not runtime.program)
     except OSError as error:
         return None, (f"cpu, memory and pids are not limited: {explain_cgroup_error(error)}",)
-    problem = hierarchy.explain_disk(Wishes(io_weight=1))
+    problem = hierarchy.explain_disk(ExtraLimits(io_weight=1))
     return hierarchy, (*missing, problem) if problem else missing
 
 

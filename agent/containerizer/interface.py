@@ -7,7 +7,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Protocol
 
-from agent.containerizer.exec_helper import ExecRequest
+from agent.containerizer.exec_request import ExecRequest
 from agent.usage.pressure import Memory
 from protocol.errors import Broken, Unavailable
 from protocol.messages.values import CONTAINER_USAGE_UNSET, ContainerUsage, Isolation

@@ -30,10 +30,8 @@ from agent.containerizer.exec_helper import run_exec_helper
 from agent.containerizer.linux.namespaces import close_all_but, restore_signal
 from agent.containerizer.linux.processes import read_boot_id
 from agent.containerizer.linux.template_namespaces import create_template
-from agent.containerizer.monitor import make_monitor
 from agent.containerizer.runtime_dir import StepError, drop_claim, read_spec, take_claim
-from agent.containerizer.supervisor.child_setup import HANDLED_SIGNALS
-from agent.containerizer.supervisor.log_forwarder import make_program
+from agent.containerizer.supervisor.child_exec import HANDLED_SIGNALS
 from agent.containerizer.supervisor.log_trim import LogTrimmer
 from agent.containerizer.supervisor.pool import LaunchRequest, Pool
 from agent.containerizer.supervisor.supervisor import LauncherState
@@ -65,14 +63,11 @@ class Launcher:
         self._agent: socket.socket | None = None
         self._supervisors: dict[int, str] = {}
         template, missing_features = create_template(work_dir)
-        carrier, fault = make_program()
-        monitor = make_monitor() if carrier >= 0 else -1
-        template = template._replace(carrier=carrier, monitor=monitor)
-        self._obstacles = missing_features._replace(ports=join_group(port_groups), outputs=fault)
+        self._missing_features = missing_features._replace(ports=join_group(port_groups))
         self._port_groups = port_groups
-        self._oom, protected = protect_from_oom()
-        state = LauncherState(read_boot_id(), self._oom, template, protected)
-        self._pool = Pool(not self._obstacles.namespaces, state)
+        self._task_oom_score = protect_from_oom()
+        state = LauncherState(read_boot_id(), self._task_oom_score, template)
+        self._pool = Pool(not self._missing_features.namespaces, state)
         self._trimmer = LogTrimmer(self._containers)
         self._disconnected_s = self._maintained_s = (
             time.monotonic()
@@ -171,7 +166,7 @@ class Launcher:
         is_installed = os.path.exists(f"{PACKAGES}/agent")  # else there is nothing to import late
         version = self._version if is_installed else ""
         self._reply(
-            {"version": version, "pid": os.getpid(), "obstacles": self._obstacles._asdict()}
+            {"version": version, "pid": os.getpid(), "obstacles": self._missing_features._asdict()}
         )
         return bool(request["version"] == version)
 
@@ -217,7 +212,7 @@ class Launcher:
             os.setsid()
             close_all_but([0, 1, 2, control])
             directory = f"{self._containers}/{container}"
-            run_exec_helper(socket.socket(fileno=control), directory, self._oom)
+            run_exec_helper(socket.socket(fileno=control), directory, self._task_oom_score)
         os.close(control)
 
     def _reap(self) -> None:
@@ -254,21 +249,18 @@ def reset_inherited_signals() -> None:
     signal.pthread_sigmask(signal.SIG_SETMASK, [])
 
 
-def protect_from_oom() -> tuple[str, str]:
-    """Make the kernel spare this process and its forks; return what tasks go back to, and that.
+def protect_from_oom() -> str:
+    """Lower the oom_score_adj of this process and its forks. Return the score for tasks.
 
-    The first is never less than usual: whoever started the agent may have protected it, not them.
+    The score for tasks is never negative: protection that the agent inherited is not for them.
     """
     path = "/proc/self/oom_score_adj"
     with open(path, encoding="ascii") as file:
         before = int(file.read())
-    protected = min(OOM_SCORE, before)
-    try:
-        with open(path, "w", encoding="ascii") as file:
-            file.write(str(protected))
-    except OSError:  # not ours to lower without privileges
-        protected = before
-    return str(max(0, before)), str(protected)
+    # Lowering the score requires CAP_SYS_RESOURCE.
+    with contextlib.suppress(OSError), open(path, "w", encoding="ascii") as file:
+        file.write(str(min(OOM_SCORE, before)))
+    return str(max(0, before))
 
 
 def lock_work_dir(work_dir: str) -> int:

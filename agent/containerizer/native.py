@@ -29,7 +29,7 @@ from agent.containerizer.container import (
 )
 from agent.containerizer.cpu_pinning import choose_cpus
 from agent.containerizer.exec_client import attach_console, start_exec
-from agent.containerizer.exec_helper import ExecRequest
+from agent.containerizer.exec_request import ExecRequest
 from agent.containerizer.host_features import NO_ISOLATION, choose_isolation, lock_cgroups
 from agent.containerizer.interface import (
     Amounts,

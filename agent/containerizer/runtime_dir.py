@@ -28,8 +28,8 @@ CLAIM, SPEC, PID, EXIT = "claim", "spec.json", "pid.json", "exit.json"
 AGENT_LOCK = "containers.lock"  # in the work directory: locked by the agent as long as it lives
 # What a monitor finds in the claim, the task and its pid 1, and what it adds: 1 when it is over,
 # the wait status, and of struct rusage the times and the memory. Then what the control groups say.
-ENDING = struct.Struct("4i5q")
-ACCOUNT_BYTES, CLAIM_BYTES = 512, 2048
+MONITOR_EXIT = struct.Struct("4i5q")
+MONITOR_SLOT_BYTES, MONITOR_RECORD_BYTES = 512, 2048
 
 
 class StepError(Exception):
@@ -239,37 +239,34 @@ def read_pid(directory: str) -> PidRecord | None:
 def read_exit(directory: str) -> ExitRecord | None:
     """Return the record; None as for `read_pid`."""
     try:
-        return _read_ending(directory) or ExitRecord(**json.loads(_read(f"{directory}/{EXIT}")))
+        return _read_monitor_exit(directory) or ExitRecord(
+            **json.loads(_read(f"{directory}/{EXIT}"))
+        )
     except (FileNotFoundError, ValueError):
         return None
 
 
-def prepare_claim(claim: int, task: int, init: int) -> None:
-    """Leave room for what a monitor will say, though the disk be full by then. Raises: OSError."""
-    os.pwrite(claim, ENDING.pack(task, init, *bytes(7)).ljust(CLAIM_BYTES, b"\0"), 0)
-
-
-def _read_ending(directory: str) -> ExitRecord | None:
+def _read_monitor_exit(directory: str) -> ExitRecord | None:
     """Return what the monitor of a container said; None while there is nothing."""
     try:
         content = _read(f"{directory}/{CLAIM}")
     except FileNotFoundError:
         return None
-    if len(content) < CLAIM_BYTES:
+    if len(content) < MONITOR_RECORD_BYTES:
         return None
-    _, _, is_over, status, *times, peak_kib = ENDING.unpack_from(content)
+    _, _, is_over, status, *times, peak_kib = MONITOR_EXIT.unpack_from(content)
     if not is_over:
         return None
     code = os.waitstatus_to_exitcode(status)
-    ends = range(ACCOUNT_BYTES, CLAIM_BYTES, ACCOUNT_BYTES)
-    accounts = [content[at : at + ACCOUNT_BYTES].rstrip(b"\0").decode() for at in ends]
-    cpu_ns = parse_number(accounts[0]) or parse_keyed(accounts[0]).get("usage_usec", 0) * 1000
+    ends = range(MONITOR_SLOT_BYTES, MONITOR_RECORD_BYTES, MONITOR_SLOT_BYTES)
+    counters = [content[at : at + MONITOR_SLOT_BYTES].rstrip(b"\0").decode() for at in ends]
+    cpu_ns = parse_number(counters[0]) or parse_keyed(counters[0]).get("usage_usec", 0) * 1000
     return ExitRecord(
         exit_code=max(code, 0),
         signal=max(-code, 0),
         cpu_ns=cpu_ns or ((times[0] + times[2]) * 1_000_000 + times[1] + times[3]) * 1000,
-        memory_peak_bytes=parse_number(accounts[1]) or peak_kib * 1024,
-        oom_kills=parse_keyed(accounts[2]).get("oom_kill", 0),
+        memory_peak_bytes=parse_number(counters[1]) or peak_kib * 1024,
+        oom_kills=parse_keyed(counters[2]).get("oom_kill", 0),
     )
 
 

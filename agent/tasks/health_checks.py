@@ -10,11 +10,12 @@ from weakref import WeakValueDictionary
 
 import structlog
 
-from agent.containerizer.exec_helper import LAUNCHER, ExecRequest
+from agent.containerizer.exec_helper import LAUNCHER
+from agent.containerizer.exec_request import ExecRequest
 from agent.containerizer.interface import Containerizer, ExecHandle, LaunchFailed
 from agent.containerizer.linux.namespaces import join_namespaces
 from agent.core.state import TaskRecord, timeout_of
-from agent.metrics_hooks import AgentProbe
+from agent.metrics_hooks import AgentHooks
 from protocol.errors import Unavailable
 from protocol.messages.values import Check, CheckKind
 from protocol.model.port_mappings import find_published
@@ -22,35 +23,35 @@ from protocol.model.port_mappings import find_published
 log = structlog.get_logger()
 
 # Limits on concurrent checks. A timeout may be a day long, so one framework gets only a part.
-ASKED_MAX, OF_FRAMEWORK_MAX = 256, 64
+CHECKS_MAX, OF_FRAMEWORK_MAX = 256, 64
 # Minimum pauses between checks. Their cost falls on the agent and not on the task's resources.
 PORT_PAUSE_S, COMMAND_PAUSE_S = 0.005, 0.05
 BEGIN_S_MAX = 60.0  # Time for starting a command. It does not count toward the check's timeout.
 # These errors mean that the agent or the host ran out of a resource. They do not fail the check.
-LACKS = (errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ENOBUFS, errno.EADDRNOTAVAIL)
+EXHAUSTION_ERRNOS = (errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ENOBUFS, errno.EADDRNOTAVAIL)
 LINE_BYTES_MAX = 4096  # Limit for the HTTP status line.
 READ_BYTES_MAX = 65536
-WORDS_BYTES_MAX = 200  # The tail of a command's output that goes into the error message.
+TAIL_BYTES_MAX = 200  # The tail of a command's output that goes into the error message.
 LOOPBACK = "127.0.0.1"
 CLONE_NEWNET = 0x40000000
 
 
-class Prober:
+class CheckRunner:
     """Runs checks. A result is an error message, or "" if the check passed.
 
     Checks wait until the owner calls `open`. During recovery, a healthy task whose container is not
     adopted yet would otherwise fail them.
     """
 
-    def __init__(self, containerizer: Containerizer, probe: AgentProbe) -> None:
+    def __init__(self, containerizer: Containerizer, hooks: AgentHooks) -> None:
         self._containerizer = containerizer
-        self._probe = probe
+        self._hooks = hooks
         self._opened = asyncio.Event()
-        self._asked: set[tuple[int, int]] = set()
-        self._free = asyncio.Semaphore(ASKED_MAX)
+        self._running: set[tuple[int, int]] = set()
+        self._free = asyncio.Semaphore(CHECKS_MAX)
         self._frameworks: WeakValueDictionary[str, asyncio.Semaphore] = WeakValueDictionary()
         self._next = asyncio.Lock()
-        self._thread = ThreadPoolExecutor(1, "ask")  # The default pool may be busy with file I/O.
+        self._thread = ThreadPoolExecutor(1, "check")  # The default pool may be busy with file I/O.
         self._tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         self._tls.check_hostname = False  # The check tests liveness, not the task's certificate.
         self._tls.verify_mode = ssl.CERT_NONE
@@ -59,38 +60,38 @@ class Prober:
         """Allow checks to run. Call this after all containers are adopted."""
         self._opened.set()
 
-    async def ask(self, record: TaskRecord, place: int) -> str | None:
+    async def run(self, record: TaskRecord, index: int) -> str | None:
         """Run one check of a task, and return the error message or "" if it passed.
 
         Return None if the check is already running, or could not run for a reason outside the task.
         """
-        key = (record.launch, place)
-        if key in self._asked:
+        key = (record.launch, index)
+        if key in self._running:
             return None
-        self._asked.add(key)
-        turns = self._frameworks.setdefault(
+        self._running.add(key)
+        framework_slots = self._frameworks.setdefault(
             record.framework_id, asyncio.Semaphore(OF_FRAMEWORK_MAX)
         )
         try:
             await self._opened.wait()
-            async with turns, self._free:
-                check = record.description.checks[place]
-                await self._keep_pace(check)
-                return await self._ask(record, check)
+            async with framework_slots, self._free:
+                check = record.description.checks[index]
+                await self._rate_limit(check)
+                return await self._run_check(record, check)
         except Unavailable as error:
             log.warning("cannot run a task's check", launch=key[0], reason=str(error))
-            self._probe.check_lost()
+            self._hooks.check_lost()
             return None
         finally:
-            self._asked.remove(key)
+            self._running.remove(key)
 
-    async def _keep_pace(self, check: Check) -> None:
+    async def _rate_limit(self, check: Check) -> None:
         """Wait until the pause after the previous check is over."""
         pause_s = COMMAND_PAUSE_S if check.kind is CheckKind.COMMAND else PORT_PAUSE_S
         await self._next.acquire()
         asyncio.get_running_loop().call_later(pause_s, self._next.release)
 
-    async def _ask(self, record: TaskRecord, check: Check) -> str:
+    async def _run_check(self, record: TaskRecord, check: Check) -> str:
         """Run the check.
 
         Raises: Unavailable if it could not run for a reason outside the task.
@@ -98,59 +99,62 @@ class Prober:
         timeout_s = timeout_of(check) / 1e9
         try:
             if check.kind is CheckKind.COMMAND:
-                return await self._ask_command(record, check, timeout_s)
-            return await self._ask_port(record, check, timeout_s)
+                return await self._check_command(record, check, timeout_s)
+            return await self._check_port(record, check, timeout_s)
         except TimeoutError:
             return f"no response within {timeout_s:g} s"
         except (OSError, asyncio.LimitOverrunError, ValueError) as error:
             text = getattr(error, "strerror", None) or str(error) or type(error).__name__
-            if isinstance(error, OSError) and error.errno in LACKS:
+            if isinstance(error, OSError) and error.errno in EXHAUSTION_ERRNOS:
                 raise Unavailable(text) from None
             return text
 
-    async def _ask_port(self, record: TaskRecord, check: Check, timeout_s: float) -> str:
+    async def _check_port(self, record: TaskRecord, check: Check, timeout_s: float) -> str:
         port = check.port or _first_port(record)
         if not port:
             return "the task has no port"
         loop = asyncio.get_running_loop()
-        link = await loop.run_in_executor(self._thread, open_socket, record.newest.pid)
+        connection = await loop.run_in_executor(self._thread, open_socket, record.newest.pid)
         async with asyncio.timeout(timeout_s):
             try:
-                await loop.sock_connect(link, (LOOPBACK, port))
+                await loop.sock_connect(connection, (LOOPBACK, port))
             except BaseException:
-                link.close()
+                connection.close()
                 raise
             if check.kind is not CheckKind.TCP:
-                return await self._ask_http(link, check, port)
-        link.close()
+                return await self._check_http(connection, check, port)
+        connection.close()
         return ""
 
-    async def _ask_command(self, record: TaskRecord, check: Check, timeout_s: float) -> str:
+    async def _check_command(self, record: TaskRecord, check: Check, timeout_s: float) -> str:
         """Run a command check. Its timeout starts when the command starts."""
         try:
             async with asyncio.timeout(BEGIN_S_MAX):
                 entry = ExecRequest([*check.command], {})
-                visit = await self._containerizer.enter(str(record.launch), entry)
+                handle = await self._containerizer.enter(str(record.launch), entry)
         except TimeoutError:
             raise Unavailable(f"the command did not start within {BEGIN_S_MAX:g} s") from None
-        if isinstance(visit, LaunchFailed):
-            if visit.step == LAUNCHER:
-                raise Unavailable(visit.text)
-            return visit.text
+        if isinstance(handle, LaunchFailed):
+            if handle.step == LAUNCHER:
+                raise Unavailable(handle.text)
+            return handle.text
         try:
-            visit.close_input()
-            last = LastWords(visit)
+            handle.close_input()
+            last = OutputTail(handle)
             async with asyncio.timeout(timeout_s):
-                code = os.waitstatus_to_exitcode(await visit.ended)
+                code = os.waitstatus_to_exitcode(await handle.ended)
             return "" if code == 0 else last.describe(code)
         finally:
-            visit.close()
+            handle.close()
 
-    async def _ask_http(self, link: socket.socket, check: Check, port: int) -> str:
+    async def _check_http(self, connection: socket.socket, check: Check, port: int) -> str:
         """Send an HTTP GET over a connected socket, and close the socket."""
         tls = self._tls if check.kind is CheckKind.HTTPS else None
         reader, writer = await asyncio.open_connection(
-            sock=link, limit=LINE_BYTES_MAX, ssl=tls, server_hostname="localhost" if tls else None
+            sock=connection,
+            limit=LINE_BYTES_MAX,
+            ssl=tls,
+            server_hostname="localhost" if tls else None,
         )
         try:
             writer.write(
@@ -166,21 +170,21 @@ class Prober:
         return "" if 200 <= int(words[1]) < 400 else f"HTTP status {words[1]}"
 
 
-class LastWords:
+class OutputTail:
     """Drains a command's output so that the command never blocks, and keeps the last bytes."""
 
-    def __init__(self, visit: ExecHandle) -> None:
-        self._visit = visit
-        self._words = b""
-        for output in visit.outputs.values():
+    def __init__(self, handle: ExecHandle) -> None:
+        self._handle = handle
+        self._tail = b""
+        for output in handle.outputs.values():
             asyncio.get_running_loop().add_reader(output, self._read, output)
 
     def describe(self, code: int) -> str:
         """Return the command's exit status and the tail of its output."""
-        for output in self._visit.outputs.values():
+        for output in self._handle.outputs.values():
             self._read(output)
         text = f"exit status {code}" if code > 0 else f"ended by signal {-code}"
-        words = self._words.decode(errors="replace").split()
+        words = self._tail.decode(errors="replace").split()
         return f"{text}: {' '.join(words)}" if words else text
 
     def _read(self, output: int) -> None:
@@ -188,7 +192,7 @@ class LastWords:
             content = os.read(output, READ_BYTES_MAX)
         except OSError:
             return
-        self._words = (self._words + content)[-WORDS_BYTES_MAX:]
+        self._tail = (self._tail + content)[-TAIL_BYTES_MAX:]
         if not content:
             asyncio.get_running_loop().remove_reader(output)
 
@@ -210,9 +214,9 @@ def open_socket(pid: int) -> socket.socket:
 
 
 def _make_socket() -> socket.socket:
-    link = socket.socket(socket.AF_INET, socket.SOCK_STREAM | socket.SOCK_CLOEXEC)
-    link.setblocking(False)
-    return link
+    connection = socket.socket(socket.AF_INET, socket.SOCK_STREAM | socket.SOCK_CLOEXEC)
+    connection.setblocking(False)
+    return connection
 
 
 def _first_port(record: TaskRecord) -> int:

@@ -5,8 +5,6 @@ import os
 import signal
 import socket
 import struct
-import sys
-from collections.abc import Iterable
 
 CLONE_NEWNS, CLONE_NEWCGROUP, CLONE_NEWUTS, CLONE_NEWIPC = 0x20000, 0x2000000, 0x4000000, 0x8000000
 CLONE_PARENT, CLONE_INTO_CGROUP = 0x8000, 0x200000000
@@ -22,8 +20,9 @@ NAMESPACE_FLAGS_BY_NAME = {  # by whoever visits a container, but for its users
 SYS_CLONE3, SYS_CLOSE_RANGE = 435, 436  # the same on every architecture
 SYS_RT_SIGACTION = {"x86_64": 13, "aarch64": 134}
 SIGNAL_SET_BYTES = 8
-SIG_SETMASK, SIGNAL_SET_BYTES_MAX = 2, 128  # as the C library has it
-PR_SET_PDEATHSIG, PR_SET_CHILD_SUBREAPER, PR_SET_NO_NEW_PRIVS = 1, 36, 38
+SIGSET_BYTES = 128  # sizeof(sigset_t) in the C library
+PR_SET_PDEATHSIG, PR_SET_DUMPABLE, PR_SET_NAME = 1, 4, 15
+PR_SET_CHILD_SUBREAPER, PR_SET_NO_NEW_PRIVS = 36, 38
 CLOSE_RANGE_CLOEXEC = 4
 DESCRIPTOR_MAX = 0xFFFFFFFF
 HOSTNAME_BYTES_MAX = 64
@@ -62,9 +61,7 @@ def fork_into_cgroup(directory: str, flags: int = 0) -> int:
         return os.fork()
     group = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     flags |= CLONE_INTO_CGROUP
-    signal_number = (
-        0 if flags & CLONE_PARENT else signal.SIGCHLD
-    )  # or as the parent's parent has it
+    signal_number = 0 if flags & CLONE_PARENT else signal.SIGCHLD
     arguments = CLONE_ARGS.pack(flags, 0, 0, 0, signal_number, 0, 0, 0, 0, 0, group)
     pid = check(int(libc.syscall(SYS_CLONE3, arguments, CLONE_ARGS.size)), f"clone3 {directory}")
     os.close(group)
@@ -118,6 +115,16 @@ def set_die_with_parent(*, is_bound: bool) -> None:
     check(libc.prctl(PR_SET_PDEATHSIG, ctypes.c_ulong(number), 0, 0, 0), "prctl parent")
 
 
+def set_process_name(name: str) -> None:
+    """Set the name that ps and top show, at most 15 bytes."""
+    check(libc.prctl(PR_SET_NAME, name.encode(), 0, 0, 0), "prctl name")
+
+
+def set_undumpable() -> None:
+    """Require CAP_SYS_PTRACE to trace this process or to open its files in /proc."""
+    check(libc.prctl(PR_SET_DUMPABLE, 0, 0, 0, 0), "prctl dumpable")
+
+
 def set_no_new_privileges() -> None:
     check(libc.prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0), "prctl no_new_privs")
 
@@ -150,20 +157,16 @@ def restore_signal(number: int) -> None:
         libc.syscall(call, number, action, None, ctypes.c_size_t(SIGNAL_SET_BYTES))
 
 
-def block_signals(numbers: Iterable[int] = (), *, is_all: bool = False) -> None:
-    """Have these wait, and no others.
-
-    Python's own makes a word of each number that was blocked, which takes long.
-    """
-    mask = _describe_signals(numbers, is_all=is_all)
-    check(libc.sigprocmask(SIG_SETMASK, mask, None), "sigprocmask")
+def block_all_signals() -> None:
+    """Block every signal that can be blocked."""
+    _set_signal_mask(b"\xff" * SIGSET_BYTES)
 
 
-def open_signals(numbers: Iterable[int]) -> int:
-    """Return a descriptor that can be read while one of these waits."""
-    return check(libc.signalfd(-1, _describe_signals(numbers), 0), "signalfd")
+def unblock_all_signals() -> None:
+    """Clear the signal mask."""
+    _set_signal_mask(bytes(SIGSET_BYTES))
 
 
-def _describe_signals(numbers: Iterable[int], *, is_all: bool = False) -> bytes:
-    mask = (1 << 64) - 1 if is_all else sum(1 << (number - 1) for number in numbers)
-    return mask.to_bytes(SIGNAL_SET_BYTES_MAX, sys.byteorder)
+def _set_signal_mask(mask: bytes) -> None:
+    # signal.pthread_sigmask would build an enum member for each of the 60 signals in a full mask.
+    check(libc.sigprocmask(signal.SIG_SETMASK, mask, None), "sigprocmask")

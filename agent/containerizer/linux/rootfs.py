@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import os
 import stat
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from agent.cgroups.mounts import OURS
 from agent.containerizer.cgroup_setup import CgroupPaths
@@ -39,9 +39,6 @@ from agent.containerizer.linux.template_namespaces import (
 )
 from agent.containerizer.linux.userns import find_first_id
 from agent.containerizer.runtime_dir import LaunchSpec, StepError
-
-if TYPE_CHECKING:
-    from agent.containerizer.linux.prebuilt_rootfs import PrebuiltRoot
 
 NOSUID_NODEV = NO_SETUID | NO_DEVICES
 NOSUID_NODEV_NOEXEC = NOSUID_NODEV | NO_EXEC
@@ -82,28 +79,26 @@ class RootMounts(NamedTuple):
     devices: dict[str, os.stat_result]
 
 
-def enter_root(
-    spec: LaunchSpec,
-    mounts: RootMounts,
-    groups: list[tuple[int, str]],
-    template: TemplateNamespaces,
-    work_dir: str,
-    prebuilt: PrebuiltRoot | None,
-) -> None:
-    """Go from the machine's files to the container's, with the sandbox where it was.
+def enter_new_root(spec: LaunchSpec, mounts: RootMounts, template: TemplateNamespaces) -> None:
+    """Build the container's root in a new mount namespace and enter it. Raises: OSError."""
+    enter_template(template)
+    devices = open_devices(mounts.devices)
+    top = mount_overlay(mounts, find_first_id(mounts.users)) if spec.layers else mounts.tops[0]
+    has_system = bool(spec.layers) or spec.has_network
+    has_run = bool(spec.layers and spec.changes)  # Images rely on their own directories in /run.
+    make_root(top, devices, has_system=has_system, has_run=has_run)
 
-    `prebuilt`: a root that fits; then `mounts` have no top. Raises: StepError, OSError.
+
+def populate_root(
+    spec: LaunchSpec, mounts: RootMounts, groups: list[tuple[int, str]], work_dir: str
+) -> None:
+    """Mount the cgroups, files, sandbox and volumes in the root that the caller has entered.
+
+    The sandbox has the same path as on the host.
+
+    Raises: StepError, OSError.
     """
     owner = find_first_id(mounts.users)
-    has_run = bool(spec.layers and spec.changes)  # programs of an image have made places there
-    if prebuilt is not None:
-        prebuilt.enter()
-    else:
-        enter_template(template)
-        devices = open_devices(mounts.devices)
-        top = mount_overlay(mounts, owner) if spec.layers else mounts.tops[0]
-        has_system = bool(spec.layers) or spec.has_network
-        make_root(top, devices, has_system=has_system, has_run=has_run)
     for path in ("/run", "/etc") if spec.layers else ("/run",):
         if os.path.isdir(path) and os.stat(path).st_uid == 0:  # we made it, not the image
             os.chown(path, owner, owner)
@@ -231,8 +226,8 @@ def open_cgroup_mounts(cgroups: CgroupPaths) -> list[tuple[int, str]]:
 
     Programs that ask there how much memory and cpu they have find their own limits.
     """
-    found = [os.path.dirname(path) for path in cgroups.entrances]
-    found += filter(None, [cgroups.birthplace])
+    found = [os.path.dirname(path) for path in cgroups.join_files]
+    found += filter(None, [cgroups.clone_target])
     groups = [(open_tree(directory), directory.partition(f"/{OURS}/")[0]) for directory in found]
     for tree, _ in groups:
         restrict(tree, NOSUID_NODEV_NOEXEC | READ_ONLY)

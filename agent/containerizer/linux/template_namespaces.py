@@ -30,9 +30,15 @@ from agent.containerizer.linux.mounts import (
     restrict,
     unmount,
 )
-from agent.containerizer.linux.namespaces import CLONE_NEWNS, join_namespaces, unshare_namespaces
+from agent.containerizer.linux.namespaces import (
+    CLONE_NEWIPC,
+    CLONE_NEWNS,
+    CLONE_NEWPID,
+    CLONE_NEWUTS,
+    join_namespaces,
+    unshare_namespaces,
+)
 from agent.containerizer.linux.userns import create_userns
-from agent.containerizer.supervisor.init import INSTRUCTIONS, PATH, start_init, write_init
 
 NODES = ("null", "zero", "full", "random", "urandom", "tty")
 LINKS = {
@@ -51,8 +57,6 @@ class TemplateNamespaces(NamedTuple):
 
     mounts: int = -1
     users: int = -1
-    carrier: int = -1
-    monitor: int = -1
 
     def descriptors(self) -> set[int]:
         """Return what a process must keep open to use it."""
@@ -69,17 +73,12 @@ class MissingFeatures(NamedTuple):
     namespaces: str = ""
     users: str = ""
     ports: str = ""  # why nobody is asked which ports they may bind
-    outputs: str = ""  # why tasks write into files and not into pipes
 
 
 def create_template(work_dir: str) -> tuple[TemplateNamespaces, MissingFeatures]:
     """Return what containers can have here, and why not more."""
     if os.geteuid() != 0:
         return TemplateNamespaces(), MissingFeatures("the agent does not run as root", "")
-    if os.uname().machine not in INSTRUCTIONS:
-        return TemplateNamespaces(), MissingFeatures(
-            f"no first process is known for {os.uname().machine}", ""
-        )
     try:
         mounts = _create_mount_namespace()
         _probe_namespaces(mounts)
@@ -139,7 +138,6 @@ def _build_empty_root() -> None:
     for number in range(LAYERS_MAX):
         os.mkdir(f"layers/{number}", 0o755)
     fill_devices("dev", nodes)
-    write_init(PATH[1:], os.uname().machine)
     pivot_root()
     unmount(".", MNT_DETACH)
     mount("none", "/", "none", MS_REMOUNT | MS_BIND | READ_ONLY | NO_SETUID)
@@ -171,7 +169,7 @@ def _probe_namespaces(mounts: int) -> None:
     pid = os.fork()
     if pid == 0:
         try:
-            start_init(mounts)
+            unshare_namespaces(CLONE_NEWPID | CLONE_NEWUTS | CLONE_NEWIPC)
             if inside := os.fork():
                 os._exit(os.waitstatus_to_exitcode(os.waitpid(inside, 0)[1]))
             join_namespaces(mounts, CLONE_NEWNS)

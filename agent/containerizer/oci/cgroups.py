@@ -29,7 +29,7 @@ def enter_port_group(spec: LaunchSpec) -> None:
 
     With version 2 alone it is the one that the runtime uses. Raises: StepError.
     """
-    path = restore_hierarchy(spec.hierarchy).birthplace(spec.container)
+    path = restore_hierarchy(spec.hierarchy).clone_target(spec.container)
     if path and spec.hierarchy["version"] == 1 and (problem := join_group(path)):
         raise StepError("cgroup", problem)
 

@@ -30,9 +30,9 @@ from agent.containerizer.oci.runtime import (
 from agent.containerizer.oci.spec import StagedContainer, configure
 from agent.containerizer.oci.terminal import TerminalSocket
 from agent.containerizer.runtime_dir import LaunchSpec, StepError
-from agent.containerizer.supervisor.child_setup import GO, READY, open_output
-from agent.containerizer.supervisor.console import TERMINAL, open_pipes, send_console
-from agent.containerizer.supervisor.supervisor import CREDENTIALS
+from agent.containerizer.supervisor.child_exec import open_output
+from agent.containerizer.supervisor.console import TERMINAL, open_pipes, send_streams
+from agent.containerizer.supervisor.control import CREATED, CREDENTIALS, GO
 
 PID = "runtime.pid"
 
@@ -101,7 +101,7 @@ def _create(
     if spec.console == TERMINAL:
         terminal = TerminalSocket(directory)
         arguments += ["--console-socket", terminal.path]
-    elif spec.console:
+    else:
         ends, streams = open_pipes(spec.console)
         given = [*ends[:-2], os.dup(1), os.dup(2)]
         for target, stream in enumerate(streams):
@@ -115,9 +115,8 @@ def _create(
     with open(f"{directory}/{PID}", encoding="ascii") as file:
         pid = int(file.read())
     credentials = (socket.SOL_SOCKET, socket.SCM_CREDENTIALS, CREDENTIALS.pack(pid, 0, 0))
-    control.sendmsg([READY + b"%d" % init], [credentials])
+    control.sendmsg([CREATED + b"%d" % init], [credentials])
     if terminal:
         leader = terminal.receive()
         given = [leader, leader, 1]
-    if given:
-        send_console(spec.console, control, given, groups)
+    send_streams(spec.console, control, given, groups)

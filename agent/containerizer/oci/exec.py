@@ -4,7 +4,7 @@ import json
 import os
 import socket
 
-from agent.containerizer.exec_helper import TERMINAL, ExecRequest
+from agent.containerizer.exec_request import TERMINAL, ExecRequest
 from agent.containerizer.oci.cgroups import enter_port_group, hide_unused_cgroups
 from agent.containerizer.oci.rootfs import recreate_root_path
 from agent.containerizer.oci.runtime import (

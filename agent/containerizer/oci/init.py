@@ -1,11 +1,11 @@
-"""Pid 1 of a container that a runtime makes: the same program as in those that we make.
+"""Start pid 1 for a container of an OCI runtime. It is the same init as in native containers.
 
-The runtime is told to put the container into the pid namespace that there is already, as containers
-of a pod share one. So its command is a process like any other.
+The runtime joins the existing pid namespace, as it does for the containers of a pod. The task's
+command is therefore an ordinary process with ordinary signal handling.
 """
 
 import os
-import signal
+import socket
 
 from agent.containerizer.linux.namespaces import (
     CLONE_NEWNS,
@@ -16,37 +16,46 @@ from agent.containerizer.linux.namespaces import (
 )
 from agent.containerizer.linux.template_namespaces import TemplateNamespaces
 from agent.containerizer.runtime_dir import StepError
-from agent.containerizer.supervisor.init import PATH
+from agent.containerizer.supervisor.init import run_init, wait_for_init
 
 PID_BYTES_MAX = 16
 
 
 def start_oci_init(template: TemplateNamespaces, *, has_users: bool) -> tuple[int, int]:
-    """Return its pid, a child of the supervisor, and its lifeline as `init.start_init` does.
+    """Return the pid and the lifeline of a new init, as `start_init` does.
 
-    Raises: StepError.
+    An intermediate process enters the namespaces, forks init and exits. Init then becomes a child
+    of the supervisor, which is a subreaper.
+
+    Raises: StepError, OSError.
     """
-    held, lifeline = os.pipe2(os.O_CLOEXEC)
-    heard, told = os.pipe2(os.O_CLOEXEC)
-    if os.fork() == 0:
+    lifeline, init_end = socket.socketpair()
+    reading, writing = os.pipe2(os.O_CLOEXEC)
+    intermediate = os.fork()
+    if intermediate == 0:
         try:
-            os.write(told, b"%d" % _spawn(template, held, has_users=has_users))
+            os.write(writing, b"%d" % _fork_init(template, init_end, has_users=has_users))
         finally:
             os._exit(0)
-    os.close(held)
-    os.close(told)
-    pid = int(os.read(heard, PID_BYTES_MAX) or b"0")
-    os.close(heard)
+    init_end.close()
+    os.close(writing)
+    pid = int(os.read(reading, PID_BYTES_MAX) or b"0")
+    os.close(reading)
+    os.waitpid(intermediate, 0)
     if not pid:
-        raise StepError("namespaces", "the container cannot have a pid namespace")
-    return pid, lifeline
+        raise StepError("namespaces", "cannot create a pid namespace for the container")
+    wait_for_init(lifeline)
+    return pid, lifeline.detach()
 
 
-def _spawn(template: TemplateNamespaces, held: int, *, has_users: bool) -> int:
-    signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # the kernel reaps what it inherits
-    join_namespaces(template.mounts, CLONE_NEWNS)  # the container sees it
-    if has_users:  # to whom the pid namespace belongs then, so that they may see its /proc
+def _fork_init(template: TemplateNamespaces, lifeline: socket.socket, *, has_users: bool) -> int:
+    join_namespaces(template.mounts, CLONE_NEWNS)
+    if (
+        has_users
+    ):  # The container can mount /proc only if its user namespace owns the pid namespace.
         join_namespaces(template.users, CLONE_NEWUSER)
     unshare_namespaces(CLONE_NEWPID)
-    streams = [(os.POSIX_SPAWN_DUP2, held, 0), *((os.POSIX_SPAWN_CLOSE, n) for n in (1, 2))]
-    return os.posix_spawn(PATH, ["init"], {}, file_actions=streams)
+    pid = os.fork()
+    if pid == 0:
+        run_init(lifeline)
+    return pid

@@ -10,8 +10,13 @@ from agent.containerizer.linux.privileges import could_leave_setuid_files
 from agent.containerizer.linux.seccomp import forbid_setuid_modes
 from agent.containerizer.oci.cgroups import hide_unused_cgroups
 from agent.containerizer.runtime_dir import LaunchSpec, StepError
-from agent.containerizer.supervisor.child_exec import EXEC, LOOKUP, NAME_CHARS_MAX, PATH_DEFAULT
-from agent.containerizer.supervisor.child_setup import reset_signals
+from agent.containerizer.supervisor.child_exec import (
+    EXEC,
+    LOOKUP,
+    NAME_CHARS_MAX,
+    PATH_DEFAULT,
+    reset_signals,
+)
 
 STATE, LOG, CONFIGURATION = "runtime", "runtime.log", "config.json"
 RUNTIME = "runtime"  # the step of a launch

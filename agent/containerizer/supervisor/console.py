@@ -42,7 +42,7 @@ def open_console(kind: str, control: socket.socket, groups: str = "") -> None:
         given, streams = [leader, leader, 1], [follower] * 3
     else:
         given, streams = open_pipes(kind)
-    send_console(kind, control, given, groups)
+    send_streams(kind, control, given, groups)
     for target, stream in enumerate(streams):
         os.dup2(stream, target)
 
@@ -59,7 +59,7 @@ def open_pipes(kind: str) -> tuple[list[int], list[int]]:
     return [write, *given], [read, output[1], errors[1]]
 
 
-def send_console(kind: str, control: socket.socket, given: Sequence[int], groups: str = "") -> None:
+def send_streams(kind: str, control: socket.socket, given: Sequence[int], groups: str = "") -> None:
     """Give a supervisor input and outputs of a task, and the files for these."""
     rights = (socket.SOL_SOCKET, socket.SCM_RIGHTS, HANDLES[kind].pack(*given))
     control.sendmsg([f"{kind}\n{groups}".encode()], [rights])

@@ -1,69 +1,77 @@
-"""Pid 1 of a container: it has only to be there, for all others end with it.
+"""Pid 1 of a container's pid namespace. It only sleeps; killing it kills the whole container.
 
-The kernel keeps signals without handler from pid 1, and gives it all orphans: a command is not
-prepared for either, so it runs as pid 2. One of these lives for each container. So it is no Python
-but a program of a few instructions: 12 KiB.
+The kernel drops signals that pid 1 has no handler for, and makes it the parent of all orphans.
+Ordinary commands expect neither, so the task runs as pid 2.
+
+Init has a lifeline, a socket to the process that sets up the container. If the lifeline closes
+before a message arrives, the launch was abandoned and init exits.
 """
 
+import errno
 import os
-import sys
+import signal
+import socket
+from typing import NoReturn
 
 from agent.containerizer.linux.namespaces import (
     CLONE_NEWIPC,
     CLONE_NEWNS,
     CLONE_NEWPID,
     CLONE_NEWUTS,
+    close_all_but,
     join_namespaces,
+    set_process_name,
+    set_undumpable,
     unshare_namespaces,
 )
-from agent.containerizer.programs import describe_program
 
-PATH = "/init"  # in the mounts of the enclosure
-# End when descriptor 0 does; once a byte has come, wait for ever.
-INSTRUCTIONS = {
-    "x86_64": (
-        "31ff 4889e6 ba01000000 31c0 0f05"  # read(0, stack, 1)
-        "83f801 7509"  # if it returned 1:
-        "b822000000 0f05 ebf7"  # pause(), again and again
-        "31ff b83c000000 0f05"  # exit(0)
-    ),
-    "aarch64": (
-        "000080d2 e1030091 220080d2 e80780d2 010000d4"  # as above
-        "1f0400f1 01010054"
-        "000080d2 010080d2 020080d2 030080d2 280980d2 010000d4 faffff17"  # ppoll(0, 0, 0, 0)
-        "000080d2 a80b80d2 010000d4"
-    ),
-}
-
-
-def write_init(path: str, machine: str) -> None:
-    """Write the program for a kind of machine. Raises: OSError."""
-    handle = os.open(path, os.O_CREAT | os.O_WRONLY | os.O_CLOEXEC, 0o755)
-    try:
-        os.write(handle, describe_program(machine, bytes.fromhex(INSTRUCTIONS[machine])))
-    finally:
-        os.close(handle)
+MESSAGE_BYTES_MAX = 16
 
 
 def start_init(mounts: int) -> tuple[int, int]:
-    """Have new pid, host name and ipc namespaces for our children, the first of which it is.
+    """Create pid, UTS and IPC namespaces for the caller's children, and start init in them.
 
-    Returns its pid, and its lifeline: it ends when that closes, until a byte is written there.
-    The task sees it, so it begins in the enclosure's `mounts` and leads to nothing of the machine.
+    Returns: the pid of init and the descriptor of its lifeline.
     Raises: OSError.
     """
     unshare_namespaces(CLONE_NEWPID | CLONE_NEWUTS | CLONE_NEWIPC)
-    held, lifeline = os.pipe2(os.O_CLOEXEC)
-    home = os.open("/proc/self/ns/mnt", os.O_RDONLY | os.O_CLOEXEC)
-    top = os.open("/", os.O_PATH | os.O_CLOEXEC)  # another one where we were started in a chroot
-    join_namespaces(mounts, CLONE_NEWNS)
+    lifeline, init_end = socket.socketpair()
+    with lifeline:
+        with init_end:
+            pid = os.fork()
+            if pid == 0:
+                run_init(init_end, mounts)
+        wait_for_init(lifeline)
+        return pid, lifeline.detach()
+
+
+def wait_for_init(lifeline: socket.socket) -> None:
+    """Wait until init has isolated itself. No task may start earlier. Raises: OSError."""
+    if number := int(lifeline.recv(MESSAGE_BYTES_MAX) or errno.ESRCH):
+        raise OSError(number, f"starting pid 1: {os.strerror(number)}")
+
+
+def run_init(lifeline: socket.socket, mounts: int = -1) -> NoReturn:
+    """Run as init in a newly forked process, inside the mount namespace `mounts` if it is given."""
     try:
-        streams = [(os.POSIX_SPAWN_DUP2, held, 0), *((os.POSIX_SPAWN_CLOSE, n) for n in (1, 2))]
-        pid = os.posix_spawn(PATH, ["init", *sys.argv], {}, file_actions=streams)
+        _isolate(lifeline, mounts)
+        lifeline.send(b"0")
+        if lifeline.recv(MESSAGE_BYTES_MAX):
+            lifeline.close()
+            while True:
+                signal.pause()
+    except OSError as error:
+        lifeline.send(b"%d" % (error.errno or errno.EIO))
     finally:
-        join_namespaces(home, CLONE_NEWNS)
-        os.fchdir(top)
-        os.chroot(".")
-        for handle in (held, home, top):
-            os.close(handle)
-    return pid, lifeline
+        os._exit(0)
+
+
+def _isolate(lifeline: socket.socket, mounts: int) -> None:
+    """Drop the references to the host, because the task can see this process in /proc."""
+    set_process_name("init")
+    signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # The kernel then reaps the orphans.
+    if mounts >= 0:
+        join_namespaces(mounts, CLONE_NEWNS)
+    close_all_but([lifeline.fileno()])
+    # /proc/1/exe is the host's Python interpreter. Access now needs CAP_SYS_PTRACE on the host.
+    set_undumpable()

@@ -1,95 +1,90 @@
-"""Supervisors forked ahead of need: a launch then waits for no fork."""
+"""A pool of supervisors that are forked in advance, so that a launch does not wait for forks."""
 
 import contextlib
 import socket
-import struct
 from collections.abc import Sequence
 from typing import NamedTuple
 
 from agent.containerizer.cgroup_setup import apply_limits, create_cgroups, encode_cgroup_paths
 from agent.containerizer.runtime_dir import LaunchSpec
-from agent.containerizer.supervisor.child_setup import BEGIN, GO
+from agent.containerizer.supervisor.control import CGROUPS, GO
 from agent.containerizer.supervisor.supervisor import LauncherState
 from agent.containerizer.supervisor.zygote import Zygote
 
-IDLE_MAX = 3  # each is two processes that share some 2 MB of their own
+IDLE_MAX = 3  # Each holds three processes (supervisor, init, child) and a prebuilt root.
 
 
-class Idle(NamedTuple):
-    """A supervisor that waits on the other end of `link` for its container.
-
-    The process that will be its task waits on that of `orders`.
-    """
+class IdleSupervisor(NamedTuple):
+    """A supervisor without a container, and the launcher's sockets to it and to its child."""
 
     pid: int
-    link: socket.socket
-    orders: socket.socket
+    supervisor: socket.socket
+    child: socket.socket
 
     def close(self) -> None:
-        """Let go: who waits for nobody ends."""
-        self.link.close()
-        self.orders.close()
+        """Close the sockets. The supervisor exits unless it has received a container."""
+        self.supervisor.close()
+        self.child.close()
 
 
 class LaunchRequest(NamedTuple):
-    """What a supervisor is told: the order's directory, and descriptors."""
+    """A container to launch, with the descriptors that its supervisor needs."""
 
-    directory: str
+    directory: str  # the runtime directory
     spec: LaunchSpec
     claim: int
-    agent: int  # the connection to it
-    network: Sequence[int]  # a namespace for it, or nothing
+    agent: int  # the connection on which the supervisor replies
+    network: Sequence[int]  # one network namespace, or none
 
 
 class Pool:
-    """Idle supervisors, all with namespaces or all without."""
+    """Idle supervisors. Either all of them use namespaces or none does."""
 
-    def __init__(self, is_namespaced: bool, known: LauncherState) -> None:
-        """Make an empty pool; nothing is forked before `refill`."""
+    def __init__(self, is_namespaced: bool, state: LauncherState) -> None:
+        """Create an empty pool."""
         self._is_namespaced = is_namespaced
-        self._known = known
-        self._idle: list[Idle] = []
-        self._nursery: Zygote | None = None
-        self._next: Zygote | None = None  # who trains to take its place
-        self._is_trained = False
+        self._state = state
+        self._idle: list[IdleSupervisor] = []
+        self._zygote: Zygote | None = None
 
     @property
     def is_full(self) -> bool:
         return len(self._idle) >= IDLE_MAX
 
     def refill(self) -> None:
-        """Fork one more. Raises OSError."""
-        if self._is_namespaced and not self._is_trained and self._next is None:
-            self._next = Zygote(self._known, trains=True)
+        """Fork one more supervisor. Raises: OSError."""
         self._idle.append(self._fork())
 
-    def assign(self, wanted: LaunchRequest) -> int:
-        """Give a container to a supervisor; returns its pid.
+    def assign(self, request: LaunchRequest) -> int:
+        """Give a container to a supervisor and return the supervisor's pid.
 
-        While its groups are made its task reads the order, and opens what that asks for; while
-        their limits are written it enters them. Raises: OSError, StepError.
+        The launcher and the supervisor's child work in parallel. The child reads the spec and opens
+        its mounts while the cgroups are created, and enters them while the limits are written.
+
+        Raises: OSError, StepError.
         """
-        spec = wanted.spec
+        spec = request.spec
         if spec.has_namespaces != self._is_namespaced:
             self._is_namespaced = spec.has_namespaces
             self.clear()
-        begin, is_limited = b"", False
+        directory = request.directory.encode()
+        cgroups, is_limited = b"", False
         while True:
             is_fresh = not self._idle
             chosen = self._fork() if is_fresh else self._idle.pop(0)
             try:
-                directory = wanted.directory.encode()
-                _tell(chosen.orders, directory, wanted.network)
-                begin = begin or BEGIN + encode_cgroup_paths(create_cgroups(spec)).encode()
-                with contextlib.suppress(ConnectionError):  # it failed, and told its supervisor
-                    _tell(chosen.orders, begin, ())
+                socket.send_fds(chosen.child, [directory], request.network)
+                cgroups = cgroups or CGROUPS + encode_cgroup_paths(create_cgroups(spec)).encode()
+                with contextlib.suppress(ConnectionError):  # The supervisor reports the failure.
+                    chosen.child.send(cgroups)
                 if not is_limited:
                     apply_limits(spec)
                     is_limited = True
-                _tell(chosen.link, directory, (wanted.claim, wanted.agent))  # before it is recorded
+                # The supervisor must hold the claim before its child writes pid.json.
+                socket.send_fds(chosen.supervisor, [directory], [request.claim, request.agent])
                 with contextlib.suppress(ConnectionError):
-                    _tell(chosen.orders, GO, ())
-            except ConnectionError:  # somebody killed it while it was idle
+                    chosen.child.send(GO)
+            except ConnectionError:  # The supervisor or its child was killed while idle.
                 if is_fresh:
                     raise
             else:
@@ -98,60 +93,46 @@ class Pool:
                 chosen.close()
 
     def clear(self) -> None:
-        """End all that are idle, and the nursery."""
+        """Make the idle supervisors and the zygote exit."""
         for idle in self._idle:
             idle.close()
         self._idle.clear()
-        for zygote in filter(None, (self._nursery, self._next)):
-            zygote.close()
-        self._nursery = self._next = None
-        self._is_trained = False
+        self._close_zygote()
 
     def forget(self, pid: int) -> None:
-        """Drop an idle supervisor that somebody killed."""
+        """Remove an idle supervisor that has exited."""
         for idle in [idle for idle in self._idle if idle.pid == pid]:
             idle.close()
             self._idle.remove(idle)
 
-    def _graduate(self) -> None:
-        """Let who has trained take over; who was killed meanwhile is replaced."""
-        if self._next is None:
-            return
-        try:
-            self._is_trained = self._next.is_trained()
-        except ConnectionError:
-            self._next.close()
-            self._next = None
-        if self._is_trained:
-            if self._nursery is not None:
-                self._nursery.close()
-            self._nursery, self._next = self._next, None
+    def _close_zygote(self) -> None:
+        if self._zygote is not None:
+            self._zygote.close()
+            self._zygote = None
 
-    def _fork(self) -> Idle:
-        self._graduate()
+    def _fork(self) -> IdleSupervisor:
         try:
-            return self._fork_from(self._nursery or Zygote(self._known))
-        except ConnectionError:  # somebody killed it; perhaps it had forked one that we do not know
-            if self._nursery is not None:
-                self._nursery.close()
-            self._is_trained = False
-            return self._fork_from(Zygote(self._known))
+            return self._fork_once()
+        except ConnectionError:  # The zygote was killed.
+            self._close_zygote()
+            return self._fork_once()
 
-    def _fork_from(self, zygote: Zygote) -> Idle:
-        """Fork one with links of its own: who has others sees that nobody wants it, and ends."""
-        self._nursery = zygote
-        ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
-        orders, heard = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
-        with theirs, heard:
+    def _fork_once(self) -> IdleSupervisor:
+        """Fork a supervisor with new sockets.
+
+        A zygote can die between its fork and its reply. The sockets are then closed, so that the
+        unknown supervisor exits and does not compete for the next container.
+        """
+        self._zygote = self._zygote or Zygote(self._state)
+        supervisor, supervisor_end = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+        child, child_end = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+        with supervisor_end, child_end:
             try:
-                pid = zygote.fork(theirs, heard, is_namespaced=self._is_namespaced)
+                pid = self._zygote.fork(
+                    supervisor_end, child_end, is_namespaced=self._is_namespaced
+                )
             except OSError:
-                ours.close()
-                orders.close()
+                supervisor.close()
+                child.close()
                 raise
-        return Idle(pid, ours, orders)
-
-
-def _tell(link: socket.socket, words: bytes, handles: Sequence[int]) -> None:
-    rights = (socket.SOL_SOCKET, socket.SCM_RIGHTS, struct.pack(f"{len(handles)}i", *handles))
-    link.sendmsg([words], [rights] if handles else [])
+        return IdleSupervisor(pid, supervisor, child)

@@ -2,6 +2,7 @@
 
 import argparse
 import asyncio
+import contextlib
 import os
 import signal
 import subprocess
@@ -11,6 +12,8 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from agent.containerizer.linux.processes import find_descendants
+from agent.containerizer.supervisor.log_forwarder import PROCESS_NAME
 from tests.bench.containers.runtimes import WALLS, find_program, prepare_bundle, run
 from tests.bench.measure import describe_place, pass_niceness_on
 from tests.bench.places import bench_directory
@@ -19,6 +22,7 @@ from tests.support.containers import Containers
 COUNT = 1000
 IN_FLIGHT = 16
 SLEEP = ("/bin/sleep", "3600")
+OVERHEAD_KIB_MAX = 4096  # The PSS budget for the supervisor, init and log forwarder of one task.
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,12 +73,28 @@ def weigh(marks: Sequence[str]) -> float:
     return total
 
 
+async def wait_for_forwarders(containers: Containers, count: int) -> None:
+    """Wait until `count` log forwarders run. They start shortly after their tasks."""
+    while count_processes(containers.containerizer.launcher_pid, PROCESS_NAME) < count:
+        await asyncio.sleep(0.05)
+
+
+def count_processes(ancestor: int, name: str) -> int:
+    """Return how many descendants of a process have this name."""
+    found = 0
+    for pid in find_descendants(ancestor):
+        with contextlib.suppress(OSError):
+            found += Path(f"/proc/{pid}/comm").read_text().strip() == name
+    return found
+
+
 async def measure_ours(directory: Path, count: int) -> Result:
     directory.mkdir()
     async with Containers(str(directory)) as containers:
         for pid in (os.getpid(), containers.containerizer.launcher_pid):
             pass_niceness_on(pid)
         await containers.launch("first", *SLEEP)
+        await wait_for_forwarders(containers, 1)
 
         async def start(number: int) -> None:
             await containers.launch(f"c{number}", *SLEEP)
@@ -86,6 +106,7 @@ async def measure_ours(directory: Path, count: int) -> Result:
 
         before_kib = weigh([str(directory)])
         started_s = await for_all(count, start)
+        await wait_for_forwarders(containers, count + 1)
         beside_kib = (weigh([str(directory)]) - before_kib) / count
         return Result("quorate", count, started_s, await for_all(count, end), beside_kib)
 
@@ -136,7 +157,8 @@ def main() -> int:
         f"{'KiB beside':>12}"
     )
     with bench_directory() as directory:
-        print(asyncio.run(measure_ours(directory / "ours", count)), flush=True)
+        ours = asyncio.run(measure_ours(directory / "ours", count))
+        print(ours, flush=True)
         for name, measure in (
             ("runc", measure_runtime),
             ("crun", measure_runtime),
@@ -151,6 +173,9 @@ def main() -> int:
                 print(asyncio.run(measure(place, program, count // 10)), flush=True)
             except* RuntimeError as errors:
                 print(f"{name} does not work here: {errors.exceptions[0]}")
+    verdict = "met" if ours.beside_kib <= OVERHEAD_KIB_MAX else "MISSED"
+    target = f"target: at most {OVERHEAD_KIB_MAX} KiB, {verdict}"
+    print(f"PSS beside each task: {ours.beside_kib:.0f} KiB ({target})")
     print(describe_place())
     return 0
 

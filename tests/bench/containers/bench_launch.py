@@ -11,13 +11,14 @@ from collections.abc import Awaitable, Callable, Sequence
 from pathlib import Path
 
 from tests.bench.containers.runtimes import WALLS, find_program, prepare_bundle, run
-from tests.bench.measure import describe_place, pass_niceness_on, percentile
+from tests.bench.measure import describe_place, median, pass_niceness_on, percentile
 from tests.bench.places import bench_directory
 from tests.support.containers import Containers
 
 THROUGHPUT_COUNT = 200
 IN_FLIGHT = 16
 TRUE = "/bin/true"
+CRUN_SHARE_MAX = 0.5  # The budget for the median start, as a share of the median `crun run`.
 
 
 class Contestant:
@@ -36,6 +37,17 @@ def describe(name: str, samples_s: Sequence[float]) -> str:
     """Return one line of the table."""
     times = "".join(f"{percentile(samples_s, share) * 1e3:9.2f}" for share in (0.1, 0.5, 0.9))
     return f"{name:<36}{times}"
+
+
+def compare_with_crun(started: Contestant, others: Sequence[Contestant]) -> str:
+    """Return the median start time against its budget."""
+    target = f"target: at most {CRUN_SHARE_MAX:.2f}"
+    crun = next((each for each in others if each.name.startswith("crun")), None)
+    if crun is None:
+        return f"start time / crun's time: not measured, crun is missing ({target})"
+    share = median(started.samples_s) / median(crun.samples_s)
+    verdict = "met" if share <= CRUN_SHARE_MAX else "MISSED"
+    return f"start time / crun's time: {share:.2f} ({target}, {verdict})"
 
 
 async def invite_others(directory: Path) -> list[Contestant]:
@@ -84,6 +96,7 @@ async def measure(count: int, gap_s: float) -> None:
                 await containers.containerizer.destroy(f"c{number}")
             print(f"{'ms':<36}{'p10':>9}{'p50':>9}{'p90':>9}")
             print(*(started, ours, *others), sep="\n")
+            print(compare_with_crun(started, others))
             rate = await rush(containers)
             print(f"{THROUGHPUT_COUNT} launches, {IN_FLIGHT} in flight: {rate:.0f}/s")
     print(describe_place())

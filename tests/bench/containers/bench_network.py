@@ -10,8 +10,8 @@ from pathlib import Path
 
 import structlog
 
-from agent.containerizer.network.endpoints import Publication
-from agent.containerizer.network.network import Network, Wish
+from agent.containerizer.network.endpoints import PortMapping
+from agent.containerizer.network.network import Network, NetworkConfig
 from tests.bench.containers import streams
 from tests.bench.containers.streams import count, send
 from tests.bench.measure import percentile
@@ -35,7 +35,7 @@ async def measure(containers: Containers, outside: Outside, bits: int, *, sends:
     network = Network(f"{containers.work_dir}/network", "bench")
     name = f"{bits}-{sends}"
     limits = (0, bits) if sends else (bits, 0)
-    joined = await network.join(name, Wish(name, (Publication("tcp", PORT, 80),), *limits))
+    joined = await network.join(name, NetworkConfig(name, (PortMapping("tcp", PORT, 80),), *limits))
     command = python(SERVER.replace("WORK", "send" if sends else "count"))
     await containers.launch_spec(replace(containers.spec(name, *command), network=joined.namespace))
     os.close(joined.namespace)
@@ -62,7 +62,9 @@ async def measure_joins(directory: str) -> list[float]:
     taken_s = []
     for number in range(JOINS + 1):
         begin_s = time.perf_counter()
-        joined = await network.join(str(number), Wish("box", (Publication("tcp", PORT, 80),)))
+        joined = await network.join(
+            str(number), NetworkConfig("box", (PortMapping("tcp", PORT, 80),))
+        )
         taken_s.append(time.perf_counter() - begin_s)
         os.close(joined.namespace)
         await network.leave(str(number))

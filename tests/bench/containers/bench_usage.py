@@ -38,7 +38,7 @@ def measure(count: int) -> tuple[float, float]:
                     meters[name] = hierarchy.meter(name)
                     meters[name].follow(Files(), os.getpid())  # as of a first process
                 usage = ContainerUsage(**meters[name].read(), stamp_ns=time.time_ns())
-                last[launch] = series.note(launch, usage)
+                last[launch] = series.add(launch, usage)
             series.keep_only(last)
             owned = [((f"fw-{launch % FRAMEWORKS}", "role"), last[launch]) for launch in last]
             sum_usages(owned, {})

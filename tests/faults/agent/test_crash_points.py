@@ -25,9 +25,9 @@ from tests.faults.harness.gates import Gates
 from tests.faults.programs.crowd import Crowd, driving, introduce
 from tests.support.containers import find_groups, find_processes
 
-# Of a supervisor that is a program without functions: it is killed from here.
-MONITOR = ("command ended", "end recorded")
-ENDING = {"end heard", "end durable", "end acknowledged", "container removed", *MONITOR}
+# Steps at which the test kills the supervisor itself.
+SUPERVISOR = ("command ended", "end recorded")
+ENDING = {"end heard", "end durable", "end acknowledged", "container removed", *SUPERVISOR}
 NEVER_RUN = "start recorded"  # who would be the command dies
 UNSEEN = {
     NEVER_RUN,
@@ -60,7 +60,7 @@ class Victim:
         self._gates = Gates(cluster.directory)
         self._due = cluster.directory / "due"
         self._agent = 0
-        self._number = (*AGENT, *LAUNCHER, *MONITOR).index(step)
+        self._number = (*AGENT, *LAUNCHER, *SUPERVISOR).index(step)
 
     async def live(self, driver: Driver) -> None:
         """Have it launched and ended; on the way its agent dies, and another takes its place."""
@@ -73,7 +73,7 @@ class Victim:
             await self._crowd.pids([self.name])
             # Its shell starts a program first; a second shell would stay.
             await until(lambda: len(self.processes()) == 1, "one process runs it")
-            if self._step in MONITOR:
+            if self._step in SUPERVISOR:
                 await self._kill_at_end()
             else:
                 if self._step in ENDING:
@@ -89,7 +89,7 @@ class Victim:
         return [line for line in find_processes(sandboxes) if f"/{self.name}." in line]
 
     async def _kill_at_end(self) -> None:
-        """Have the command end, and kill monitor and agent before, or after, the end is on record.
+        """Have the command end, and kill supervisor and agent before, or after, the end is on record.
 
         Whoever would do what comes next is stopped until then.
         """
@@ -131,7 +131,9 @@ class Victim:
         return int(Paths(str(self._cluster.directory / "a1")).lock.read_text() or 0)
 
 
-@pytest.mark.parametrize("of", [AGENT, LAUNCHER, MONITOR], ids=["agent", "launcher", "monitor"])
+@pytest.mark.parametrize(
+    "of", [AGENT, LAUNCHER, SUPERVISOR], ids=["agent", "launcher", "supervisor"]
+)
 def test_a_task_runs_and_ends_once_wherever_who_runs_it_dies(
     cluster: EmbeddedCluster, of: Collection[str]
 ) -> None:

@@ -22,15 +22,15 @@ CONTAINERS = "agent.containerizer"
 # Step → module and function; the process dies when it is called, or "+" when it has returned.
 AGENT = {
     "launch heard": ("agent.core.tasks", "decide_launch"),
-    "launch durable": ("agent.rpc.effects", "Performer._start"),
-    "sandbox made": ("agent.tasks.launch", "Starter._launch"),
+    "launch durable": ("agent.rpc.effects", "EffectRunner._start"),
+    "sandbox made": ("agent.tasks.launch", "TaskStarter._launch"),
     "order written": (f"{CONTAINERS}.launcher_client", "LauncherConnection.request_launch"),
     "start answered": (f"{CONTAINERS}.native", "NativeContainerizer._handle_launch_reply"),
     "start heard": ("agent.core.tasks", "decide_started"),
     "start durable": ("agent.rpc.master_session", "Session.send_statuses"),
     "start acknowledged": ("agent.core.status_updates", "decide_acknowledge"),
     "end heard": ("agent.core.tasks", "decide_ended"),
-    "end durable": ("agent.rpc.effects", "Performer._destroy"),
+    "end durable": ("agent.rpc.effects", "EffectRunner._destroy"),
     "end acknowledged": ("agent.core.status_updates", "decide_acknowledge"),
     "container removed": (f"{CONTAINERS}.native", "NativeContainerizer._remove_empty_cgroups+"),
 }
@@ -41,8 +41,8 @@ LAUNCHER = {
     "given to a supervisor": (f"{CONTAINERS}.launcher", "Pool.assign+"),
     "task known": (f"{CONTAINERS}.supervisor.child_setup", "write_pid"),
     "start recorded": (f"{CONTAINERS}.supervisor.child_setup", "write_pid+"),
-    "command begun": (f"{CONTAINERS}.supervisor.supervisor", "Supervisor._start"),
-    "start told": (f"{CONTAINERS}.supervisor.supervisor", "Supervisor._leave"),
+    "command begun": (f"{CONTAINERS}.supervisor.supervisor", "Supervisor._wait_for_exec+"),
+    "start told": (f"{CONTAINERS}.supervisor.supervisor", "Supervisor._wait_for_exit"),
 }
 PROGRAM = """import sys
 sys.path.append({packages!r})

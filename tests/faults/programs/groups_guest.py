@@ -10,7 +10,7 @@ import sys
 from dataclasses import replace
 from pathlib import Path
 
-from agent.containerizer.exec_helper import ExecRequest
+from agent.containerizer.exec_request import ExecRequest
 from agent.containerizer.interface import Amounts, Exited, LaunchFailed, Started
 from protocol.messages.values import ContainerUsage, Isolation
 from tests.support.containers import (

@@ -27,6 +27,7 @@ from agent.containerizer.linux.processes import (
     read_start_ticks,
     read_stat,
 )
+from agent.containerizer.supervisor.pool import IDLE_MAX
 from tests.support.containers import (
     STUBBORN,
     Containers,
@@ -189,7 +190,6 @@ def test_container_of_an_earlier_boot_is_not_running(tmp_path: Path, backend: st
         record = runtime_dir.read_pid(directory)
         assert record is not None
         Path(directory, runtime_dir.EXIT).unlink(missing_ok=True)
-        os.truncate(f"{directory}/{runtime_dir.CLAIM}", 0)  # a monitor wrote the end there
         os.unlink(f"{directory}/{runtime_dir.PID}")
         live = record._replace(pid=os.getpid(), start_ticks=read_start_ticks(os.getpid()))
         record = live._replace(boot_id="another")
@@ -377,14 +377,28 @@ def test_last_launcher_leaves_no_group(tmp_path: Path) -> None:
 @needs_root
 def test_supervisor_ends_pid_1_whoever_else_it_has_in_there(tmp_path: Path) -> None:
     code = """
-import signal, socket, sys
+import socket, sys
 from agent.containerizer.linux.template_namespaces import create_template
 from agent.containerizer.supervisor.supervisor import LauncherState, Supervisor
 supervisor = Supervisor(LauncherState("", "0", create_template(sys.argv[1])[0]))
-signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # as in the nursery
 orders, heard = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
 orders.close()  # nobody wants it
-supervisor.begin(heard, is_namespaced=True)
-supervisor._end_rest()
+supervisor.prepare(heard, is_namespaced=True)
+supervisor._kill_remaining()
 """
     subprocess.run([sys.executable, "-c", code, str(tmp_path)], check=True, timeout=60)
+
+
+@needs_root
+def test_launch_succeeds_after_the_children_of_idle_supervisors_are_killed(tmp_path: Path) -> None:
+    async def body(containers: Containers) -> None:
+        launcher = containers.containerizer.launcher_pid
+        # The zygote, and a supervisor, an init and a child for each slot of the pool.
+        while len(below := find_descendants(launcher)) < 1 + 3 * IDLE_MAX:
+            await asyncio.sleep(0.01)
+        kill_all([pid for pid in below if read_stat(pid)[1:2] != [str(launcher)]])
+        for number in range(IDLE_MAX + 1):
+            await containers.launch(f"c{number}", "/bin/true")
+            assert (await containers.end_of(f"c{number}")).exit_code == 0
+
+    run_containers(tmp_path, "native", body)

@@ -5,7 +5,7 @@ import os
 import signal
 from pathlib import Path
 
-from agent.containerizer.exec_helper import ExecRequest
+from agent.containerizer.exec_request import ExecRequest
 from agent.containerizer.interface import ExecHandle, LaunchFailed
 from tests.support.containers import (
     Containers,

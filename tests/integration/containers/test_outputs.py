@@ -1,6 +1,7 @@
 """Containers that write without end: the disk has room, whoever looks after them."""
 
 import asyncio
+import contextlib
 import os
 import signal
 from dataclasses import replace
@@ -8,7 +9,9 @@ from pathlib import Path
 
 import pytest
 
+from agent.containerizer.linux.processes import find_descendants
 from agent.containerizer.runtime_dir import read_pid
+from agent.containerizer.supervisor.log_forwarder import PROCESS_NAME
 from agent.containerizer.supervisor.log_trim import BLOCK_BYTES
 from tests.support.containers import (
     END_S_MAX,
@@ -122,3 +125,34 @@ def test_output_goes_on_without_a_supervisor(tmp_path: Path, backend: str) -> No
         await containers.wait_for_output("c", "over")
 
     run_containers(tmp_path, backend, body)
+
+
+@everywhere
+def test_killed_forwarder_is_replaced_and_no_output_is_lost(tmp_path: Path, backend: str) -> None:
+    script = "echo first; while [ ! -e go ]; do sleep 0.01; done; echo second; exec sleep 1000"
+
+    async def body(containers: Containers) -> None:
+        await containers.launch("c", "/bin/sh", "-c", script)
+        await containers.wait_for_output("c", "first")
+        record = read_pid(f"{tmp_path}/containers/c")
+        assert record
+        (killed,) = find_forwarders(record.supervisor)
+        os.kill(killed, signal.SIGKILL)
+        await wait_for_end(killed)
+        Path(tmp_path, "sandboxes/c/go").touch()
+        await containers.wait_for_output("c", "second")
+        assert len(find_forwarders(record.supervisor)) == 1
+        await containers.containerizer.kill("c", grace_s=0)
+        assert (await containers.end_of("c")).signal == signal.SIGKILL
+        assert containers.output("c") == "first\nsecond\n"
+
+    run_containers(tmp_path, backend, body)
+
+
+def find_forwarders(supervisor: int) -> list[int]:
+    found = []
+    for pid in find_descendants(supervisor):
+        with contextlib.suppress(OSError):  # The process has just exited.
+            if Path(f"/proc/{pid}/comm").read_text().strip() == PROCESS_NAME:
+                found.append(pid)
+    return found

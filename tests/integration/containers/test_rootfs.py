@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from agent.containerizer.exec_helper import ExecRequest
+from agent.containerizer.exec_request import ExecRequest
 from agent.containerizer.interface import LaunchFailed
 from protocol.messages.values import HostPath, Isolation
 from tests.support.containers import Containers, needs_root, run_containers

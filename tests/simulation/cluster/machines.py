@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from unittest import mock
 
-from agent.containerizer.exec_helper import ExecRequest
+from agent.containerizer.exec_request import ExecRequest
 from agent.containerizer.interface import (
     Amounts,
     ContainerSpec,

@@ -6,8 +6,8 @@ from pathlib import Path
 from agent.containerizer.network.endpoints import (
     choose_address,
     choose_subnet,
+    mac_address_of,
     name_device,
-    name_hardware,
 )
 from agent.containerizer.network.etc_files import find_resolvers, write_files
 
@@ -42,7 +42,7 @@ def test_names_fit_the_kernel_and_follow_from_addresses() -> None:
     largest = IPv4Network("10.1.0.0/16")
     assert name_device("qrt0123456", largest, "10.1.255.254") == "qrt0123456-fffe"
     assert len("qrt0123456-fffe") == 15
-    assert name_hardware("10.1.255.254") == "02:51:0a:01:ff:fe"
+    assert mac_address_of("10.1.255.254") == "02:51:0a:01:ff:fe"
 
 
 def test_servers_that_only_the_machine_reaches_are_left_out(tmp_path: Path) -> None:

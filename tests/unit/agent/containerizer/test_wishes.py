@@ -5,14 +5,14 @@ import os
 
 import pytest
 
-from agent.cgroups.hierarchy import Limits, Wishes
+from agent.cgroups.hierarchy import ExtraLimits, Limits
 from agent.cgroups.v1 import HierarchyV1
 from agent.cgroups.v2 import CONTROLLERS, HierarchyV2
 from tests.unit.agent.usage.cgroup_tree import V2_FILES, CgroupTree, create
 
 PLAIN = Limits(cpus_milli=1000, memory_bytes=64 << 20, pids_max=20)
-WISHES = Wishes("1,3", 200, 5000, 0, "254:0", devices=((2, 10, 200),), huge_bytes=4 << 20)
-SPECIAL = PLAIN._replace(wishes=WISHES)
+WISHES = ExtraLimits("1,3", 200, 5000, 0, "254:0", devices=((2, 10, 200),), huge_bytes=4 << 20)
+SPECIAL = PLAIN._replace(extras=WISHES)
 ROOTS = {
     "/cg/cpuset": {"cpuset.cpus": "", "cpuset.mems": ""},
     "/cg/devices": {"devices.list": "a *:* rwm", "devices.deny": "", "devices.allow": ""},
@@ -38,7 +38,7 @@ def test_v1_gives_only_whom_it_pins_a_cpuset() -> None:
     create(hierarchy, "c2", SPECIAL)
     assert "/cg/cpuset/quorate/t/c1" not in tree.groups
     assert tree.groups["/cg/cpuset/quorate/t/c2"] == {"cpuset.cpus": "1,3", "cpuset.mems": "0"}
-    entered = [[path.split("/")[2] for path in hierarchy.entrances(name)] for name in ("c1", "c2")]
+    entered = [[path.split("/")[2] for path in hierarchy.join_files(name)] for name in ("c1", "c2")]
     assert entered == [["devices", "blkio", "hugetlb"], ["cpuset", "blkio", "hugetlb"]]
 
 
@@ -78,9 +78,9 @@ def test_v2_weighs_disks_by_each_scheduler_that_there_is() -> None:
     tree = CgroupTree({"/cg": {**V2_FILES, **files}})
     hierarchy = HierarchyV2("/cg/quorate/t", ("io",), tree)
     hierarchy.prepare()
-    create(hierarchy, "c1", PLAIN._replace(wishes=Wishes(io_weight=200)))
+    create(hierarchy, "c1", PLAIN._replace(extras=ExtraLimits(io_weight=200)))
     assert tree.groups["/cg/quorate/t/c1"]["io.bfq.weight"] == "200"
-    assert hierarchy.explain_disk(Wishes(io_weight=200)) == ""
+    assert hierarchy.explain_disk(ExtraLimits(io_weight=200)) == ""
 
 
 @pytest.mark.parametrize("version", [1, 2])
@@ -93,10 +93,10 @@ def test_what_no_disk_gives_is_explained(version: int, has_io: bool) -> None:
         else HierarchyV2("/cg/quorate/t", ("io",) if has_io else (), tree)
     )
     hierarchy.prepare()
-    assert hierarchy.explain_disk(Wishes(cpus="1")) == ""
+    assert hierarchy.explain_disk(ExtraLimits(cpus="1")) == ""
     why = "neither BFQ nor io.cost" if has_io else "no io cgroup is mounted"
-    assert hierarchy.explain_disk(Wishes(io_weight=1)).endswith(why)
-    assert bool(hierarchy.explain_disk(Wishes(read_bytes_max=1))) is not has_io
+    assert hierarchy.explain_disk(ExtraLimits(io_weight=1)).endswith(why)
+    assert bool(hierarchy.explain_disk(ExtraLimits(read_bytes_max=1))) is not has_io
 
 
 def test_v1_gives_huge_pages_to_who_has_them() -> None:
@@ -111,10 +111,10 @@ def test_container_with_a_group_of_version_2_is_born_there() -> None:
     tree, hierarchy = hybrid()
     create(hierarchy, "c1", PLAIN)
     place = "/cg/unified/quorate/t/c1"
-    assert hierarchy.birthplace("c1") == ""
+    assert hierarchy.clone_target("c1") == ""
     for path in (os.path.dirname(os.path.dirname(place)), os.path.dirname(place), place):
         tree.make(path)
-    assert hierarchy.birthplace("c1") == place
+    assert hierarchy.clone_target("c1") == place
     assert hierarchy.remove("c1")
     assert place not in tree.groups
 

@@ -7,7 +7,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-# A launcher that is killed while its nursery forks for it; what goes on behind it is a second one.
+# A launcher that is killed while its zygote forks for it; what goes on behind it is a second one.
 LAUNCHER = """
 import os, signal, socket, struct, sys
 from agent.containerizer.linux.template_namespaces import TemplateNamespaces
@@ -16,19 +16,19 @@ from agent.containerizer.supervisor.supervisor import LauncherState
 
 signal.signal(signal.SIGPIPE, signal.SIG_IGN)
 try:
-    nursery = Zygote(LauncherState("", "0", TemplateNamespaces()))
+    zygote = Zygote(LauncherState("", "0", TemplateNamespaces()))
 finally:
     open(sys.argv[1], "a").write("I am the launcher\\n")
-os.kill(nursery.pid, signal.SIGSTOP)
+os.kill(zygote.pid, signal.SIGSTOP)
 ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
 rights = (socket.SOL_SOCKET, socket.SCM_RIGHTS, struct.pack("2i", theirs.fileno(), theirs.fileno()))
-nursery._link.sendmsg([PLAIN], [rights])
-print(nursery.pid, flush=True)
+zygote._socket.sendmsg([PLAIN], [rights])
+print(zygote.pid, flush=True)
 os._exit(0)
 """
 
 
-def test_nursery_ends_with_the_launcher_that_it_forks_for(tmp_path: Path) -> None:
+def test_zygote_ends_with_the_launcher_that_it_forks_for(tmp_path: Path) -> None:
     witness = tmp_path / "witness"
     ours, theirs = socket.socketpair()  # ends for us when the last of them has
     words = [sys.executable, "-c", LAUNCHER, str(witness)]
@@ -38,14 +38,14 @@ def test_nursery_ends_with_the_launcher_that_it_forks_for(tmp_path: Path) -> Non
         )
     assert launcher.stdout is not None
     with launcher, ours:
-        nursery = int(launcher.stdout.readline())
+        zygote = int(launcher.stdout.readline())
         launcher.wait()
-        os.kill(nursery, signal.SIGCONT)
+        os.kill(zygote, signal.SIGCONT)
         assert ours.recv(4096) == b""
     assert witness.read_text() == "I am the launcher\n"
 
 
-# A nursery that is killed between a fork and the word of it.
+# A zygote that is killed between a fork and the word of it.
 KILLED = """
 import os, signal
 from agent.containerizer.linux.template_namespaces import TemplateNamespaces
@@ -55,8 +55,8 @@ from agent.containerizer.supervisor.supervisor import LauncherState
 
 forked, fork = [], Zygote.fork
 
-def fork_and_die(nursery, link, orders, *, is_namespaced):
-    forked.append(fork(nursery, link, orders, is_namespaced=is_namespaced))
+def fork_and_die(zygote, link, orders, *, is_namespaced):
+    forked.append(fork(zygote, link, orders, is_namespaced=is_namespaced))
     if len(forked) == 1:
         raise ConnectionResetError
     return forked[-1]
