@@ -24,23 +24,29 @@ from agent.containerizer.interface import Containerizer, Exited
 from agent.containerizer.linux.processes import read_start_ticks
 from agent.containerizer.network.network import Network
 from agent.containerizer.supervisor.log_trim import PAUSE_S_MAX, LogTrimmer
-from agent.core.kills import ShareFates
-from agent.core.recovery import MakeRoom, NameAgent, Recover, describe_misfits, find_misfits
+from agent.core.kills import PropagateExits
+from agent.core.recovery import (
+    KillExcessTasks,
+    NameAgent,
+    Recover,
+    describe_excess_tasks,
+    find_excess_tasks,
+)
 from agent.core.state import State
 from agent.core.tasks import ContainerEnded, ContainerStarted
-from agent.disk.gc import Housekeeper
+from agent.disk.gc import GarbageCollector
 from agent.host_resources import new_agent_id
-from agent.metrics_hooks import AgentProbe
+from agent.metrics_hooks import AgentHooks
 from agent.paths import Paths
-from agent.rpc.effects import Performer
+from agent.rpc.effects import EffectRunner
 from agent.rpc.handlers import Handlers
 from agent.rpc.master_session import Session
-from agent.rpc.operator_server import Operators
-from agent.rpc.sandbox_files import Files
+from agent.rpc.operator_server import OperatorServer
+from agent.rpc.sandbox_files import SandboxFiles
 from agent.tasks.group_barrier import clear_directories
-from agent.tasks.launch import Starter
-from agent.tasks.sandbox import guard_sandboxes, list_permissions
-from agent.usage.oversubscription import Lending, choose_estimator
+from agent.tasks.launch import TaskStarter
+from agent.tasks.sandbox import list_permissions, restrict_sandboxes
+from agent.usage.oversubscription import Oversubscription, choose_estimator
 from agent.usage.series import Series
 from agent.usage.statistics import Statistics
 from protocol.credentials import Credentials, load_credentials
@@ -54,7 +60,7 @@ from protocol.support.decision import Refused
 from protocol.support.fd_limit import bound_connections
 from protocol.transport.reconnecting_client import ConnectionTimeouts
 from protocol.transport.server import Server, ServerConfig
-from rlog.apply.loop import Loop
+from rlog.apply.loop import ApplyLoop
 from rlog.log import Log
 
 log = structlog.get_logger()
@@ -62,7 +68,7 @@ log = structlog.get_logger()
 POLL_S = 0.05
 
 
-class TooLittle(QuorateError):
+class InsufficientResources(QuorateError):
     """The configured resources are smaller than the running tasks' allocations."""
 
 
@@ -71,14 +77,14 @@ async def fit_tasks(loop: CheckpointLoop, resources: Resources, *, is_draining: 
 
     Raises: InsufficientResources if some tasks do not fit and `is_draining` is false.
     """
-    misfits = find_misfits(loop.state, resources)
-    if not misfits:
+    excess = find_excess_tasks(loop.state, resources)
+    if not excess:
         return
     if not is_draining:
-        raise TooLittle(describe_misfits(loop.state, resources, misfits))
-    log.warning("killing tasks that exceed the agent's resources", tasks=len(misfits))
-    await submit(loop, MakeRoom(resources))
-    while find_misfits(loop.state, resources):  # noqa: ASYNC110 - tasks exit asynchronously
+        raise InsufficientResources(describe_excess_tasks(loop.state, resources, excess))
+    log.warning("killing tasks that exceed the agent's resources", tasks=len(excess))
+    await submit(loop, KillExcessTasks(resources))
+    while find_excess_tasks(loop.state, resources):  # noqa: ASYNC110 - tasks exit asynchronously
         await asyncio.sleep(POLL_S)
 
 
@@ -98,16 +104,16 @@ class Agent:
         clock_ns: Callable[[], int],
         rng: random.Random,
         *,
-        probe: AgentProbe,
+        hooks: AgentHooks,
     ) -> None:
         self.address = ""  # host:port of the agent's own server, set by `start`
         self.on_broken: Callable[[Broken], None] = lambda error: None
-        self.paths = Paths(config.work_dir, config.places)
+        self.paths = Paths(config.work_dir, config.disk_directories)
         self._config = config
         self._containerizer = containerizer
         self._clock_ns = clock_ns
         self._rng = rng
-        self._probe = probe
+        self._hooks = hooks
         self._credentials = (
             Credentials.insecure() if config.insecure else load_credentials(config.credentials)
         )
@@ -118,21 +124,21 @@ class Agent:
             config.network_subnet,
             config.network_nameservers,
         )
-        self._starter = Starter(config, self.paths, containerizer, self._network, probe)
-        self._performer = Performer(self._starter, containerizer, self._network, self.paths, probe)
-        self._loop: CheckpointLoop = Loop(
+        self._starter = TaskStarter(config, self.paths, containerizer, self._network, hooks)
+        self._effects = EffectRunner(self._starter, containerizer, self._network, self.paths, hooks)
+        self._loop: CheckpointLoop = ApplyLoop(
             Checkpoint(int(config.kill_grace_s * 1e9)),
             replicated,
-            self._performer.perform,
+            self._effects.perform,
             clock_ns,
-            probe,
+            hooks,
         )
-        self._performer.loop = self._starter.switchboard.loop = self._loop
+        self._effects.loop = self._starter.executor_server.loop = self._loop
         self._server: Server | None = None
-        self._operators: Operators
-        self._lending: Lending | None = None
+        self._operators: OperatorServer
+        self._oversubscription: Oversubscription | None = None
         self._session: Session | None = None
-        self._chores: list[asyncio.Task[None]] = []
+        self._background_tasks: list[asyncio.Task[None]] = []
 
     @property
     def state(self) -> State:
@@ -152,16 +158,16 @@ class Agent:
             containerizer=self._containerizer,
             loop=self._loop,
             session=session,
-            probe=self._probe,
+            hooks=self._hooks,
             interval_s=config.usage_interval_s,
             paths=self.paths,
         )
 
-        def note_exit(container: str, exited: Exited) -> None:
-            statistics.note_exit(int(container), exited.usage)
-            self._performer.note_exit(container, exited)
+        def on_container_exit(container: str, exited: Exited) -> None:
+            statistics.on_container_exit(int(container), exited.usage)
+            self._effects.on_container_exit(container, exited)
 
-        self._containerizer.on_exit = note_exit
+        self._containerizer.on_exit = on_container_exit
         await self._containerizer.start()
         log.info("containers ready", isolation=",".join(self._containerizer.isolation) or "none")
         for reduction in self._containerizer.reductions:
@@ -169,55 +175,57 @@ class Agent:
         self._starter.open()
         await self._recover_network()
         await self._recover(statistics)
-        self._performer.prober.open()
-        self._lending = Lending(
+        self._effects.check_runner.open()
+        self._oversubscription = Oversubscription(
             loop=self._loop,
             containerizer=self._containerizer,
             paths=self.paths,
-            probe=self._probe,
+            hooks=self._hooks,
             estimator=choose_estimator(config),
         )
-        statistics.on_sweep = self._lending.look
+        statistics.on_sweep = self._oversubscription.update
         self.address = await self._listen(agent_id, statistics.series)
-        self._hear_masters(session)
-        keeper = Housekeeper(
+        self._connect_handlers(session)
+        collector = GarbageCollector(
             config, self.paths, self._starter.provisioner, self._starter.disk, self._clock_ns
         )
-        chores = (
+        coroutines = (
             statistics.run(),
             self._trim_outputs(),
-            keeper.collect(self._loop, self._probe),
-            keeper.watch_disk(self._loop),
-            keeper.relieve(self._loop),
-            self._network.tend(),
+            collector.collect(self._loop, self._hooks),
+            collector.watch_disk(self._loop),
+            collector.watch_full_disk(self._loop),
+            self._network.repair_periodically(),
         )
-        self._chores = [asyncio.get_running_loop().create_task(chore) for chore in chores]
+        self._background_tasks = [
+            asyncio.get_running_loop().create_task(task) for task in coroutines
+        ]
         session.start()
 
-    def _hear_masters(self, session: Session) -> None:
-        handlers = Handlers(self._loop, session, self._introduce())
-        handlers.on_note = self._starter.switchboard.pass_on
-        self._starter.switchboard.on_note = session.send_note
+    def _connect_handlers(self, session: Session) -> None:
+        handlers = Handlers(self._loop, session, self._build_registration())
+        handlers.on_framework_message = self._starter.executor_server.forward_message
+        self._starter.executor_server.on_framework_message = session.send_framework_message
 
     async def stop(self) -> None:
         """Stop immediately. Tasks keep running and are adopted at the next start."""
-        for chore in self._chores:
-            chore.cancel()
-        if self._chores:
-            await asyncio.wait(self._chores)
-        if self._lending is not None:
-            self._lending.stop()
+        for task in self._background_tasks:
+            task.cancel()
+        if self._background_tasks:
+            await asyncio.wait(self._background_tasks)
+        if self._oversubscription is not None:
+            self._oversubscription.stop()
         if self._session is not None:
             await self._session.stop()
         if self._server is not None:
             self._operators.stop()
             await self._server.stop()
-        await self._performer.stop()
+        await self._effects.stop()
         await self._containerizer.stop()
         await self._network.stop()
         await self._loop.stop()
 
-    def _introduce(self) -> RegisterAgent:
+    def _build_registration(self) -> RegisterAgent:
         """Build the registration message, without the tasks and volumes."""
         config = self._config
         return RegisterAgent(
@@ -260,7 +268,7 @@ class Agent:
         await led
         if not self._loop.state.agent_id:
             name = new_agent_id(self._config.hostname, self._rng.getrandbits(24))
-            await self._decided(NameAgent(name))
+            await self._submit_startup_command(NameAgent(name))
             log.info("agent named", agent=name)
 
     async def _recover_network(self) -> None:
@@ -285,7 +293,7 @@ class Agent:
         state, config = self._loop.state, self._config
         live = list(state.live.values())
         has_mounts = any("mnt" in each for each in self._containerizer.isolation)
-        self._starter.mounts.mode = guard_sandboxes(self.paths, live, has_mounts=has_mounts)
+        self._starter.mounts.mode = restrict_sandboxes(self.paths, live, has_mounts=has_mounts)
         found: list[ContainerStarted | ContainerEnded] = []
         if live and state.boot_id != config.boot_id:
             log.warning("the host rebooted; its tasks are lost", tasks=len(live))
@@ -293,24 +301,24 @@ class Agent:
             container = await self._containerizer.adopt(str(launch))
             if isinstance(container, Exited):
                 found.append(ended_of(launch, container))
-                statistics.note_exit(launch, container.usage)
+                statistics.on_container_exit(launch, container.usage)
             elif container is not None:
                 found.append(ContainerStarted(launch, container.pid, container.start_ticks))
-        await self._decided(Recover(config.boot_id, tuple(found)))
+        await self._submit_startup_command(Recover(config.boot_id, tuple(found)))
         running = sum(isinstance(finding, ContainerStarted) for finding in found)
         if live:
             log.info("tasks recovered", tasks=len(live), running=running)
         for launch in live:
             record = state.tasks.get(launch)
             if record is not None and record.is_ended:
-                self._performer.note_ended(record.newest)
-        await self._decided(ShareFates())
-        self._starter.switchboard.recover(state)
-        await self._sweep()
+                self._effects.log_terminal_status(record.newest)
+        await self._submit_startup_command(PropagateExits())
+        self._starter.executor_server.recover(state)
+        await self._remove_orphans()
         resources = parse_resources(config.resources)
         await fit_tasks(self._loop, resources, is_draining=config.drain)
 
-    async def _sweep(self) -> None:
+    async def _remove_orphans(self) -> None:
         """Kill or remove containers that are not in the checkpoint."""
         tasks = self._loop.state.tasks
         clear_directories(self.paths, tasks)
@@ -322,7 +330,7 @@ class Agent:
                 else:
                     await self._containerizer.destroy(name)
 
-    async def _decided(self, command: NameAgent | Recover | ShareFates) -> None:
+    async def _submit_startup_command(self, command: NameAgent | Recover | PropagateExits) -> None:
         reply = await submit(self._loop, command)
         assert not isinstance(reply, Refused), reply
 
@@ -337,8 +345,8 @@ class Agent:
         )
         pace = ConnectionTimeouts(silence_s=config.silence_s)
         origin = self._loop.state.origin
-        session = Session(config.masters, identity, self._rng, pace, self._probe, origin=origin)
-        self._session = self._performer.session = session
+        session = Session(config.masters, identity, self._rng, pace, self._hooks, origin=origin)
+        self._session = self._effects.session = session
         return session
 
     async def _listen(self, agent_id: str, series: Series) -> str:
@@ -354,8 +362,10 @@ class Agent:
             connections_max=bound_connections(1024),
             connections_per_ip_max=256,
         )
-        files = Files(self.paths, lambda: self._loop.state)
-        self._operators = Operators(files, self._containerizer, lambda: self._loop.state, series)
+        files = SandboxFiles(self.paths, lambda: self._loop.state)
+        self._operators = OperatorServer(
+            files, self._containerizer, lambda: self._loop.state, series
+        )
         self._server = Server(server_config, {LinkRole.OPERATOR: self._operators})
         actual_port = await self._server.start(host, port)
         return join_address(config.advertise or host, actual_port)

@@ -6,9 +6,7 @@ struct AgentNamed { agentId @0 :Text; }
 struct BootNoted { bootId @0 :Text; }
 struct TaskAccepted { launch @0 :UInt64; frameworkId @1 :Text; role @2 :Text; description @3 :V.TaskDescription; user @4 :Text; principal @5 :Text; }
 # startTicks: field 22 of /proc/PID/stat, which identifies a process together with its pid.
-#
 # told: the executor's sequence number for this status, if an executor sent it.
-#
 # resources: the task's new resources, or empty if they are unchanged.
 struct StateChanged { status @0 :V.TaskStatus; startTicks @1 :UInt64; told @2 :UInt64; resources @3 :V.Resources; }
 struct StatusAcknowledged { frameworkId @0 :Text; taskId @1 :Text; launch @2 :UInt64; sequence @3 :UInt64; }

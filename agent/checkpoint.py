@@ -13,14 +13,14 @@ from agent.core.effects import Effect
 from agent.core.events import CheckpointBatch, CheckpointEvent
 from agent.core.machine import Command
 from agent.core.state import GRACE_NS, State
-from agent.core.status_updates import Outcome, TakeOver, Tick, Told
+from agent.core.status_updates import Inventory, Outcome, TakeOver, Tick
 from protocol.errors import CorruptLog, QuorateError
-from rlog.apply.loop import Loop
+from rlog.apply.loop import ApplyLoop
 from rlog.core.snapshot_keys import check_keys
 
 DUMP_VERSION = 1
 
-CheckpointLoop: TypeAlias = Loop[State, Command, CheckpointEvent, Effect, Told]
+CheckpointLoop: TypeAlias = ApplyLoop[State, Command, CheckpointEvent, Effect, Inventory]
 
 
 class Checkpoint:

@@ -85,7 +85,9 @@ class AgentConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_on
     oci_runtime: str = "runc"  # Name or path of the runtime that the `oci` backend uses.
     # Path of a JSON merge patch that the `oci` backend applies to each container's config.json.
     oci_changes: str = ""
-    # Permissions that tasks may request to relax their isolation.
+    # Permissions that tasks may request to relax their isolation: "capability:NAME", "unfiltered",
+    # "writable-root", "pinned", "path:PATH[:ro]", "device:PATH" and "user:NAME". A trailing "*" is
+    # a wildcard. At most 48 are allowed.
     allow: tuple[str, ...] = ()
     # Seconds between the kill signal and SIGKILL, unless the task or the kill request sets its own
     # grace period.
@@ -158,7 +160,7 @@ class AgentConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_on
     pids_max: Annotated[int, msgspec.Meta(ge=0, le=1 << 22)] = 4096
 
     @property
-    def places(self) -> dict[str, str]:
+    def disk_directories(self) -> dict[str, str]:
         """The directories of the additional disks, keyed by resource name."""
         disks = {f"disk.{name}": path for name, path in self.disks.items()}
         return disks | {f"mount.{name}": path for name, path in self.mounts.items()}
@@ -301,12 +303,12 @@ def _problems(config: AgentConfig) -> list[str]:
 
 def _disk_problems(config: AgentConfig) -> list[str]:
     found = []
-    for name, path in config.places.items():
-        if fault := check_name(name):
-            found.append(f"disks: invalid name {name!r}: {fault}")
+    for name, path in config.disk_directories.items():
+        if error_text := check_name(name):
+            found.append(f"disks: invalid name {name!r}: {error_text}")
         if not path.startswith("/"):
             found.append(f"disks: {name}: {path!r} is not an absolute path")
-    if len(set(config.places.values())) < len(config.places):
+    if len(set(config.disk_directories.values())) < len(config.disk_directories):
         found.append("disks: a directory is given twice")
     return found
 
@@ -338,7 +340,11 @@ def _network_problems(config: AgentConfig) -> list[str]:
 
 def _permission_problems(config: AgentConfig) -> list[str]:
     faults = {permission: validate_permission(permission) for permission in config.allow}
-    found = [f"allow: {permission!r}: {fault}" for permission, fault in faults.items() if fault]
+    found = [
+        f"allow: {permission!r}: {error_text}"
+        for permission, error_text in faults.items()
+        if error_text
+    ]
     if len(config.allow) > ALLOWED_MAX:
         found.append(
             f"allow: {len(config.allow)} permissions given, but the limit is {ALLOWED_MAX}"

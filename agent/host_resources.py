@@ -15,13 +15,13 @@ from protocol.resources import DISKS, Resources, is_indivisible, parse_resources
 from protocol.support.settings import ConfigError
 
 MIB = 1 << 20
-MEMORY_KEPT_MIN = 512 * MIB  # Left for the kernel and system daemons.
+MEMORY_RESERVED_MIN = 512 * MIB  # Left for the kernel and system daemons.
 PORT_MAX = 65_535
 PORTS = ((31000, 32000),)
 CGROUPS = Path("/sys/fs/cgroup")
 BOOT_ID = Path("/proc/sys/kernel/random/boot_id")
-CHOSEN_PORTS = Path("/proc/sys/net/ipv4/ip_local_port_range")
-SPARED_PORTS = Path("/proc/sys/net/ipv4/ip_local_reserved_ports")
+EPHEMERAL_PORTS = Path("/proc/sys/net/ipv4/ip_local_port_range")
+RESERVED_PORTS = Path("/proc/sys/net/ipv4/ip_local_reserved_ports")
 
 
 def detect_resources(disk_bytes: int) -> Resources:
@@ -32,7 +32,7 @@ def detect_resources(disk_bytes: int) -> Resources:
     scalars = {
         "cpus": min(cpus),
         "disk": disk_bytes // MIB * MIB,
-        "mem": lend_memory(min(memory)),
+        "mem": offered_memory_bytes(min(memory)),
     }
     return Resources(
         scalars={name: amount for name, amount in scalars.items() if amount > 0},
@@ -41,13 +41,13 @@ def detect_resources(disk_bytes: int) -> Resources:
     )
 
 
-def lend_memory(total_bytes: int) -> int:
+def offered_memory_bytes(total_bytes: int) -> int:
     """Return the part of the host's memory to offer, in whole MiB. It is at least half."""
-    kept = min(max(total_bytes // 10, MEMORY_KEPT_MIN), total_bytes // 2)
+    kept = min(max(total_bytes // 10, MEMORY_RESERVED_MIN), total_bytes // 2)
     return (total_bytes - kept) // MIB * MIB
 
 
-def settle_disk(path: Path, work_dir: Path) -> int:
+def offered_disk_bytes(path: Path, work_dir: Path) -> int:
     """Return the disk size to offer: 90% of the space that was free at the agent's first start.
 
     The size is stored in `path`. Otherwise the tasks' own files would shrink it at every restart,
@@ -56,9 +56,9 @@ def settle_disk(path: Path, work_dir: Path) -> int:
     text = _read(path).strip()
     if text.isdecimal():
         return int(text)
-    lent = shutil.disk_usage(work_dir).free * 9 // 10
-    path.write_text(f"{lent}\n")
-    return lent
+    offered = shutil.disk_usage(work_dir).free * 9 // 10
+    path.write_text(f"{offered}\n")
+    return offered
 
 
 def add_disks(resources: str, paths: Paths) -> str:
@@ -67,15 +67,15 @@ def add_disks(resources: str, paths: Paths) -> str:
     Raises: ConfigError if a directory is missing, or if a mount disk is not a mount point.
     """
     known, found = parse_resources(resources).scalars, [resources]
-    for name, place in paths.disks.items():
-        path = place.parent
+    for name, directory in paths.disks.items():
+        path = directory.parent
         if not path.is_dir() or (is_indivisible(name) and not path.is_mount()):
             expected = (
                 "the root of a mounted file system" if is_indivisible(name) else "a directory"
             )
             raise ConfigError(f"disks: {name}: {path} is not {expected}")
-        place.mkdir(0o700, exist_ok=True)
-        size_bytes = settle_disk(place / "size", path) // MIB * MIB
+        directory.mkdir(0o700, exist_ok=True)
+        size_bytes = offered_disk_bytes(directory / "size", path) // MIB * MIB
         if name not in known:
             found.append(f"{name}:{size_bytes}B")
         elif is_indivisible(name):
@@ -105,26 +105,26 @@ def find_port(path: Path, host: str) -> int:
     return int(text)
 
 
-def keep_port(path: Path, port: int) -> None:
+def save_port(path: Path, port: int) -> None:
     """Store the listening port. If the disk is full, the next start picks another port."""
     with suppress(OSError):
         path.write_text(f"{port}\n")
 
 
-def find_contested_ports(ports: Ranges) -> Ranges:
+def find_ephemeral_ports(ports: Ranges) -> Ranges:
     """Return those of `ports` that the kernel may assign as ephemeral ports."""
-    return contest_ports(ports, _read(CHOSEN_PORTS), _read(SPARED_PORTS))
+    return ephemeral_overlap(ports, _read(EPHEMERAL_PORTS), _read(RESERVED_PORTS))
 
 
-def contest_ports(ports: Ranges, chosen: str, spared: str) -> Ranges:
+def ephemeral_overlap(ports: Ranges, ephemeral: str, reserved: str) -> Ranges:
     """Return the ports that are in `ephemeral` ("32768 60999") but not in `reserved` ("80,90-99")."""
-    bounds = tuple(map(int, chosen.split()))
+    bounds = tuple(map(int, ephemeral.split()))
     if len(bounds) != 2:
         return ()
-    contested = intersect_ranges(ports, ((bounds[0], bounds[1]),))
-    pairs = (part.partition("-") for part in spared.strip().split(",") if part)
+    overlap = intersect_ranges(ports, ((bounds[0], bounds[1]),))
+    pairs = (part.partition("-") for part in reserved.strip().split(",") if part)
     kept = merge_ranges((int(first), int(last or first)) for first, _, last in pairs)
-    return remove_ranges(contested, intersect_ranges(contested, kept))
+    return remove_ranges(overlap, intersect_ranges(overlap, kept))
 
 
 def cpu_limits_milli(root: Path, membership: str) -> list[int]:

@@ -32,11 +32,11 @@ from agent.host_resources import (
     detect_address,
     detect_hostname,
     detect_resources,
-    find_contested_ports,
+    find_ephemeral_ports,
     find_port,
-    keep_port,
+    offered_disk_bytes,
     read_boot_id,
-    settle_disk,
+    save_port,
 )
 from agent.paths import Paths
 from observability.logs import configure
@@ -186,34 +186,34 @@ def run(
     Tasks keep running when the agent is stopped or restarted.
     """
     given = locals()
-    said = {
+    overrides = {
         key: given[key]
         for key in AgentConfig.__struct_fields__
         if key in given and given[key] not in ("", False, None)
     }
     try:
         if reserved:
-            said["reserved"] = split_flags("--reserved", "ROLE=RESOURCES", reserved)
+            overrides["reserved"] = split_flags("--reserved", "ROLE=RESOURCES", reserved)
         if disk:
-            said["disks"] = split_flags("--disk", "NAME=DIRECTORY", disk)
+            overrides["disks"] = split_flags("--disk", "NAME=DIRECTORY", disk)
         if mount:
-            said["mounts"] = split_flags("--mount", "NAME=DIRECTORY", mount)
-        chosen = load_config(config, said, settings or ())
+            overrides["mounts"] = split_flags("--mount", "NAME=DIRECTORY", mount)
+        chosen = load_config(config, overrides, settings or ())
         configure(chosen.log_format, chosen.log_level)
         os.umask(0o022)
         raise_descriptor_limit()
         protect_from_oom()
-        paths = Paths(chosen.work_dir, chosen.places)
+        paths = Paths(chosen.work_dir, chosen.disk_directories)
         lock = lock_work_dir(paths)
         complete = detect(chosen, paths)
     except (ConfigError, WorkDirInUse, CredentialsError, OSError, ValueError) as error:
-        _give_up(error, 2)
+        _exit_with_error(error, 2)
     try:
         uvloop.run(serve_until_stopped(complete))
     except StorageLost as error:
-        _give_up(f"{error}; tasks keep running", 1)
+        _exit_with_error(f"{error}; tasks keep running", 1)
     except (QuorateError, OSError, ValueError) as error:
-        _give_up(error, 1)
+        _exit_with_error(error, 1)
     finally:
         os.close(lock)
     sys.stderr.flush()
@@ -254,7 +254,7 @@ def detect(config: AgentConfig, paths: Paths) -> AgentConfig:
             advertise = hostname
     resources = config.resources
     if not resources:
-        disk_bytes = settle_disk(paths.disk, paths.work_dir)
+        disk_bytes = offered_disk_bytes(paths.disk, paths.work_dir)
         resources = format_resources(detect_resources(disk_bytes))
     resources = add_disks(resources, paths)
     complete = msgspec.structs.replace(
@@ -274,12 +274,10 @@ def detect(config: AgentConfig, paths: Paths) -> AgentConfig:
         work_dir=str(paths.work_dir),
         masters=",".join(config.masters),
     )
-    lent = parse_resources(resources).ranges.get("ports", ())
-    if contested := find_contested_ports(lent):
+    offered = parse_resources(resources).ranges.get("ports", ())
+    if overlap := find_ephemeral_ports(offered):
         remedy = "add them to net.ipv4.ip_local_reserved_ports, or offer other ports"
-        log.warning(
-            "offered ports overlap the ephemeral port range", ports=contested, remedy=remedy
-        )
+        log.warning("offered ports overlap the ephemeral port range", ports=overlap, remedy=remedy)
     return complete
 
 
@@ -291,14 +289,14 @@ async def serve_until_stopped(config: AgentConfig) -> None:
     loop = asyncio.get_running_loop()
     stopped: asyncio.Future[str] = loop.create_future()
     for number in (signal.SIGTERM, signal.SIGINT):
-        loop.add_signal_handler(number, _settle, stopped, signal.Signals(number).name)
+        loop.add_signal_handler(number, _request_stop, stopped, signal.Signals(number).name)
     registry = CollectorRegistry()
     agent = assemble(config, AgentMetrics(registry))
-    agent.on_broken = _breaker(stopped)
+    agent.on_broken = _failure_handler(stopped)
     exporter = await _export(config, registry)
     try:
         await agent.start()
-        keep_port(Paths(config.work_dir).port, split_address(agent.address)[1])
+        save_port(Paths(config.work_dir).port, split_address(agent.address)[1])
         log.info("agent started", agent=agent.state.agent_id, address=agent.address)
         reason = await stopped
         log.info("agent stopping; tasks keep running", reason=reason, tasks=len(agent.state.live))
@@ -308,7 +306,7 @@ async def serve_until_stopped(config: AgentConfig) -> None:
             await exporter.stop()
 
 
-def assemble(config: AgentConfig, probe: AgentMetrics) -> Agent:
+def assemble(config: AgentConfig, hooks: AgentMetrics) -> Agent:
     """Build an agent that uses this host's disk, clock and containerizer."""
     paths = Paths(config.work_dir)
     containerizer: NativeContainerizer
@@ -318,9 +316,9 @@ def assemble(config: AgentConfig, probe: AgentMetrics) -> Agent:
     else:
         backend = "process" if config.backend == "process" else "native"
         containerizer = NativeContainerizer(str(paths.work_dir), time.time_ns, backend)
-    checkpoint = LocalLog(LocalLogConfig(str(paths.log)), probe, LogWriter(INLINE_WRITE_S_MAX))
+    checkpoint = LocalLog(LocalLogConfig(str(paths.log)), hooks, LogWriter(INLINE_WRITE_S_MAX))
     rng = random.Random()
-    return Agent(config, containerizer, checkpoint, time.time_ns, rng, probe=probe)
+    return Agent(config, containerizer, checkpoint, time.time_ns, rng, hooks=hooks)
 
 
 async def _export(config: AgentConfig, registry: CollectorRegistry) -> Exporter | None:
@@ -330,12 +328,12 @@ async def _export(config: AgentConfig, registry: CollectorRegistry) -> Exporter 
     return await serve(host, port, registry)
 
 
-def _settle(stopped: "asyncio.Future[str]", reason: str) -> None:
+def _request_stop(stopped: "asyncio.Future[str]", reason: str) -> None:
     if not stopped.done():
         stopped.set_result(reason)
 
 
-def _breaker(stopped: "asyncio.Future[str]") -> Callable[[Broken], None]:
+def _failure_handler(stopped: "asyncio.Future[str]") -> Callable[[Broken], None]:
     def on_broken(error: Broken) -> None:
         if not stopped.done():
             stopped.set_exception(error)
@@ -343,7 +341,7 @@ def _breaker(stopped: "asyncio.Future[str]") -> Callable[[Broken], None]:
     return on_broken
 
 
-def _give_up(error: Exception | str, code: int) -> NoReturn:
+def _exit_with_error(error: Exception | str, code: int) -> NoReturn:
     if isinstance(error, OSError) and error.filename is not None:
         error = f"{error.filename}: {error.strerror}"
     print(f"quorate agent: {error}", file=sys.stderr)  # noqa: T201 - error output of the CLI

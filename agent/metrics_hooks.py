@@ -7,7 +7,7 @@ from protocol.messages.agent import FrameworkUsage
 from rlog.metrics_hooks import LoopHooks, NullLoopHooks
 
 
-class AgentProbe(LoopHooks, Protocol):
+class AgentHooks(LoopHooks, Protocol):
     """Receives measurements from the agent and its checkpoint loop."""
 
     def container_started(self, elapsed_s: float) -> None:
@@ -47,7 +47,7 @@ class AgentProbe(LoopHooks, Protocol):
         """Count a revocable task that was evicted because it interfered with other tasks."""
 
 
-class SilentProbe(NullLoopHooks):
+class NullAgentHooks(NullLoopHooks):
     """Hooks that discard all measurements."""
 
     def container_started(self, elapsed_s: float) -> None:

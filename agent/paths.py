@@ -83,10 +83,10 @@ class Paths:
         assert number > 0
         if not disk or disk == "disk":
             return self.volumes / f"{name}.{number}"
-        place = self.disks.get(disk)
-        if place is None or not place.is_dir():
+        directory = self.disks.get(disk)
+        if directory is None or not directory.is_dir():
             raise FileNotFoundError(errno.ENOENT, "the disk is not available", disk)
-        return place / f"{name}.{number}"
+        return directory / f"{name}.{number}"
 
     def sandbox(self, framework_id: str, task_id: str, launch: int) -> Path:
         """Return the sandbox directory of a launch."""

@@ -13,22 +13,22 @@ def join_group(directory: str) -> str:
 
     An empty `directory` does nothing.
     """
-    fault = ""
+    error_text = ""
     for _ in range(JOIN_TRIES_MAX if directory else 0):
         mask = os.umask(0o022)  # Unprivileged users may read the cgroup.
         try:
             os.makedirs(directory, 0o755, exist_ok=True)
             _write_own_pid(directory)
         except OSError as error:
-            fault = error.strerror or str(error)
+            error_text = error.strerror or str(error)
             if error.errno not in (errno.ENOENT, errno.ENODEV):
                 # ENOENT and ENODEV are retried: another agent removed the cgroup as an orphan.
-                return fault
+                return error_text
         else:
             return ""
         finally:
             os.umask(mask)
-    return fault
+    return error_text
 
 
 def leave_group(directory: str) -> None:

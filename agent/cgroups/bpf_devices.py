@@ -7,7 +7,7 @@ from agent.cgroups.bpf import INSTRUCTION, attach_program
 DEVICE_PROGRAM, DEVICE_HOOK = 15, 6  # BPF_PROG_TYPE_CGROUP_DEVICE, BPF_CGROUP_DEVICE
 BLOCK, CHARACTER = 1, 2
 ANY = -1
-USUAL = (  # null, zero, full, random, urandom, tty, ptmx and pseudo-terminals
+DEFAULT_DEVICES = (  # null, zero, full, random, urandom, tty, ptmx and pseudo-terminals
     *((CHARACTER, 1, minor) for minor in (3, 5, 7, 8, 9)),
     *((CHARACTER, 5, 0), (CHARACTER, 5, 2), (CHARACTER, 136, ANY)),
 )
@@ -22,7 +22,7 @@ def allow_devices(directory: str, others: Sequence[Device]) -> None:
 
     Raises: OSError.
     """
-    attach_program(directory, assemble((*USUAL, *others)), DEVICE_PROGRAM, (DEVICE_HOOK,))
+    attach_program(directory, assemble((*DEFAULT_DEVICES, *others)), DEVICE_PROGRAM, (DEVICE_HOOK,))
 
 
 def assemble(devices: Sequence[Device]) -> bytes:
@@ -34,8 +34,8 @@ def assemble(devices: Sequence[Device]) -> bytes:
     ]
     for kind, major, minor in devices:
         checks = [(KIND, kind), (MAJOR, major)] + ([] if minor == ANY else [(MINOR, minor)])
-        for place, (register, value) in enumerate(checks):
-            code.append((JUMP_IF_NOT, register, len(checks) - place + 1, value))
+        for index, (register, value) in enumerate(checks):
+            code.append((JUMP_IF_NOT, register, len(checks) - index + 1, value))
         code += [(SET, RESULT, 0, 1), (EXIT, 0, 0, 0)]
     code += [(SET, RESULT, 0, 0), (EXIT, 0, 0, 0)]
     return b"".join(INSTRUCTION.pack(*each) for each in code)

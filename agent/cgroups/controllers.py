@@ -5,7 +5,7 @@ import errno
 from agent.cgroups.files import Files, parse_keyed, parse_number
 from agent.cgroups.hierarchy import Controller, Limits, describe_excess, find_weights
 
-USUAL_DEVICES = (  # null, zero, full, random, urandom, tty, ptmx and pseudo-terminals
+DEFAULT_DEVICES = (  # null, zero, full, random, urandom, tty, ptmx and pseudo-terminals
     *("c 1:3", "c 1:5", "c 1:7", "c 1:8", "c 1:9", "c 5:0", "c 5:2", "c 136:*"),
 )
 SHARES_MIN, SHARES_MAX = 2, 262_144
@@ -61,11 +61,11 @@ class Memory:
         swap = f"{directory}/memory.memsw.limit_in_bytes"
         if files.exists(swap):
             files.write(swap, value)
-        self._keep(files, directory, limits)
+        self._protect_memory(files, directory, limits)
 
-    def _keep(self, files: Files, directory: str, limits: Limits) -> None:
+    def _protect_memory(self, files: Files, directory: str, limits: Limits) -> None:
         """Set the soft limit. Under memory pressure, usage above it is reclaimed first."""
-        kept = limits.kept_memory_bytes
+        kept = limits.protected_memory_bytes
         if kept or limits.is_revocable:
             files.write(f"{directory}/memory.soft_limit_in_bytes", str(kept))
 
@@ -102,7 +102,7 @@ class Memory:
                     raise
                 used = parse_number(files.read(f"{directory}/memory.usage_in_bytes"))
                 return describe_excess(used, value)
-        self._keep(files, directory, limits)
+        self._protect_memory(files, directory, limits)
         return ""
 
 
@@ -161,7 +161,7 @@ class Devices:
             if error.errno == errno.EINVAL:
                 return
             raise
-        for device in USUAL_DEVICES:
+        for device in DEFAULT_DEVICES:
             files.write(f"{directory}/devices.allow", f"{device} rwm")
 
     @staticmethod
@@ -190,14 +190,14 @@ class Disk:
     name = "blkio"
 
     def limit(self, files: Files, directory: str, limits: Limits) -> None:
-        wishes = limits.wishes
-        if wishes.io_weight:
+        extras = limits.extras
+        if extras.io_weight:
             for path in find_weights(files, directory):
-                files.write(path, str(wishes.io_weight))
-        for way, amount in (("read", wishes.read_bytes_max), ("write", wishes.write_bytes_max)):
+                files.write(path, str(extras.io_weight))
+        for way, amount in (("read", extras.read_bytes_max), ("write", extras.write_bytes_max)):
             if amount:
                 path = f"{directory}/blkio.throttle.{way}_bps_device"
-                files.write(path, f"{wishes.disk} {amount}")
+                files.write(path, f"{extras.disk} {amount}")
 
     def count(self, files: Files, directory: str) -> dict[str, int]:
         return {}
@@ -209,9 +209,9 @@ class Cpuset:
     name = "cpuset"
 
     def limit(self, files: Files, directory: str, limits: Limits) -> None:
-        if limits.wishes.cpus:
+        if limits.extras.cpus:
             self.inherit(files, directory)
-            files.write(f"{directory}/cpuset.cpus", limits.wishes.cpus)
+            files.write(f"{directory}/cpuset.cpus", limits.extras.cpus)
 
     def count(self, files: Files, directory: str) -> dict[str, int]:
         return {}
@@ -233,7 +233,7 @@ class HugePages:
     def limit(self, files: Files, directory: str, limits: Limits) -> None:
         for name in files.names(directory):
             if name.startswith("hugetlb.") and name.endswith("B.limit_in_bytes"):
-                files.write(f"{directory}/{name}", str(limits.wishes.huge_bytes))
+                files.write(f"{directory}/{name}", str(limits.extras.huge_bytes))
 
     def count(self, files: Files, directory: str) -> dict[str, int]:
         return {}

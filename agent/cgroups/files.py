@@ -5,7 +5,7 @@ import os
 READ_BYTES = 65_536
 
 
-class Kept:
+class OpenFile:
     """A control file that is kept open for repeated reads."""
 
     def __init__(self, handle: int) -> None:
@@ -63,10 +63,10 @@ class Files:
         finally:
             os.close(handle)
 
-    def keep(self, path: str) -> Kept | None:
+    def keep_open(self, path: str) -> OpenFile | None:
         """Open a file for repeated reads. Return None if it does not exist."""
         try:
-            return Kept(os.open(path, os.O_RDONLY | os.O_CLOEXEC))
+            return OpenFile(os.open(path, os.O_RDONLY | os.O_CLOEXEC))
         except FileNotFoundError:
             return None
 

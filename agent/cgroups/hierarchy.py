@@ -17,7 +17,7 @@ MIB = 1 << 20
 MEMORY_BYTES_MIN = 32 * MIB  # With less, even a simple program is OOM-killed before main.
 
 
-class Wishes(NamedTuple):
+class ExtraLimits(NamedTuple):
     """Optional limits and grants of a container. An empty or zero field means the default."""
 
     cpus: str = ""  # CPUs to pin to, such as "0,2-3".
@@ -35,16 +35,16 @@ def find_weights(files: Files, directory: str) -> list[str]:
     return [path for path in paths if files.exists(path)]
 
 
-def explain_disk(files: Files, directory: str, wishes: Wishes) -> str:
+def explain_disk(files: Files, directory: str, extras: ExtraLimits) -> str:
     """Return the reason why the requested I/O limits are unsupported, or "" if they work.
 
     `directory` is a cgroup with the I/O controller, or "" if there is none.
     """
-    if not (wishes.io_weight or wishes.read_bytes_max or wishes.write_bytes_max):
+    if not (extras.io_weight or extras.read_bytes_max or extras.write_bytes_max):
         return ""
     if not directory:
         return "I/O weights and bandwidth limits are unavailable: no io cgroup is mounted"
-    if wishes.io_weight and not find_weights(files, directory):
+    if extras.io_weight and not find_weights(files, directory):
         return "I/O weights (--io-weight) are unavailable: the kernel has neither BFQ nor io.cost"
     return ""
 
@@ -62,7 +62,7 @@ class Limits(NamedTuple):
     cpus_limit_milli: int = 0
     memory_limit_bytes: int = 0
     is_revocable: bool = False  # Gets the lowest CPU weight and no memory protection.
-    wishes: Wishes = Wishes()
+    extras: ExtraLimits = ExtraLimits()
 
     @property
     def weight_milli(self) -> int:
@@ -80,7 +80,7 @@ class Limits(NamedTuple):
         return max(self.memory_bytes, self.memory_limit_bytes, MEMORY_BYTES_MIN)
 
     @property
-    def kept_memory_bytes(self) -> int:
+    def protected_memory_bytes(self) -> int:
         """The memory that is protected from reclaim under pressure, or 0 for none."""
         if self.is_revocable or not self.memory_limit_bytes:
             return 0
@@ -137,7 +137,7 @@ class Hierarchy(Protocol):
         Raises: OSError if the agent lacks permission.
         """
 
-    def explain_disk(self, wishes: Wishes) -> str:
+    def explain_disk(self, extras: ExtraLimits) -> str:
         """Return the reason why the requested I/O limits are unsupported, or "" if they work."""
 
     def protects_memory(self) -> bool:
@@ -163,16 +163,16 @@ class Hierarchy(Protocol):
         Raises: OSError.
         """
 
-    def entrances(self, container: str) -> list[str]:
+    def join_files(self, container: str) -> list[str]:
         """Return the files to which a process writes `0` to join the container's cgroups.
 
         The file of the CPU controller, if there is one, comes last.
         """
 
-    def counting(self, container: str) -> str:
+    def pids_join_file(self, container: str) -> str:
         """Return the file for joining the pids cgroup, or "" if it is not a separate cgroup."""
 
-    def birthplace(self, container: str) -> str:
+    def clone_target(self, container: str) -> str:
         """Return the cgroup to use with CLONE_INTO_CGROUP for the first process, or "" if none.
 
         Moving into a v2 cgroup later waits for an RCU grace period, which takes milliseconds.
@@ -181,7 +181,7 @@ class Hierarchy(Protocol):
     def count(self, container: str) -> Counters:
         """Read the container's usage counters."""
 
-    def accounts(self, container: str) -> tuple[str, str, str]:
+    def final_usage_files(self, container: str) -> tuple[str, str, str]:
         """Return the files with a container's final CPU time, peak memory and OOM kill count.
 
         A path is "" if its controller is not available.

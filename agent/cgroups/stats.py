@@ -6,7 +6,7 @@ Each parser stores values under the names of `ContainerUsage` fields.
 import os
 from collections.abc import Callable, Iterable, Mapping
 
-from agent.cgroups.files import Files, Kept
+from agent.cgroups.files import Files, OpenFile
 
 Found = dict[str, int]
 Parse = Callable[[bytes, Found], None]
@@ -29,17 +29,17 @@ class Meter:
 
     def __init__(self, files: Files, paths: Iterable[tuple[str, Parse]]) -> None:
         """Open the files that exist on this host."""
-        kept = ((files.keep(path), parse) for path, parse in paths)
-        self._gauges: list[tuple[Kept, Parse]] = [(each, parse) for each, parse in kept if each]
+        kept = ((files.keep_open(path), parse) for path, parse in paths)
+        self._gauges: list[tuple[OpenFile, Parse]] = [(each, parse) for each, parse in kept if each]
 
     def follow(self, files: Files, pid: int) -> None:
         """Add counters from /proc: the process's run queue wait and its network traffic.
 
         Traffic is counted only for a container with its own network namespace.
         """
-        if kept := files.keep(f"/proc/{pid}/schedstat"):
+        if kept := files.keep_open(f"/proc/{pid}/schedstat"):
             self._gauges.insert(0, (kept, _waited))
-        if _has_network(pid) and (kept := files.keep(f"/proc/{pid}/net/dev")):
+        if _has_network(pid) and (kept := files.keep_open(f"/proc/{pid}/net/dev")):
             self._gauges.append((kept, _network))
 
     def read(self) -> Found:
@@ -84,8 +84,8 @@ def _network(content: bytes, found: Found) -> None:
         name, _, numbers = line.partition(b":")
         if numbers and name.strip() != b"lo":
             counted = numbers.split()
-            for field, place in NETWORK_FIELDS.items():
-                found[field] = found.get(field, 0) + int(counted[place])
+            for field, index in NETWORK_FIELDS.items():
+                found[field] = found.get(field, 0) + int(counted[index])
 
 
 def _cpu_v1(content: bytes, found: Found) -> None:

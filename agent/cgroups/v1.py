@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from agent.cgroups.controllers import CONTROLLERS, NAMED, Cpu, Cpuset, Devices, Freezer, Memory
 from agent.cgroups.files import Files
-from agent.cgroups.hierarchy import Counters, Limits, Wishes, explain_disk
+from agent.cgroups.hierarchy import Counters, ExtraLimits, Limits, explain_disk
 from agent.cgroups.v2 import kill_processes
 
 if TYPE_CHECKING:
@@ -52,8 +52,8 @@ class HierarchyV1:
         if devices := self._directories.get("devices"):
             (Devices.restrict if holds_devices else Devices.release)(self._files, devices)
 
-    def explain_disk(self, wishes: Wishes) -> str:
-        return explain_disk(self._files, self._directories.get("blkio", ""), wishes)
+    def explain_disk(self, extras: ExtraLimits) -> str:
+        return explain_disk(self._files, self._directories.get("blkio", ""), extras)
 
     def protects_memory(self) -> bool:
         directory = self._directories.get("memory")
@@ -70,35 +70,35 @@ class HierarchyV1:
         return stored.strip() == str(TRIAL_SOFT_LIMIT_BYTES)
 
     def create(self, container: str, limits: Limits) -> None:
-        absent = self._absent(limits.wishes)
+        absent = self._absent(limits.extras)
         for directory in self._distinct():
             if directory not in absent:
                 self._files.make(f"{directory}/{container}")
-        if limits.wishes.cpus and (directory := self._directories.get("cpuset", "")):
+        if limits.extras.cpus and (directory := self._directories.get("cpuset", "")):
             Cpuset().limit(self._files, f"{directory}/{container}", limits)
 
     def limit(self, container: str, limits: Limits) -> None:
-        absent = self._absent(limits.wishes)
+        absent = self._absent(limits.extras)
         for name, directory in self._directories.items():
             if directory not in absent and name != "cpuset":
                 CONTROLLERS[name].limit(self._files, f"{directory}/{container}", limits)
 
-    def _absent(self, wishes: Wishes) -> list[str]:
+    def _absent(self, extras: ExtraLimits) -> list[str]:
         """Return the hierarchies in which a container with these limits has no cgroup."""
-        unused = [] if wishes.cpus else ["cpuset"]
-        unused += ["devices"] if wishes.devices else []
+        unused = [] if extras.cpus else ["cpuset"]
+        unused += ["devices"] if extras.devices else []
         return [self._directories[name] for name in unused if name in self._directories]
 
     def resize(self, container: str, limits: Limits) -> str:
         if directory := self._directories.get("memory"):
-            fault = Memory().resize(self._files, f"{directory}/{container}", limits)
-            if fault:
-                return fault
+            error_text = Memory().resize(self._files, f"{directory}/{container}", limits)
+            if error_text:
+                return error_text
         if directory := self._directories.get("cpu"):
             Cpu().limit(self._files, f"{directory}/{container}", limits)
         return ""
 
-    def entrances(self, container: str) -> list[str]:
+    def join_files(self, container: str) -> list[str]:
         # A single-threaded process that writes `0` to `tasks` avoids the RCU grace period that a
         # write to `cgroup.procs` waits for after an idle time.
         last = self._directories.get("cpu")
@@ -111,14 +111,14 @@ class HierarchyV1:
             or self._files.exists(f"{directory}/{container}/{files[directory]}")
         ]
 
-    def counting(self, container: str) -> str:
+    def pids_join_file(self, container: str) -> str:
         directory = self._directories.get("pids")
         return f"{directory}/{container}/tasks" if directory else ""
 
-    def birthplace(self, container: str) -> str:
-        place = f"{self.port_groups}/{container}"
-        is_there = self.port_groups and self._files.exists(f"{place}/cgroup.procs")
-        return place if is_there else ""
+    def clone_target(self, container: str) -> str:
+        directory = f"{self.port_groups}/{container}"
+        is_there = self.port_groups and self._files.exists(f"{directory}/cgroup.procs")
+        return directory if is_there else ""
 
     def count(self, container: str) -> Counters:
         counted: dict[str, int] = {}
@@ -126,7 +126,7 @@ class HierarchyV1:
             counted |= CONTROLLERS[name].count(self._files, f"{directory}/{container}")
         return Counters(**counted)
 
-    def accounts(self, container: str) -> tuple[str, str, str]:
+    def final_usage_files(self, container: str) -> tuple[str, str, str]:
         times, memory = (self._directories.get(name, "") for name in ("cpuacct", "memory"))
         return (
             f"{times}/{container}/cpuacct.usage" if times else "",
@@ -142,8 +142,8 @@ class HierarchyV1:
             for name, directory in self._directories.items()
             for file, parse in GAUGES_V1.get(name, ())
         ]
-        if place := self.birthplace(container):
-            paths += [(f"{place}/{file}", parse) for file, parse in PRESSURE]
+        if directory := self.clone_target(container):
+            paths += [(f"{directory}/{file}", parse) for file, parse in PRESSURE]
         return Meter(self._files, paths)
 
     def processes(self, container: str) -> list[int]:

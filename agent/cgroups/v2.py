@@ -11,8 +11,8 @@ from agent.cgroups.files import Files, parse_keyed, parse_number
 from agent.cgroups.hierarchy import (
     PERIOD_US,
     Counters,
+    ExtraLimits,
     Limits,
-    Wishes,
     describe_excess,
     explain_disk,
     find_weights,
@@ -49,18 +49,18 @@ class HierarchyV2:
 
     def prepare(self, *, holds_devices: bool = True) -> None:
         ours = os.path.dirname(self._directory)
-        self._pass_down(os.path.dirname(ours))
+        self._enable_controllers(os.path.dirname(ours))
         for directory in (ours, self._directory):
             self._files.make(directory)
-            self._pass_down(directory)
+            self._enable_controllers(directory)
         if holds_devices:
             # This is only defense in depth: containers cannot reach other device nodes.
             with contextlib.suppress(OSError):
                 self._files.allow_devices(self._directory, ())
 
-    def explain_disk(self, wishes: Wishes) -> str:
+    def explain_disk(self, extras: ExtraLimits) -> str:
         directory = self._directory if "io" in self.controllers else ""
-        return explain_disk(self._files, directory, wishes)
+        return explain_disk(self._files, directory, extras)
 
     def protects_memory(self) -> bool:
         return True
@@ -68,8 +68,8 @@ class HierarchyV2:
     def create(self, container: str, limits: Limits) -> None:
         directory = f"{self._directory}/{container}"
         self._files.make(directory)
-        if limits.wishes.devices:
-            self._files.allow_devices(directory, limits.wishes.devices)
+        if limits.extras.devices:
+            self._files.allow_devices(directory, limits.extras.devices)
 
     def limit(self, container: str, limits: Limits) -> None:
         directory = f"{self._directory}/{container}"
@@ -78,41 +78,41 @@ class HierarchyV2:
             self._files.write(f"{directory}/memory.max", str(limits.enforced_memory_bytes))
             if self._files.exists(f"{directory}/memory.swap.max"):
                 self._files.write(f"{directory}/memory.swap.max", "0")
-            self._keep(directory, limits)
+            self._protect_memory(directory, limits)
         if "pids" in self.controllers:
             value = str(limits.pids_max + CARRIERS) if limits.pids_max else "max"
             self._files.write(f"{directory}/pids.max", value)
-        self._grant(directory, limits.wishes)
+        self._grant(directory, limits.extras)
 
-    def _grant(self, directory: str, wishes: Wishes) -> None:
+    def _grant(self, directory: str, extras: ExtraLimits) -> None:
         """Write the optional limits. The huge page limit is always written, even if it is 0."""
-        if wishes.cpus and "cpuset" in self.controllers:
-            self._files.write(f"{directory}/cpuset.cpus", wishes.cpus)
+        if extras.cpus and "cpuset" in self.controllers:
+            self._files.write(f"{directory}/cpuset.cpus", extras.cpus)
         if "io" in self.controllers:
-            for path in find_weights(self._files, directory) if wishes.io_weight else ():
-                self._files.write(path, str(wishes.io_weight))
-            ways = (("rbps", wishes.read_bytes_max), ("wbps", wishes.write_bytes_max))
+            for path in find_weights(self._files, directory) if extras.io_weight else ():
+                self._files.write(path, str(extras.io_weight))
+            ways = (("rbps", extras.read_bytes_max), ("wbps", extras.write_bytes_max))
             if words := [f"{way}={amount}" for way, amount in ways if amount]:
-                self._files.write(f"{directory}/io.max", " ".join((wishes.disk, *words)))
+                self._files.write(f"{directory}/io.max", " ".join((extras.disk, *words)))
         if "hugetlb" in self.controllers:
             for name in self._files.names(directory):
                 if name.startswith("hugetlb.") and name.endswith("B.max"):
-                    self._files.write(f"{directory}/{name}", str(wishes.huge_bytes))
+                    self._files.write(f"{directory}/{name}", str(extras.huge_bytes))
 
     def resize(self, container: str, limits: Limits) -> str:
         directory = f"{self._directory}/{container}"
-        fault = ""
+        error_text = ""
         if "memory" in self.controllers:
-            fault = self._resize_memory(directory, limits.enforced_memory_bytes)
-        if not fault:
+            error_text = self._resize_memory(directory, limits.enforced_memory_bytes)
+        if not error_text:
             self._limit_cpu(directory, limits)
             if "memory" in self.controllers:
-                self._keep(directory, limits)
-        return fault
+                self._protect_memory(directory, limits)
+        return error_text
 
-    def _keep(self, directory: str, limits: Limits) -> None:
+    def _protect_memory(self, directory: str, limits: Limits) -> None:
         """Protect the allocated memory from reclaim with `memory.low`."""
-        if kept := limits.kept_memory_bytes:
+        if kept := limits.protected_memory_bytes:
             self._files.write(f"{directory}/memory.low", str(kept))
 
     def _limit_cpu(self, directory: str, limits: Limits) -> None:
@@ -135,13 +135,13 @@ class HierarchyV2:
             self._files.write(high, "max")
         return ""
 
-    def entrances(self, container: str) -> list[str]:
+    def join_files(self, container: str) -> list[str]:
         return []  # Processes are cloned into the cgroup instead.
 
-    def counting(self, container: str) -> str:
+    def pids_join_file(self, container: str) -> str:
         return ""
 
-    def birthplace(self, container: str) -> str:
+    def clone_target(self, container: str) -> str:
         return f"{self._directory}/{container}"
 
     def count(self, container: str) -> Counters:
@@ -159,7 +159,7 @@ class HierarchyV2:
             oom_kills=events.get("oom_kill", 0),
         )
 
-    def accounts(self, container: str) -> tuple[str, str, str]:
+    def final_usage_files(self, container: str) -> tuple[str, str, str]:
         directory = f"{self._directory}/{container}"
         return f"{directory}/cpu.stat", f"{directory}/memory.peak", f"{directory}/memory.events"
 
@@ -194,7 +194,7 @@ class HierarchyV2:
         if self._files.remove(self._directory):
             self._files.remove(os.path.dirname(self._directory))
 
-    def _pass_down(self, directory: str) -> None:
+    def _enable_controllers(self, directory: str) -> None:
         """Enable the missing controllers for the children of a cgroup."""
         path = f"{directory}/cgroup.subtree_control"
         passed = self._files.read(path).split()

@@ -1,4 +1,4 @@
-"""A container's control groups, with the limits that its order asks for."""
+"""Create a container's cgroups, write their limits and move processes into them."""
 
 import os
 import stat
@@ -10,7 +10,7 @@ from agent.cgroups.hierarchy import ExtraLimits, Hierarchy, Limits
 from agent.cgroups.mounts import restore_hierarchy
 from agent.containerizer.runtime_dir import LaunchSpec, StepError
 
-END_TRIES_MAX = 2000  # at 5 ms: what a killed task may take to leave its groups
+END_TRIES_MAX = 2000  # At 5 ms each: a killed task gets 10 s to leave its cgroups.
 
 
 class CgroupPaths(NamedTuple):
@@ -22,19 +22,19 @@ class CgroupPaths(NamedTuple):
 
 
 def find_cgroup_paths(spec: LaunchSpec) -> CgroupPaths:
-    """Return them when the groups are made."""
+    """Return the paths of a container's existing cgroups."""
     if not spec.hierarchy:
         return CgroupPaths([], "")
     return _find(restore_hierarchy(spec.hierarchy), spec.container)
 
 
 def encode_cgroup_paths(cgroups: CgroupPaths) -> str:
-    """Return them as lines, for who shall not have to look for them again."""
+    """Encode the paths as lines, so that the receiving process need not look them up."""
     return "\n".join((cgroups.clone_target, cgroups.pids_join_file, *cgroups.join_files))
 
 
 def decode_cgroup_paths(text: str) -> CgroupPaths:
-    """Return what `encode_cgroup_paths` was given."""
+    """Decode the result of `encode_cgroup_paths`."""
     clone_target, pids_join_file, *join_files = text.split("\n")
     return CgroupPaths(join_files, clone_target, pids_join_file)
 
@@ -59,9 +59,11 @@ def _find(hierarchy: Hierarchy, container: str) -> CgroupPaths:
 
 
 def create_cgroups(spec: LaunchSpec) -> CgroupPaths:
-    """Make them where there are to be any, and return where they are.
+    """Create the container's cgroups, if the spec has any, and return their paths.
 
-    They hold nobody to anything before `apply_limits`. Raises: StepError.
+    Most limits take effect only with `apply_limits`.
+
+    Raises: StepError.
     """
     if not spec.hierarchy:
         return CgroupPaths([], "")
@@ -69,7 +71,7 @@ def create_cgroups(spec: LaunchSpec) -> CgroupPaths:
     limits = _limits_of(spec)
     if problem := hierarchy.explain_disk(limits.extras):
         raise StepError("cgroup", problem)
-    mask = os.umask(0o022)  # containers read their control groups, whoever they are
+    mask = os.umask(0o022)  # A task of any user must be able to read its cgroup files.
     try:
         hierarchy.create(spec.container, limits)
         if spec.ports:
@@ -83,9 +85,9 @@ def create_cgroups(spec: LaunchSpec) -> CgroupPaths:
 
 
 def apply_limits(spec: LaunchSpec) -> None:
-    """Write the limits while the task may be on its way in.
+    """Write the limits. The task may be entering its cgroups at the same time.
 
-    Raises: StepError; then the task is killed, and the groups are gone.
+    Raises: StepError, after killing the task and removing its cgroups.
     """
     if not spec.hierarchy:
         return
@@ -98,7 +100,7 @@ def apply_limits(spec: LaunchSpec) -> None:
 
 
 def _clear(hierarchy: Hierarchy, container: str) -> None:
-    """Remove groups with who is in them."""
+    """Kill the processes in a container's cgroups and remove the cgroups."""
     for _ in range(END_TRIES_MAX):
         hierarchy.kill(container)
         if hierarchy.remove(container):
@@ -121,21 +123,20 @@ def _limits_of(spec: LaunchSpec) -> Limits:
 def _optional_limits_of(spec: LaunchSpec) -> ExtraLimits:
     weight, read_max, write_max = spec.io
     disk = _find_disk(spec.sandbox) if read_max or write_max else ""
-    devices = (
-        () if spec.runtime else tuple(map(read_device_numbers, spec.devices))
-    )  # it allows them
+    # An OCI runtime maintains the device allowlist itself.
+    devices = () if spec.runtime else tuple(map(read_device_numbers, spec.devices))
     return ExtraLimits(spec.cpus, weight, read_max, write_max, disk, devices, spec.huge_bytes)
 
 
 def read_device_numbers(path: str) -> tuple[int, int, int]:
-    """Return kind and numbers of a device. Raises: OSError."""
+    """Return a device's type (1 block, 2 character), major and minor number. Raises: OSError."""
     found = os.stat(path)
     kind = 1 if stat.S_ISBLK(found.st_mode) else 2
     return kind, os.major(found.st_rdev), os.minor(found.st_rdev)
 
 
 def _find_disk(path: str) -> str:
-    """Return the disk that a path is on, as 254:0; limits are of whole disks, not of partitions.
+    """Return the disk that holds a path, such as "254:0". I/O limits apply to whole disks only.
 
     Raises: StepError.
     """
@@ -147,5 +148,5 @@ def _find_disk(path: str) -> str:
         with open(f"{path}/dev", encoding="ascii") as file:
             return file.read().strip()
     except FileNotFoundError:
-        text = "its disk cannot be kept slow: the file system of its sandbox is on none of its own"
+        text = "cannot limit disk I/O: the sandbox's file system is not on a block device"
         raise StepError("cgroup", text) from None

@@ -1,4 +1,4 @@
-"""What containers can be fenced with on this machine, and what not and why."""
+"""Detect the isolation that this host supports, and explain each feature that is missing."""
 
 import errno
 import hashlib
@@ -14,14 +14,14 @@ from agent.containerizer.linux.seccomp import DEFAULT_FILTER
 from agent.containerizer.linux.template_namespaces import MissingFeatures
 
 NAMESPACES = ("pid", "mnt", "uts", "ipc", "cgroup")
-CONTROL = "cgroup.subtree_control"  # of version 2: lets the groups below use a controller
+CONTROL = "cgroup.subtree_control"  # cgroup v2: enables controllers for child cgroups.
 
 
 @dataclass(frozen=True, slots=True)
 class Runtime:
-    """A program that isolates in our place, and changes of what it is told, as RFC 7396 has them.
+    """An OCI runtime, and a JSON merge patch (RFC 7396) for the config.json that it receives.
 
-    Without a program it is us.
+    An empty `program` selects the native isolation.
     """
 
     program: str = ""
@@ -33,13 +33,16 @@ NO_RUNTIME = Runtime()
 
 @dataclass(frozen=True, slots=True)
 class Isolation:
-    """The fences of one agent's containers, and both said in words."""
+    """The isolation of one agent's containers.
+
+    `enforced` lists the active features. `reductions` has a sentence for each missing one.
+    """
 
     hierarchy: Hierarchy | None
     has_namespaces: bool
     enforced: tuple[str, ...]
     reductions: tuple[str, ...]
-    is_filtered: bool = False  # what tasks call of the kernel
+    is_filtered: bool = False  # Whether seccomp filters are available.
     runtime: Runtime = NO_RUNTIME
 
 
@@ -47,14 +50,14 @@ NO_ISOLATION = Isolation(
     hierarchy=None,
     has_namespaces=False,
     enforced=(),
-    reductions=("nothing is isolated or limited: the process backend was chosen",),
+    reductions=("tasks are not isolated or limited: the process backend is selected",),
 )
 
 
 def choose_isolation(
     work_dir: str, missing_features: MissingFeatures, runtime: Runtime = NO_RUNTIME
 ) -> Isolation:
-    """Prepare what can be enforced; `missing_features` are the launcher's reasons against namespaces."""
+    """Prepare the cgroups and return the available isolation, given the launcher's probe results."""
     enforced: list[str] = []
     reductions: list[str] = []
     hierarchy, missing = _prepare_hierarchy(work_dir, runtime)
@@ -67,30 +70,30 @@ def choose_isolation(
                 "memory.soft_limit_in_bytes of cgroup v1; use cgroup v2"
             )
     if problem := _restrict_ports(hierarchy, missing_features):
-        reductions.append(f"tasks may listen on any port of the machine: {problem}")
+        reductions.append(f"tasks may listen on any host port: {problem}")
     else:
         enforced.append("ports")
     if missing_features.namespaces:
-        text = "tasks see all processes and may change files of the machine"
+        text = "tasks see all processes and may change host files"
         reductions.append(f"{text}: {missing_features.namespaces}")
     else:
         users = () if missing_features.users else ("user",)
         enforced.append("namespaces:" + ",".join((*NAMESPACES, *users)))
         if missing_features.users:
-            text = "tasks that run as root may read what only root may read"
-            reductions.append(f"{text}, give tasks a user: {missing_features.users}")
-    reductions.append("tasks that ask for no network of their own share the machine's")
+            text = "tasks that run as root may read the host's root-only files"
+            reductions.append(f"{text}; run tasks as another user: {missing_features.users}")
+    reductions.append("tasks share the host's network unless they request their own")
     if DEFAULT_FILTER:
         enforced.append("seccomp")
     else:
-        reductions.append("tasks may make any system call: this processor's are not known")
+        reductions.append("tasks may make any system call: no seccomp filter for this architecture")
     has_namespaces = not missing_features.namespaces
-    words = (tuple(enforced), tuple(reductions))
-    return Isolation(hierarchy, has_namespaces, *words, bool(DEFAULT_FILTER), runtime)
+    descriptions = (tuple(enforced), tuple(reductions))
+    return Isolation(hierarchy, has_namespaces, *descriptions, bool(DEFAULT_FILTER), runtime)
 
 
 def find_port_groups(work_dir: str) -> str:
-    """Return the group that a launcher must be in, so that ports are guarded; empty: in none."""
+    """Return the v2 cgroup that the launcher must join to restrict ports, or "" if there is none."""
     if os.geteuid() != 0:
         return ""
     hierarchy = _find_hierarchy(work_dir)[0]
@@ -98,20 +101,20 @@ def find_port_groups(work_dir: str) -> str:
 
 
 def lock_cgroups(work_dir: str) -> int:
-    """Hold the groups of an agent while the returned file is open; -1: it can have none."""
+    """Lock the agent's cgroup tree until the returned descriptor is closed. -1 if it has none."""
     hierarchy = _find_hierarchy(work_dir)[0]
     try:
         return lock_tree(hierarchy.home) if hierarchy is not None else -1
-    except OSError:  # the choice of isolation says why
+    except OSError:  # `choose_isolation` reports the reason.
         return -1
 
 
 def _restrict_ports(hierarchy: Hierarchy | None, missing_features: MissingFeatures) -> str:
-    """Let containers bind no port that they were not given; return why that cannot be."""
+    """Restrict containers to their assigned ports. Return the reason if that is not possible."""
     if hierarchy is None:
-        return "it has no control groups"
+        return "cgroups are not available"
     if not hierarchy.port_groups:
-        return "there are no control groups of version 2"
+        return "cgroup v2 is not mounted"
     problem = missing_features.ports
     try:
         if not problem:
@@ -124,7 +127,7 @@ def _restrict_ports(hierarchy: Hierarchy | None, missing_features: MissingFeatur
 
 
 def name_tree(work_dir: str) -> str:
-    """Return what the groups of one agent are called, apart from those of others."""
+    """Return the name of an agent's cgroup tree, which is unique for its work directory."""
     return hashlib.sha256(work_dir.encode()).hexdigest()[:12]
 
 
@@ -146,13 +149,13 @@ def _prepare_hierarchy(work_dir: str, runtime: Runtime) -> tuple[Hierarchy | Non
 
 
 def explain_cgroup_error(error: OSError) -> str:
-    """Say why no control groups can be made: the part of the tree, rather than our place there."""
+    """Explain why cgroups cannot be created. The text names the mount, not the agent's subtree."""
     path = str(error.filename or "")
     parent = path.partition(f"/{OURS}/")[0].removesuffix(f"/{OURS}").removesuffix(f"/{CONTROL}")
     if not parent:
         return error.strerror or str(error)
     if error.errno in (errno.EACCES, errno.EPERM):
-        return f"this user may not make groups in {parent}"
+        return f"this user may not create cgroups in {parent}"
     if error.errno == errno.EROFS:
         return f"{parent} is mounted read-only"
-    return f"no groups can be made in {parent}: {(error.strerror or 'no reason is known').lower()}"
+    return f"cannot create cgroups in {parent}: {(error.strerror or 'unknown error').lower()}"

@@ -27,17 +27,17 @@ def decide_tick(state: State, now_ns: int) -> Outcome:
     assert isinstance(repeated, Decision)
     over = [launch for launch, deadline_ns in state.timed.items() if deadline_ns <= now_ns]
     late = (state.tasks[launch] for launch in over[:KILLS_MAX])
-    kills = executors.find_failing(state, now_ns) | find_cut_off(state, now_ns)
+    kills = executors.find_failing(state, now_ns) | find_disconnect_kills(state, now_ns)
     for record in late:
         text = f"ran longer than {record.description.completion_ns / SECOND_NS:g} s"
         kills.setdefault(record.launch, kill_of(record, TaskReason.COMPLETION_TIME, text))
     ended = kill_together(state, kills.values(), now_ns)
     effects = list(ended.effects)
     soft: list[object] = [*(repeated.soft or ended.soft)]
-    soft += executors.await_silent(state, now_ns)
-    for question, noted in health_checks.ask_due(state, now_ns):
-        effects.append(question)
-        soft.append(noted)
+    soft += executors.start_subscription_timers(state, now_ns)
+    for effect, changed in health_checks.start_due_checks(state, now_ns):
+        effects.append(effect)
+        soft.append(changed)
     return Decision(ended.events, tuple(soft), (*repeated.effects, *effects))
 
 
@@ -45,47 +45,51 @@ def due(state: State) -> int | None:
     """Return the time of the next tick that has work, or None if nothing is scheduled."""
     times = list(state.timed.values())
     times += executors.due(state)
-    times += [end_ns for _, end_ns in _ends(state)]
-    times += (tally.due_ns for tallies in state.checked.values() for tally in tallies)
+    times += [end_ns for _, end_ns in _disconnect_deadlines(state)]
+    times += (
+        check_state.due_ns
+        for check_states in state.checked.values()
+        for check_state in check_states
+    )
     if (retry_ns := status_updates.due(state)) is not None:
         times.append(retry_ns)
     return min(times, default=None)
 
 
 @dataclass(frozen=True, slots=True)
-class NoteMasters:
+class SetMasterConnected:
     """The agent registered with a leading master, or lost its connection to it."""
 
     is_led: bool
 
 
 @dataclass(frozen=True, slots=True)
-class MastersNoted:
+class MasterLostSince:
     """Soft event: the agent has had no leading master since `since_ns`, or has one if it is 0."""
 
     since_ns: int
 
 
-def decide_note(state: State, command: NoteMasters, now_ns: int) -> Outcome:
+def decide_master_connected(state: State, command: SetMasterConnected, now_ns: int) -> Outcome:
     """Start, keep or clear the disconnect timer."""
-    return Decision(soft=(MastersNoted(0 if command.is_led else state.leaderless_ns or now_ns),))
+    return Decision(soft=(MasterLostSince(0 if command.is_led else state.leaderless_ns or now_ns),))
 
 
-def find_cut_off(state: State, now_ns: int) -> dict[int, AcceptKill]:
+def find_disconnect_kills(state: State, now_ns: int) -> dict[int, AcceptKill]:
     """Return kills for the tasks whose disconnect timeout has expired."""
     found = {}
-    for launch, end_ns in _ends(state):
+    for launch, end_ns in _disconnect_deadlines(state):
         if end_ns <= now_ns:
             text = "the agent had no leading master for longer than the disconnect timeout"
             found[launch] = kill_of(state.tasks[launch], TaskReason.CUT_OFF, text)
     return found
 
 
-def apply_noted(state: State, event: MastersNoted) -> None:
+def apply_noted(state: State, event: MasterLostSince) -> None:
     state.leaderless_ns = event.since_ns
 
 
-def _ends(state: State) -> Iterator[tuple[int, int]]:
+def _disconnect_deadlines(state: State) -> Iterator[tuple[int, int]]:
     if not state.leaderless_ns:
         return
     for launch in state.live.values():

@@ -35,15 +35,15 @@ class ResizeContainer:
 
 
 @record
-class AskTask:
+class RunCheck:
     """Run one health or readiness check of a task and report the result."""
 
     launch: int
-    place: int  # Index of the check in the task description.
+    index: int  # Index of the check in the task description.
 
 
 @record
-class TellExecutor:
+class SendToExecutor:
     """Send a message to a connected executor. Other executors catch up when they subscribe."""
 
     executor: int  # The executor's launch number.
@@ -51,7 +51,7 @@ class TellExecutor:
 
 
 @record
-class FitExecutor:
+class ResizeExecutor:
     """Set the limits of an executor's container to the sum for the executor and its tasks."""
 
     executor: int
@@ -104,9 +104,9 @@ Effect = (
     StartContainer
     | KillContainer
     | ResizeContainer
-    | AskTask
-    | TellExecutor
-    | FitExecutor
+    | RunCheck
+    | SendToExecutor
+    | ResizeExecutor
     | DestroyContainer
     | SendStatuses
     | MakeVolume

@@ -34,7 +34,7 @@ def tasks_of(state: State, executor: TaskRecord) -> list[TaskRecord]:
     ]
 
 
-def fault_of(state: State, launch: Launch) -> str:
+def validate_launch(state: State, launch: Launch) -> str:
     """Return the reason why the task cannot be sent to its executor, or "" if it can."""
     name = launch.description.execution.executor
     if not name:
@@ -45,13 +45,13 @@ def fault_of(state: State, launch: Launch) -> str:
     return f"its executor {name} is being killed" if executor.kill else ""
 
 
-def needs_of(state: State, executor: TaskRecord) -> Resources:
+def total_resources(state: State, executor: TaskRecord) -> Resources:
     """Return the total resources of an executor and its tasks."""
     tasks = (executor, *tasks_of(state, executor))
     return sum_resources(each.description.resources for each in tasks)
 
 
-def orphan(
+def end_executor_tasks(
     state: State, executor: TaskRecord, ended: TaskStatus, now_ns: int
 ) -> tuple[list[CheckpointEvent], list[Effect]]:
     """Give a terminal status to each task of an executor that exited with status `ended`."""

@@ -2,10 +2,10 @@
 
 from dataclasses import dataclass, replace
 
-from agent.core.effects import Effect, FitExecutor, KillContainer, SendStatuses, TellExecutor
+from agent.core.effects import Effect, KillContainer, ResizeExecutor, SendStatuses, SendToExecutor
 from agent.core.events import CheckpointEvent, StateChanged
-from agent.core.executor_tasks import executor_of, orphan, tasks_of
-from agent.core.kills import OWN_FAULTS, AcceptKill, decide_settle, kill_of
+from agent.core.executor_tasks import end_executor_tasks, executor_of, tasks_of
+from agent.core.kills import FAILURE_REASONS, AcceptKill, decide_kill_dependents, kill_of
 from agent.core.state import Reason, State, TaskRecord
 from agent.core.status_updates import Outcome, next_status, plan_retry
 from agent.core.tasks import end_task
@@ -13,16 +13,16 @@ from protocol.messages.executor import ExecutorAcknowledge, ExecutorStatus, Laun
 from protocol.messages.values import TaskReason, TaskState, TaskStatus
 from protocol.support.decision import Decision, Refused
 
-SILENCE_NS_MAX = 60_000_000_000  # An executor that stays unsubscribed this long is killed.
+SUBSCRIBE_TIMEOUT_NS = 60_000_000_000  # An executor that stays unsubscribed this long is killed.
 # If a killed task outlives its grace period by this much, its executor is killed immediately.
 OVERDUE_NS = 500_000_000
-AT_ONCE_NS = 1  # The shortest grace period. A value of 0 would select the default.
+NO_GRACE_NS = 1  # The shortest grace period. A value of 0 would select the default.
 # With this many unacknowledged updates of a task, further non-terminal updates are dropped.
 PENDING_MAX = 8
 
 
 @dataclass(frozen=True, slots=True)
-class ExecutorLinked:
+class ExecutorConnected:
     """An executor subscribed and listed the launches that it runs."""
 
     executor: int
@@ -30,14 +30,14 @@ class ExecutorLinked:
 
 
 @dataclass(frozen=True, slots=True)
-class ExecutorUnlinked:
+class ExecutorDisconnected:
     """An executor's connection closed. The executor may reconnect."""
 
     executor: int
 
 
 @dataclass(frozen=True, slots=True)
-class ExecutorTold:
+class ExecutorReported:
     """An executor sent a status update for one of its tasks."""
 
     executor: int
@@ -45,7 +45,7 @@ class ExecutorTold:
 
 
 @dataclass(frozen=True, slots=True)
-class ExecutorAwaited:
+class SubscriptionDeadlineSet:
     """Soft event: the executor must subscribe by `until_ns`, or has subscribed if it is 0."""
 
     executor: int
@@ -53,20 +53,20 @@ class ExecutorAwaited:
 
 
 def decide(
-    state: State, command: ExecutorLinked | ExecutorTold | ExecutorUnlinked, now_ns: int
+    state: State, command: ExecutorConnected | ExecutorReported | ExecutorDisconnected, now_ns: int
 ) -> Outcome:
     """Handle an executor's subscription, status update or disconnect."""
     match command:
-        case ExecutorLinked():
-            return decide_linked(state, command, now_ns)
-        case ExecutorTold():
-            return decide_told(state, command, now_ns)
-        case ExecutorUnlinked():  # Allow time to reconnect.
-            until_ns = now_ns + SILENCE_NS_MAX
-            return Decision(soft=(ExecutorAwaited(command.executor, until_ns),))
+        case ExecutorConnected():
+            return decide_connected(state, command, now_ns)
+        case ExecutorReported():
+            return decide_reported(state, command, now_ns)
+        case ExecutorDisconnected():  # Allow time to reconnect.
+            until_ns = now_ns + SUBSCRIBE_TIMEOUT_NS
+            return Decision(soft=(SubscriptionDeadlineSet(command.executor, until_ns),))
 
 
-def decide_linked(state: State, command: ExecutorLinked, now_ns: int) -> Outcome:
+def decide_connected(state: State, command: ExecutorConnected, now_ns: int) -> Outcome:
     """Send the executor its undelivered tasks, and end the tasks that it no longer has.
 
     Refuses: UNKNOWN_LAUNCH if the executor is not known to be running. The executor retries.
@@ -80,7 +80,7 @@ def decide_linked(state: State, command: ExecutorLinked, now_ns: int) -> Outcome
         if record.launch in command.launches:
             effects += _kills_again(record, now_ns)
         elif not record.is_started and not record.kill:
-            effects.append(hand_over(executor, record))
+            effects.append(send_task(executor, record))
         else:
             text = "killed before it started" if record.kill else "unknown to its executor"
             status = _last_status(record, executor, TaskState.FAILED, text, now_ns)
@@ -88,45 +88,47 @@ def decide_linked(state: State, command: ExecutorLinked, now_ns: int) -> Outcome
             events += ended.events
             effects += ended.effects
     effects += _kills_again(executor, now_ns)
-    soft = (ExecutorAwaited(command.executor, 0), *plan_retry(state, now_ns))
+    soft = (SubscriptionDeadlineSet(command.executor, 0), *plan_retry(state, now_ns))
     return Decision(tuple(events), soft, tuple(effects))
 
 
-def decide_told(state: State, command: ExecutorTold, now_ns: int) -> Outcome:
+def decide_reported(state: State, command: ExecutorReported, now_ns: int) -> Outcome:
     """Checkpoint a new status update from an executor and acknowledge it."""
-    told = command.status
-    heard = TellExecutor(command.executor, ExecutorAcknowledge(told.launch, told.sequence))
-    record = state.tasks.get(told.launch)
-    if record is None or record.is_ended or told.sequence <= record.told:
-        return Decision(effects=(heard,))
-    executor = executor_of(state, record.order)
+    update = command.status
+    acknowledgement = SendToExecutor(
+        command.executor, ExecutorAcknowledge(update.launch, update.sequence)
+    )
+    record = state.tasks.get(update.launch)
+    if record is None or record.is_ended or update.sequence <= record.told:
+        return Decision(effects=(acknowledgement,))
+    executor = executor_of(state, record.launch_message)
     if executor is None or executor.launch != command.executor:
-        return Refused(Reason.UNKNOWN_LAUNCH, f"launch {told.launch} belongs to another executor")
-    if told.state not in (TaskState.RUNNING, TaskState.STARTING):
-        status = _last_status(record, executor, told.state, told.message, now_ns)
+        return Refused(Reason.UNKNOWN_LAUNCH, f"launch {update.launch} belongs to another executor")
+    if update.state not in (TaskState.RUNNING, TaskState.STARTING):
+        status = _last_status(record, executor, update.state, update.message, now_ns)
         ended = end_task(state, record, status, now_ns)
-        fitted = FitExecutor(executor.launch)
-        return replace(ended, effects=(*ended.effects, heard, fitted))
+        fitted = ResizeExecutor(executor.launch)
+        return replace(ended, effects=(*ended.effects, acknowledgement, fitted))
     if len(record.pending) >= PENDING_MAX:
-        return Decision(effects=(heard,))
+        return Decision(effects=(acknowledgement,))
     kind = TaskState.KILLING if record.kill else TaskState.RUNNING
     reason = record.kill.reason if record.kill else TaskReason.NONE
-    status = next_status(record, kind, reason, told.message, now_ns)
+    status = next_status(record, kind, reason, update.message, now_ns)
     status = replace(status, pid=executor.newest.pid)
     return Decision(
-        events=(StateChanged(status, executor.start_ticks, told.sequence),),
-        effects=(SendStatuses((status,)), heard),
+        events=(StateChanged(status, executor.start_ticks, update.sequence),),
+        effects=(SendStatuses((status,)), acknowledgement),
         soft=plan_retry(state, now_ns),
     )
 
 
-def decide_share(state: State, now_ns: int) -> Outcome:
+def decide_propagate_exits(state: State, now_ns: int) -> Outcome:
     """Propagate the exits that happened while the agent was down to groups and executor tasks."""
-    settled = decide_settle(state, now_ns)
+    settled = decide_kill_dependents(state, now_ns)
     events, effects = list(settled.events), list(settled.effects)
     for record in state.tasks.values():
         if record.is_ended and record.description.execution.is_executor:
-            lost = orphan(state, record, record.newest, now_ns)
+            lost = end_executor_tasks(state, record, record.newest, now_ns)
             events += lost[0]
             effects += lost[1]
     return Decision(tuple(events), settled.soft, tuple(effects))
@@ -137,20 +139,22 @@ def find_failing(state: State, now_ns: int) -> dict[int, AcceptKill]:
     found = {}
     for launch, until_ns in state.awaited.items():
         if 0 < until_ns <= now_ns:
-            text = f"the executor did not subscribe within {SILENCE_NS_MAX // 10**9} s"
+            text = f"the executor did not subscribe within {SUBSCRIBE_TIMEOUT_NS // 10**9} s"
             found[launch] = kill_of(state.tasks[launch], TaskReason.EXECUTOR_SILENT, text)
     for record, overdue_ns in _overdue(state):
-        executor = executor_of(state, record.order)
+        executor = executor_of(state, record.launch_message)
         if overdue_ns <= now_ns and executor is not None and not executor.kill:
             text = f"did not kill task {record.description.task_id} within the grace period"
-            found[executor.launch] = kill_of(executor, TaskReason.EXECUTOR_SILENT, text, AT_ONCE_NS)
+            found[executor.launch] = kill_of(
+                executor, TaskReason.EXECUTOR_SILENT, text, NO_GRACE_NS
+            )
     return found
 
 
-def await_silent(state: State, now_ns: int) -> list[ExecutorAwaited]:
+def start_subscription_timers(state: State, now_ns: int) -> list[SubscriptionDeadlineSet]:
     """Return subscription deadlines for the executors that have none yet, as after a restart."""
     fresh = [launch for launch, until_ns in state.awaited.items() if not until_ns]
-    return [ExecutorAwaited(launch, now_ns + SILENCE_NS_MAX) for launch in fresh]
+    return [SubscriptionDeadlineSet(launch, now_ns + SUBSCRIBE_TIMEOUT_NS) for launch in fresh]
 
 
 def due(state: State) -> list[int]:
@@ -158,17 +162,17 @@ def due(state: State) -> list[int]:
     overdue = [
         overdue_ns
         for record, overdue_ns in _overdue(state)
-        if (executor := executor_of(state, record.order)) is not None and not executor.kill
+        if (executor := executor_of(state, record.launch_message)) is not None and not executor.kill
     ]
     return [*state.awaited.values(), *overdue]
 
 
-def hand_over(executor: TaskRecord, record: TaskRecord) -> TellExecutor:
+def send_task(executor: TaskRecord, record: TaskRecord) -> SendToExecutor:
     """Return the effect that sends a task to its executor."""
-    return TellExecutor(executor.launch, LaunchInExecutor(record.launch, record.description))
+    return SendToExecutor(executor.launch, LaunchInExecutor(record.launch, record.description))
 
 
-def apply_awaited(state: State, event: ExecutorAwaited) -> None:
+def apply_subscription_deadline(state: State, event: SubscriptionDeadlineSet) -> None:
     """Set or clear an executor's subscription deadline."""
     record = state.tasks.get(event.executor)
     is_running = (
@@ -201,14 +205,14 @@ def _overdue(state: State) -> list[tuple[TaskRecord, int]]:
 
 
 def _last_status(
-    record: TaskRecord, executor: TaskRecord, told: TaskState, text: str, now_ns: int
+    record: TaskRecord, executor: TaskRecord, reported: TaskState, text: str, now_ns: int
 ) -> TaskStatus:
     """Return a task's terminal status from its executor's report and any pending kill."""
     kill = record.kill or executor.kill
-    if told is TaskState.FINISHED:
-        return next_status(record, told, TaskReason.NONE, text, now_ns)
+    if reported is TaskState.FINISHED:
+        return next_status(record, reported, TaskReason.NONE, text, now_ns)
     if kill is None:
         return next_status(record, TaskState.FAILED, TaskReason.NONE, text, now_ns)
-    kind = TaskState.FAILED if kill.reason in OWN_FAULTS else TaskState.KILLED
+    kind = TaskState.FAILED if kill.reason in FAILURE_REASONS else TaskState.KILLED
     words = "; ".join(filter(None, (kill.text, text)))
     return next_status(record, kind, kill.reason, words, now_ns)

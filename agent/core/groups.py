@@ -16,14 +16,14 @@ def siblings_of(state: State, launch: Launch) -> list[TaskRecord]:
     return [each for each in members if each is not None and not each.is_ended]
 
 
-def is_whole(state: State, launch: Launch) -> bool:
+def is_complete(state: State, launch: Launch) -> bool:
     """Return whether all other members were accepted. No member starts before that."""
     if not launch.description.group.size:
         return True
     return all(each in state.tasks or each in state.forgotten for each in _others(launch))
 
 
-def fault_of(state: State, launch: Launch) -> str:
+def validate_launch(state: State, launch: Launch) -> str:
     """Return an error if another member of the launch's group has already ended, or else ""."""
     if not launch.description.group.size:
         return ""
@@ -33,7 +33,7 @@ def fault_of(state: State, launch: Launch) -> str:
     return ""
 
 
-def bereaved_of(
+def dependents_of(
     state: State, record: TaskRecord, *, has_finished: bool = False
 ) -> list[TaskRecord]:
     """Return the group members to kill when this task fails, is killed or finishes.
@@ -44,9 +44,9 @@ def bereaved_of(
     if not group.size:
         return []
     is_survived = not group.is_leading if has_finished else group.is_expendable
-    if is_survived and is_whole(state, record.order):
+    if is_survived and is_complete(state, record.launch_message):
         return []
-    return siblings_of(state, record.order)
+    return siblings_of(state, record.launch_message)
 
 
 def _others(launch: Launch) -> list[int]:

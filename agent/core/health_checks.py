@@ -4,100 +4,106 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from itertools import islice
 
-from agent.core.effects import AskTask, SendStatuses
+from agent.core.effects import RunCheck, SendStatuses
 from agent.core.events import StateChanged
 from agent.core.kills import kill_of, kill_together
-from agent.core.state import State, Tally, ask, judge, sum_up
+from agent.core.state import CheckState, State, combine_verdicts, mark_running, record_result
 from agent.core.status_updates import Outcome, next_status, plan_retry
 from protocol.messages.values import Check, TaskReason, Verdict
 from protocol.model.task import describe_check
 from protocol.support.decision import Decision
 
-ASKED_MAX = 64  # Per decision. The remaining checks are due again immediately.
+CHECKS_MAX = 64  # Per decision. The remaining checks are due again immediately.
 # With this many unacknowledged updates of a launch, check results are not reported.
 PENDING_MAX = 8
 
 
 @dataclass(frozen=True, slots=True)
-class CheckAnswered:
+class CheckCompleted:
     """A check finished. `error` describes the failure, or is empty if the check passed."""
 
     launch: int
-    place: int  # Index of the check in the task description.
-    fault: str = ""
+    index: int  # Index of the check in the task description.
+    error: str = ""
 
 
 @dataclass(frozen=True, slots=True)
-class TalliesNoted:
+class CheckStatesChanged:
     """Soft event: the new state of a launch's checks."""
 
     launch: int
-    tallies: tuple[Tally, ...]
+    check_states: tuple[CheckState, ...]
 
 
-def ask_due(state: State, now_ns: int) -> Iterator[tuple[AskTask, TalliesNoted]]:
+def start_due_checks(state: State, now_ns: int) -> Iterator[tuple[RunCheck, CheckStatesChanged]]:
     """Yield an effect and a soft event for each check that is due."""
     due = (
-        (launch, place)
-        for launch, tallies in state.checked.items()
-        for place, tally in enumerate(tallies)
-        if tally.due_ns <= now_ns
+        (launch, index)
+        for launch, check_states in state.checked.items()
+        for index, check_state in enumerate(check_states)
+        if check_state.due_ns <= now_ns
     )
-    noted: dict[int, tuple[Tally, ...]] = {}
-    for launch, place in islice(due, ASKED_MAX):
-        check = state.tasks[launch].description.checks[place]
-        tallies = noted.get(launch, state.checked[launch])
-        noted[launch] = _with(tallies, place, ask(check, tallies[place], now_ns))
-        yield AskTask(launch, place), TalliesNoted(launch, noted[launch])
+    changed: dict[int, tuple[CheckState, ...]] = {}
+    for launch, index in islice(due, CHECKS_MAX):
+        check = state.tasks[launch].description.checks[index]
+        check_states = changed.get(launch, state.checked[launch])
+        changed[launch] = _with(
+            check_states, index, mark_running(check, check_states[index], now_ns)
+        )
+        yield RunCheck(launch, index), CheckStatesChanged(launch, changed[launch])
 
 
-def decide_answered(state: State, command: CheckAnswered, now_ns: int) -> Outcome:
+def decide_completed(state: State, command: CheckCompleted, now_ns: int) -> Outcome:
     """Record a check result, report a change of health or readiness, and kill an unhealthy task.
 
     If too many updates are unacknowledged, the change is reported after a later result.
     """
-    tallies = state.checked.get(command.launch)
-    if tallies is None:
+    check_states = state.checked.get(command.launch)
+    if check_states is None:
         return Decision()  # The task has ended or is being killed.
     record = state.tasks[command.launch]
     checks = record.description.checks
-    check, tally = checks[command.place], tallies[command.place]
-    has_passed = not command.fault
-    tally = judge(check, tally, has_passed=has_passed, started_ns=record.started_ns, now_ns=now_ns)
-    tallies = _with(tallies, command.place, tally)
-    noted = TalliesNoted(command.launch, tallies)
-    health = sum_up(checks, tallies, is_readiness=False)
+    check, check_state = checks[command.index], check_states[command.index]
+    has_passed = not command.error
+    check_state = record_result(
+        check, check_state, has_passed=has_passed, started_ns=record.started_ns, now_ns=now_ns
+    )
+    check_states = _with(check_states, command.index, check_state)
+    changed = CheckStatesChanged(command.launch, check_states)
+    health = combine_verdicts(checks, check_states, is_readiness=False)
     if health is Verdict.FAILING:
-        text = _describe(check, tally, command.fault)
+        text = _describe(check, check_state, command.error)
         return kill_together(state, (kill_of(record, TaskReason.UNHEALTHY, text),), now_ns)
-    readiness = sum_up(checks, tallies, is_readiness=True)
-    told = replace(
+    readiness = combine_verdicts(checks, check_states, is_readiness=True)
+    updated = replace(
         record.newest,
         health=health or record.newest.health,
         readiness=readiness or record.newest.readiness,
     )
-    if told == record.newest or len(record.pending) >= PENDING_MAX:
-        return Decision(soft=(noted,))
-    text = _describe(check, tally, command.fault) if command.fault else ""
+    if updated == record.newest or len(record.pending) >= PENDING_MAX:
+        return Decision(soft=(changed,))
+    text = _describe(check, check_state, command.error) if command.error else ""
     status = next_status(record, record.newest.state, TaskReason.CHECKED, text, now_ns)
-    status = replace(status, health=told.health, readiness=told.readiness)
+    status = replace(status, health=updated.health, readiness=updated.readiness)
     return Decision(
         events=(StateChanged(status, record.start_ticks),),
         effects=(SendStatuses((status,)),),
-        soft=(noted, *plan_retry(state, now_ns)),
+        soft=(changed, *plan_retry(state, now_ns)),
     )
 
 
-def apply_noted(state: State, event: TalliesNoted) -> None:
+def apply_noted(state: State, event: CheckStatesChanged) -> None:
     """Store the state of a launch's checks."""
     if event.launch in state.checked:
-        state.checked[event.launch] = event.tallies
+        state.checked[event.launch] = event.check_states
 
 
-def _with(tallies: tuple[Tally, ...], place: int, tally: Tally) -> tuple[Tally, ...]:
-    return (*tallies[:place], tally, *tallies[place + 1 :])
+def _with(
+    check_states: tuple[CheckState, ...], index: int, check_state: CheckState
+) -> tuple[CheckState, ...]:
+    return (*check_states[:index], check_state, *check_states[index + 1 :])
 
 
-def _describe(check: Check, tally: Tally, fault: str) -> str:
-    times = f"{tally.failures} times in a row" if tally.failures > 1 else "once"
-    return f"check {describe_check(check)} failed {times}, last: {fault}"
+def _describe(check: Check, check_state: CheckState, error: str) -> str:
+    times = f"{check_state.failures} times in a row" if check_state.failures > 1 else "once"
+    return f"check {describe_check(check)} failed {times}, last: {error}"

@@ -49,12 +49,12 @@ def check(state: State) -> None:
         assert record.is_started
         assert not record.is_ended
         assert not record.kill
-    for launch, tallies in state.checked.items():
+    for launch, check_states in state.checked.items():
         record = state.tasks[launch]
         assert record.is_started
         assert not record.is_ended
         assert not record.kill
-        assert len(tallies) == len(record.description.checks)
+        assert len(check_states) == len(record.description.checks)
     for launch in state.timed:
         record = state.tasks[launch]
         assert record.is_started

@@ -16,7 +16,7 @@ from protocol.support.decision import Decision, Refused
 
 GRACE_NS_MAX = 3600 * 1_000_000_000  # Grace periods are capped at one hour.
 # A task that is killed for one of these reasons ends as FAILED instead of KILLED.
-OWN_FAULTS = (TaskReason.COMPLETION_TIME, TaskReason.UNHEALTHY, TaskReason.DISK_LIMIT)
+FAILURE_REASONS = (TaskReason.COMPLETION_TIME, TaskReason.UNHEALTHY, TaskReason.DISK_LIMIT)
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,12 +28,12 @@ class AcceptKill:
 
 
 @dataclass(frozen=True, slots=True)
-class EndAll:
+class KillAll:
     """Kill all tasks, because the master marked this agent as gone."""
 
 
 @dataclass(frozen=True, slots=True)
-class ShareFates:
+class PropagateExits:
     """Kill the tasks that depend on tasks that exited while the agent was down."""
 
 
@@ -51,14 +51,14 @@ def decide_kill(state: State, command: AcceptKill, now_ns: int) -> Outcome:
     return kill_together(state, (command,), now_ns)
 
 
-def decide_end_all(state: State, now_ns: int) -> Outcome:
+def decide_kill_all(state: State, now_ns: int) -> Outcome:
     """Kill every live task."""
     live = (state.tasks[launch] for launch in state.live.values())
     kills = (kill_of(record, TaskReason.AGENT_GONE) for record in live)
     return kill_each(state, kills, now_ns)
 
 
-def decide_settle(state: State, now_ns: int) -> Decided:
+def decide_kill_dependents(state: State, now_ns: int) -> Decided:
     """Kill the group members of terminal tasks, as if each exit had been seen when it happened."""
     kills: dict[int, AcceptKill] = {}
     for record in state.tasks.values():
@@ -81,13 +81,13 @@ def kill_together(state: State, commands: Iterable[AcceptKill], now_ns: int) -> 
     kills = {command.kill.launch: command for command in commands}
     for command in tuple(kills.values()):
         kill, record = command.kill, state.tasks[command.kill.launch]
-        is_own = kill.reason in OWN_FAULTS
+        is_own = kill.reason in FAILURE_REASONS
         reason = TaskReason.GROUP_ENDED if is_own else kill.reason
         text = f"killed with task {kill.task_id} of its group" + (
             f": {command.text}" if is_own else ""
         )
         chosen_ns = 0 if kill.grace_ns == record.description.kill_grace_ns else kill.grace_ns
-        for other in groups.bereaved_of(state, record):
+        for other in groups.dependents_of(state, record):
             kills.setdefault(other.launch, kill_of(other, reason, text, chosen_ns))
     return kill_each(state, kills.values(), now_ns)
 
@@ -99,18 +99,18 @@ def kills_after(state: State, record: TaskRecord, status: TaskStatus) -> Iterabl
     text += f": {status.message}" if status.message and not has_finished else ""
     return [
         kill_of(other, TaskReason.GROUP_ENDED, text)
-        for other in groups.bereaved_of(state, record, has_finished=has_finished)
+        for other in groups.dependents_of(state, record, has_finished=has_finished)
         if not other.kill
     ]
 
 
-def kills_of_waiting(state: State, launch: Launch, fault: str) -> Iterable[AcceptKill]:
+def kills_of_waiting(state: State, launch: Launch, error: str) -> Iterable[AcceptKill]:
     """Return kills for the members that cannot start because this launch was rejected."""
-    text = f"task {launch.description.task_id} of its group cannot run: {fault}"
+    text = f"task {launch.description.task_id} of its group cannot run: {error}"
     return [
         kill_of(other, TaskReason.GROUP_ENDED, text)
         for other in groups.siblings_of(state, launch)
-        if not groups.is_whole(state, other.order)
+        if not groups.is_complete(state, other.launch_message)
     ]
 
 
@@ -137,7 +137,7 @@ def _kill(
     grace_ns = max(0, min(grace_ns, GRACE_NS_MAX))
     if record.kill and record.kill.deadline_ns <= now_ns + grace_ns:
         return  # The earlier kill has the same or an earlier deadline, and the tick retries it.
-    if not groups.is_whole(state, record.order):  # Its container was never requested.
+    if not groups.is_complete(state, record.launch_message):  # Its container was never requested.
         text = command.text or "killed before its container started"
         status = next_status(record, TaskState.KILLED, kill.reason, text, now_ns)
         events.append(StateChanged(status, record.start_ticks))
@@ -182,7 +182,7 @@ def apply_kill(state: State, event: KillAccepted) -> None:
     state.awaited.pop(event.launch, None)
 
 
-AT_ONCE_NS = 1  # No grace period: a task over its disk limit would keep writing during it.
+NO_GRACE_NS = 1  # No grace period: a task over its disk limit would keep writing during it.
 
 
 @dataclass(frozen=True, slots=True)
@@ -202,5 +202,5 @@ def decide_exceeded(state: State, command: LimitExceeded, now_ns: int) -> Outcom
     record = find_live(state, command.launch)
     if isinstance(record, Refused):
         return record
-    kill = kill_of(record, command.reason, command.message, AT_ONCE_NS)
+    kill = kill_of(record, command.reason, command.message, NO_GRACE_NS)
     return decide_kill(state, kill, now_ns)

@@ -11,7 +11,7 @@ from agent.core import (
     tasks,
     volumes,
 )
-from agent.core.deadlines import MastersNoted, NoteMasters
+from agent.core.deadlines import MasterLostSince, SetMasterConnected
 from agent.core.events import (
     AgentNamed,
     BootNoted,
@@ -27,32 +27,32 @@ from agent.core.events import (
     VolumeWiped,
 )
 from agent.core.executors import (
-    ExecutorAwaited,
-    ExecutorLinked,
-    ExecutorTold,
-    ExecutorUnlinked,
+    ExecutorConnected,
+    ExecutorDisconnected,
+    ExecutorReported,
+    SubscriptionDeadlineSet,
 )
-from agent.core.health_checks import CheckAnswered, TalliesNoted
-from agent.core.kills import AcceptKill, EndAll, LimitExceeded, ShareFates
-from agent.core.recovery import JoinCluster, MakeRoom, NameAgent, Recover
+from agent.core.health_checks import CheckCompleted, CheckStatesChanged
+from agent.core.kills import AcceptKill, KillAll, LimitExceeded, PropagateExits
+from agent.core.recovery import JoinCluster, KillExcessTasks, NameAgent, Recover
 from agent.core.resizes import AcceptResize, ContainerResized
 from agent.core.state import State
 from agent.core.status_updates import (
     AcknowledgeStatus,
+    GetInventory,
     Outcome,
     RetryPlanned,
     TakeOver,
-    TaskSqueezed,
-    TellTasks,
+    TaskThrottled,
     Tick,
-    decide_squeezed,
+    decide_throttled,
 )
 from agent.core.tasks import (
     AcceptLaunch,
     ContainerEnded,
     ContainerStarted,
     LaunchFailed,
-    Progressed,
+    LaunchProgressed,
 )
 from agent.core.volumes import (
     KeepVolume,
@@ -68,24 +68,24 @@ Command = (
     | Recover
     | AcceptLaunch
     | AcceptKill
-    | EndAll
-    | MakeRoom
+    | KillAll
+    | KillExcessTasks
     | LimitExceeded
-    | ShareFates
-    | NoteMasters
-    | ExecutorLinked
-    | ExecutorUnlinked
-    | ExecutorTold
+    | PropagateExits
+    | SetMasterConnected
+    | ExecutorConnected
+    | ExecutorDisconnected
+    | ExecutorReported
     | AcceptResize
     | ContainerResized
-    | TaskSqueezed
-    | Progressed
-    | CheckAnswered
+    | TaskThrottled
+    | LaunchProgressed
+    | CheckCompleted
     | ContainerStarted
     | LaunchFailed
     | ContainerEnded
     | AcknowledgeStatus
-    | TellTasks
+    | GetInventory
     | TakeOver
     | Tick
     | KeepVolume
@@ -105,27 +105,27 @@ def decide(state: State, command: Command, now_ns: int) -> Outcome:
             return tasks.decide_launch(state, command, now_ns)
         case AcceptKill():
             return kills.decide_kill(state, command, now_ns)
-        case TaskSqueezed():
-            return decide_squeezed(state, command, now_ns)
+        case TaskThrottled():
+            return decide_throttled(state, command, now_ns)
         case AcceptResize():
             return resizes.decide_resize(state, command)
         case ContainerResized():
             return resizes.decide_resized(state, command, now_ns)
-        case CheckAnswered():
-            return health_checks.decide_answered(state, command, now_ns)
+        case CheckCompleted():
+            return health_checks.decide_completed(state, command, now_ns)
         case LimitExceeded():
             return kills.decide_exceeded(state, command, now_ns)
-        case MakeRoom():
-            return recovery.decide_make_room(state, command, now_ns)
-        case EndAll():
-            return kills.decide_end_all(state, now_ns)
-        case NoteMasters():
-            return deadlines.decide_note(state, command, now_ns)
-        case ShareFates():
-            return executors.decide_share(state, now_ns)
-        case ExecutorLinked() | ExecutorTold() | ExecutorUnlinked():
+        case KillExcessTasks():
+            return recovery.decide_kill_excess(state, command, now_ns)
+        case KillAll():
+            return kills.decide_kill_all(state, now_ns)
+        case SetMasterConnected():
+            return deadlines.decide_master_connected(state, command, now_ns)
+        case PropagateExits():
+            return executors.decide_propagate_exits(state, now_ns)
+        case ExecutorConnected() | ExecutorReported() | ExecutorDisconnected():
             return executors.decide(state, command, now_ns)
-        case Progressed():
+        case LaunchProgressed():
             return tasks.decide_progressed(state, command, now_ns)
         case ContainerStarted():
             return tasks.decide_started(state, command, now_ns)
@@ -135,8 +135,8 @@ def decide(state: State, command: Command, now_ns: int) -> Outcome:
             return tasks.decide_ended(state, command, now_ns)
         case AcknowledgeStatus():
             return status_updates.decide_acknowledge(state, command)
-        case TellTasks():
-            return status_updates.decide_tell(state)
+        case GetInventory():
+            return status_updates.decide_inventory(state)
         case Tick():
             return deadlines.decide_tick(state, now_ns)
         case TakeOver():
@@ -198,11 +198,11 @@ def apply_soft(state: State, event: object) -> None:
     match event:
         case RetryPlanned():
             status_updates.apply_retry_planned(state, event)
-        case ExecutorAwaited():
-            executors.apply_awaited(state, event)
-        case MastersNoted():
+        case SubscriptionDeadlineSet():
+            executors.apply_subscription_deadline(state, event)
+        case MasterLostSince():
             deadlines.apply_noted(state, event)
-        case TalliesNoted():
+        case CheckStatesChanged():
             health_checks.apply_noted(state, event)
         case _:
             raise AssertionError(event)

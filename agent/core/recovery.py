@@ -116,8 +116,8 @@ def _recover_task(
         message = "killed before its container started"
         status = next_status(record, TaskState.KILLED, kill.reason, message, now_ns)
     else:
-        is_whole = groups.is_whole(state, record.order)
-        return [], [StartContainer(record.order)] if is_whole else []
+        is_complete = groups.is_complete(state, record.launch_message)
+        return [], [StartContainer(record.launch_message)] if is_complete else []
     return [StateChanged(status, record.start_ticks)], [destroy(record)]
 
 
@@ -142,18 +142,18 @@ TASKS_NAMED_MAX = 10
 
 
 @dataclass(frozen=True, slots=True)
-class MakeRoom:
+class KillExcessTasks:
     """Kill the tasks that do not fit into `resources`."""
 
     resources: Resources
 
 
-def find_misfits(state: State, resources: Resources) -> tuple[TaskRecord, ...]:
+def find_excess_tasks(state: State, resources: Resources) -> tuple[TaskRecord, ...]:
     """Return the tasks to kill so that the rest fit into `resources`. Older tasks are kept first.
 
     Revocable tasks are not counted, because they use resources that other tasks leave idle.
     """
-    rest, misfits = resources, []
+    rest, excess = resources, []
     for launch in sorted(state.live.values()):
         record = state.tasks[launch]
         held = record.description.resources
@@ -162,19 +162,20 @@ def find_misfits(state: State, resources: Resources) -> tuple[TaskRecord, ...]:
         if rest.contains(held):
             rest = rest - held
         else:
-            misfits.append(record)
-    return tuple(misfits)
+            excess.append(record)
+    return tuple(excess)
 
 
-def describe_misfits(state: State, resources: Resources, misfits: tuple[TaskRecord, ...]) -> str:
+def describe_excess_tasks(
+    state: State, resources: Resources, excess: tuple[TaskRecord, ...]
+) -> str:
     """Return an error message that lists the excess tasks and the remedies."""
     live = [state.tasks[launch].description for launch in state.live.values()]
     held = sum_resources(each.resources for each in live if not each.is_revocable)
     names = ", ".join(
-        f"{record.framework_id}/{record.description.task_id}"
-        for record in misfits[:TASKS_NAMED_MAX]
+        f"{record.framework_id}/{record.description.task_id}" for record in excess[:TASKS_NAMED_MAX]
     )
-    more = f" and {len(misfits) - TASKS_NAMED_MAX} more" if len(misfits) > TASKS_NAMED_MAX else ""
+    more = f" and {len(excess) - TASKS_NAMED_MAX} more" if len(excess) > TASKS_NAMED_MAX else ""
     return (
         f"resources: {format_resources(resources)} is less than the running tasks' total of "
         f"{format_resources(held)}; these tasks do not fit: {names}{more}. "
@@ -182,9 +183,9 @@ def describe_misfits(state: State, resources: Resources, misfits: tuple[TaskReco
     )
 
 
-def decide_make_room(state: State, command: MakeRoom, now_ns: int) -> Outcome:
+def decide_kill_excess(state: State, command: KillExcessTasks, now_ns: int) -> Outcome:
     """Kill the excess tasks and their group members, each with its own grace period."""
     text = "the agent's resources were reduced"
-    misfits = find_misfits(state, command.resources)
-    kills = [kill_of(record, TaskReason.AGENT_DRAINING, text) for record in misfits]
+    excess = find_excess_tasks(state, command.resources)
+    kills = [kill_of(record, TaskReason.AGENT_DRAINING, text) for record in excess]
     return kill_together(state, kills, now_ns)

@@ -29,7 +29,7 @@ class ContainerResized:
     launch: int
     number: int
     resources: Resources
-    fault: str = ""
+    error: str = ""
 
 
 def decide_resize(state: State, command: AcceptResize) -> Outcome:
@@ -64,11 +64,11 @@ def decide_resized(state: State, command: ContainerResized, now_ns: int) -> Outc
         return Refused(Reason.ENDED_LAUNCH, f"launch {command.launch}")
     if command.number <= record.newest.resize:
         return Refused(Reason.KNOWN_LAUNCH, f"launch {command.launch}")
-    reason = TaskReason.RESIZE_REFUSED if command.fault else TaskReason.RESIZED
-    text = command.fault or format_resources(command.resources)
+    reason = TaskReason.RESIZE_REFUSED if command.error else TaskReason.RESIZED
+    text = command.error or format_resources(command.resources)
     status = next_status(record, record.newest.state, reason, text, now_ns)
-    resources = EMPTY if command.fault else command.resources
-    status = replace(status, resize=command.number, resize_refused=bool(command.fault))
+    resources = EMPTY if command.error else command.resources
+    status = replace(status, resize=command.number, resize_refused=bool(command.error))
     return Decision(
         events=(StateChanged(status, record.start_ticks, resources=resources),),
         effects=(SendStatuses((status,)),),

@@ -16,11 +16,11 @@ SECOND_NS = 1_000_000_000
 INTERVAL_NS = 10 * SECOND_NS  # Default interval of a check.
 TIMEOUT_NS = 10 * SECOND_NS
 FAILURES_MAX = 3  # Default limit of consecutive health check failures. For readiness it is 1.
-ANSWER_NS_MAX = 5 * SECOND_NS  # A check with no result this long after its timeout is run again.
+RESULT_SLACK_NS = 5 * SECOND_NS  # A check with no result this long after its timeout is run again.
 
 
 @dataclass(frozen=True, slots=True)
-class Tally:
+class CheckState:
     """The state of one check of one launch: next run, consecutive failures and verdict."""
 
     due_ns: int
@@ -28,38 +28,42 @@ class Tally:
     verdict: Verdict = Verdict.UNKNOWN
 
 
-def begin_tallies(
+def initial_check_states(
     checks: Sequence[Check], started_ns: int, health: Verdict, readiness: Verdict
-) -> tuple[Tally, ...]:
+) -> tuple[CheckState, ...]:
     """Return the initial check states, given the task's last reported health and readiness."""
     return tuple(
-        Tally(started_ns + check.delay_ns, verdict=readiness if check.is_readiness else health)
+        CheckState(started_ns + check.delay_ns, verdict=readiness if check.is_readiness else health)
         for check in checks
     )
 
 
-def ask(check: Check, tally: Tally, now_ns: int) -> Tally:
+def mark_running(check: Check, check_state: CheckState, now_ns: int) -> CheckState:
     """Mark a check as running. It becomes due again if no result arrives."""
-    return replace(tally, due_ns=now_ns + timeout_of(check) + ANSWER_NS_MAX)
+    return replace(check_state, due_ns=now_ns + timeout_of(check) + RESULT_SLACK_NS)
 
 
-def judge(check: Check, tally: Tally, *, has_passed: bool, started_ns: int, now_ns: int) -> Tally:
+def record_result(
+    check: Check, check_state: CheckState, *, has_passed: bool, started_ns: int, now_ns: int
+) -> CheckState:
     """Return the check's state after one result."""
     due_ns = now_ns + (check.interval_ns or INTERVAL_NS)
     if has_passed:
-        return Tally(due_ns, verdict=Verdict.PASSING)
-    is_new = tally.verdict is Verdict.UNKNOWN and now_ns < started_ns + check.grace_ns
+        return CheckState(due_ns, verdict=Verdict.PASSING)
+    is_new = check_state.verdict is Verdict.UNKNOWN and now_ns < started_ns + check.grace_ns
     is_spared = is_new and not check.is_readiness  # The grace period does not apply to readiness.
-    failures = 0 if is_spared else tally.failures + 1
+    failures = 0 if is_spared else check_state.failures + 1
     is_failing = failures >= failures_max_of(check)
-    return Tally(due_ns, failures, Verdict.FAILING if is_failing else tally.verdict)
+    return CheckState(due_ns, failures, Verdict.FAILING if is_failing else check_state.verdict)
 
 
-def sum_up(checks: Sequence[Check], tallies: Sequence[Tally], *, is_readiness: bool) -> Verdict:
+def combine_verdicts(
+    checks: Sequence[Check], check_states: Sequence[CheckState], *, is_readiness: bool
+) -> Verdict:
     """Combine the health or the readiness checks: failing if any fails, passing if all pass."""
     verdicts = [
-        tally.verdict
-        for check, tally in zip(checks, tallies, strict=True)
+        check_state.verdict
+        for check, check_state in zip(checks, check_states, strict=True)
         if check.is_readiness == is_readiness
     ]
     if Verdict.FAILING in verdicts:
@@ -108,7 +112,7 @@ class TaskRecord:
         return task_key(self.framework_id, self.description.task_id)
 
     @property
-    def order(self) -> Launch:
+    def launch_message(self) -> Launch:
         """The master's `Launch` message, rebuilt from the record."""
         return Launch(
             launch=self.launch,
@@ -159,7 +163,7 @@ class State:
     leaderless_ns: int = 0  # Soft: time at which the master was lost, or 0 while registered.
     awaited: dict[int, int] = field(default_factory=dict)  # Soft: executor → subscription deadline.
     # Soft: launch → check states of a running task.
-    checked: dict[int, tuple[Tally, ...]] = field(default_factory=dict)
+    checked: dict[int, tuple[CheckState, ...]] = field(default_factory=dict)
 
 
 class Reason(IntEnum):

@@ -4,7 +4,7 @@ from dataclasses import dataclass, replace
 
 from agent.core.effects import Effect, KillContainer, SendStatuses
 from agent.core.events import CheckpointEvent, StateChanged, StatusAcknowledged, TaskForgotten
-from agent.core.state import FORGOTTEN_MAX, Reason, State, TaskRecord, begin_tallies
+from agent.core.state import FORGOTTEN_MAX, Reason, State, TaskRecord, initial_check_states
 from protocol.messages.agent import StatusAcknowledgement
 from protocol.messages.values import TaskReason, TaskState, TaskStatus, Volume
 from protocol.support.decision import Decision, Refused
@@ -22,19 +22,19 @@ class AcknowledgeStatus:
 
 
 @dataclass(frozen=True, slots=True)
-class Told:
+class Inventory:
     """The tasks and volumes that the agent reports when it registers."""
 
     tasks: tuple[TaskStatus, ...]
     volumes: tuple[Volume, ...]
 
 
-Decided = Decision[CheckpointEvent, Effect, Told]
+Decided = Decision[CheckpointEvent, Effect, Inventory]
 Outcome = Decided | Refused
 
 
 @dataclass(frozen=True, slots=True)
-class TellTasks:
+class GetInventory:
     """Request the `Inventory` for a registration.
 
     This is a command instead of a read so that it is ordered after all earlier launches. A launch
@@ -118,10 +118,10 @@ def decide_acknowledge(state: State, command: AcknowledgeStatus) -> Outcome:
     )
 
 
-def decide_tell(state: State) -> Outcome:
+def decide_inventory(state: State) -> Outcome:
     """Reply with the latest status of every known launch, and with every volume."""
     tasks = tuple(record.newest for record in state.tasks.values())
-    return Decision(reply=Told(tasks, tuple(state.volumes.values())))
+    return Decision(reply=Inventory(tasks, tuple(state.volumes.values())))
 
 
 def decide_take_over(state: State, now_ns: int) -> Outcome:
@@ -188,7 +188,7 @@ def watch_checks(state: State, record: TaskRecord) -> None:
     """Schedule the checks of a task that is running and is not being killed."""
     checks = record.description.checks
     if checks and record.is_started and not record.is_ended and not record.kill:
-        state.checked[record.launch] = begin_tallies(
+        state.checked[record.launch] = initial_check_states(
             checks, record.started_ns, record.newest.health, record.newest.readiness
         )
 
@@ -219,14 +219,14 @@ PENDING_MAX = 8  # With this many unacknowledged updates of a launch, throttling
 
 
 @dataclass(frozen=True, slots=True)
-class TaskSqueezed:
+class TaskThrottled:
     """Throttling of a running task started or stopped."""
 
     launch: int
     text: str
 
 
-def decide_squeezed(state: State, command: TaskSqueezed, now_ns: int) -> Outcome:
+def decide_throttled(state: State, command: TaskThrottled, now_ns: int) -> Outcome:
     """Report throttling in a status update, unless too many updates are unacknowledged."""
     record = state.tasks.get(command.launch)
     if record is None or record.is_ended or not record.is_started:

@@ -5,21 +5,21 @@ from dataclasses import dataclass, replace
 from agent.core import executor_tasks, groups
 from agent.core.effects import (
     Effect,
-    FitExecutor,
     KillContainer,
+    ResizeExecutor,
     SendStatuses,
+    SendToExecutor,
     StartContainer,
-    TellExecutor,
 )
 from agent.core.events import (
     StateChanged,
     TaskAccepted,
     TaskForgotten,
 )
-from agent.core.kills import OWN_FAULTS, destroy, kill_each, kills_after, kills_of_waiting
+from agent.core.kills import FAILURE_REASONS, destroy, kill_each, kills_after, kills_of_waiting
 from agent.core.state import TASKS_MAX, Reason, State, TaskRecord
 from agent.core.status_updates import Decided, Outcome, find_live, next_status, plan_retry
-from agent.core.volumes import fault_of_mounts
+from agent.core.volumes import validate_volume_mounts
 from protocol.messages.agent import Launch
 from protocol.messages.executor import LaunchInExecutor
 from protocol.messages.values import TaskReason, TaskState, TaskStatus
@@ -79,24 +79,22 @@ def decide_launch(state: State, command: AcceptLaunch, now_ns: int) -> Outcome:
     known = state.tasks.get(launch.launch)
     if known is not None:
         return Decision(effects=(SendStatuses(tuple(known.pending)),) if known.pending else ())
-    if fault := _fault_of(launch):
-        return _turn_away(state, launch, TaskState.ERROR, fault)
+    if error := _validate_description(launch):
+        return _reject(state, launch, TaskState.ERROR, error)
     if launch.launch in state.forgotten:
-        return _turn_away(
+        return _reject(
             state, launch, TaskState.DROPPED, "the launch has already ended on this agent"
         )
     if launch.launch < 1 or len(state.tasks) >= TASKS_MAX:
-        return _turn_away(state, launch, TaskState.DROPPED, f"the agent has {TASKS_MAX} tasks")
+        return _reject(state, launch, TaskState.DROPPED, f"the agent has {TASKS_MAX} tasks")
     if live := state.live.get(task_key(launch.framework_id, launch.description.task_id)):
-        return _turn_away(
-            state, launch, TaskState.DROPPED, f"the task already runs as launch {live}"
-        )
-    if fault := (
-        groups.fault_of(state, launch)
-        or executor_tasks.fault_of(state, launch)
-        or fault_of_mounts(state, launch)
+        return _reject(state, launch, TaskState.DROPPED, f"the task already runs as launch {live}")
+    if error := (
+        groups.validate_launch(state, launch)
+        or executor_tasks.validate_launch(state, launch)
+        or validate_volume_mounts(state, launch)
     ):
-        return _turn_away(state, launch, TaskState.DROPPED, fault)
+        return _reject(state, launch, TaskState.DROPPED, error)
     accepted = TaskAccepted(
         launch=launch.launch,
         framework_id=launch.framework_id,
@@ -107,10 +105,10 @@ def decide_launch(state: State, command: AcceptLaunch, now_ns: int) -> Outcome:
     )
     if executor := executor_tasks.executor_of(state, launch):
         handed = LaunchInExecutor(launch.launch, launch.description)
-        fitted = FitExecutor(executor.launch)
-        return Decision((accepted,), effects=(fitted, TellExecutor(executor.launch, handed)))
-    begun = [StartContainer(each.order) for each in groups.siblings_of(state, launch)]
-    starts = (StartContainer(launch), *begun) if groups.is_whole(state, launch) else ()
+        fitted = ResizeExecutor(executor.launch)
+        return Decision((accepted,), effects=(fitted, SendToExecutor(executor.launch, handed)))
+    begun = [StartContainer(each.launch_message) for each in groups.siblings_of(state, launch)]
+    starts = (StartContainer(launch), *begun) if groups.is_complete(state, launch) else ()
     return Decision(events=(accepted,), effects=starts)
 
 
@@ -132,7 +130,7 @@ def decide_started(state: State, command: ContainerStarted, now_ns: int) -> Outc
     status = replace(status, pid=command.pid)
     then: list[Effect] = [KillContainer(record.launch, kill.grace_ns)] if kill else []
     if record.description.execution.is_executor:
-        then.append(FitExecutor(record.launch))
+        then.append(ResizeExecutor(record.launch))
     return Decision(
         events=(StateChanged(status, command.start_ticks),),
         effects=(SendStatuses((status,)), *then),
@@ -172,7 +170,7 @@ def ended_status(record: TaskRecord, ended: ContainerEnded, now_ns: int) -> Task
     text = ended.message or _exit_text(ended)
     if record.kill:
         reason = record.kill.reason
-        kind = TaskState.FAILED if reason in OWN_FAULTS else TaskState.KILLED
+        kind = TaskState.FAILED if reason in FAILURE_REASONS else TaskState.KILLED
         text = "; ".join(filter(None, (record.kill.text, text)))
     elif ended.is_out_of_memory:
         kind, reason = TaskState.FAILED, TaskReason.MEMORY_LIMIT
@@ -189,7 +187,7 @@ def ended_status(record: TaskRecord, ended: ContainerEnded, now_ns: int) -> Task
 def end_task(state: State, record: TaskRecord, status: TaskStatus, now_ns: int) -> Decided:
     """Record a terminal status, clean up the container and end the dependent tasks."""
     others = kill_each(state, kills_after(state, record, status), now_ns)
-    orphans, said = executor_tasks.orphan(state, record, status, now_ns)
+    orphans, said = executor_tasks.end_executor_tasks(state, record, status, now_ns)
     return Decision(
         events=(StateChanged(status, record.start_ticks), *orphans, *others.events),
         effects=(SendStatuses((status,)), destroy(record), *said, *others.effects),
@@ -207,12 +205,12 @@ def _exit_text(ended: ContainerEnded) -> str:
     return f"exited with status {ended.exit_code}" if ended.exit_code else ""
 
 
-def _fault_of(launch: Launch) -> str:
+def _validate_description(launch: Launch) -> str:
     """Return the reason why the launch is invalid, or "" if it is valid."""
     description = launch.description
     for owner, text in (("framework", launch.framework_id), ("task", description.task_id)):
-        if fault := check_id(text):
-            return f"{owner} id: {fault}"
+        if error := check_id(text):
+            return f"{owner} id: {error}"
     has_program = description.execution.executor or description.container.image.name
     if not any(description.command[:1]) and not has_program:
         return "the task has no command"
@@ -220,17 +218,17 @@ def _fault_of(launch: Launch) -> str:
         return "the command contains a NUL byte"
     if description.kill_signal > SIGNAL_MAX:
         return f"invalid kill signal {description.kill_signal}"
-    if fault := validate_container(description.container) or validate_mount_paths(description):
-        return fault
-    if fault := validate_network(description.container.network, description.resources):
-        return f"invalid network: {fault}"
+    if error := validate_container(description.container) or validate_mount_paths(description):
+        return error
+    if error := validate_network(description.container.network, description.resources):
+        return f"invalid network: {error}"
     for variable in description.environment:
         if not variable.name or "=" in variable.name or "\0" in variable.name + variable.value:
             return f"the environment variable {variable.name!r} is not valid"
     return ""
 
 
-def _turn_away(state: State, launch: Launch, kind: TaskState, text: str) -> Outcome:
+def _reject(state: State, launch: Launch, kind: TaskState, text: str) -> Outcome:
     """Reject a launch permanently with a terminal status. A duplicate is rejected as well.
 
     Group members that are waiting for this launch are killed.
@@ -282,14 +280,14 @@ def apply_accepted(state: State, event: TaskAccepted) -> None:
 
 
 @dataclass(frozen=True, slots=True)
-class Progressed:
+class LaunchProgressed:
     """A launch that is fetching files or pulling an image made progress."""
 
     launch: int
     text: str
 
 
-def decide_progressed(state: State, command: Progressed, now_ns: int) -> Outcome:
+def decide_progressed(state: State, command: LaunchProgressed, now_ns: int) -> Outcome:
     """Report launch progress as a STARTING status update.
 
     Refuses: UNKNOWN_LAUNCH, ENDED_LAUNCH; KNOWN_LAUNCH if the task has started or is being killed.

@@ -59,17 +59,17 @@ def decide_keep(state: State, command: KeepVolume) -> Outcome:
     """Create or resize a volume. The master gets a report in every case."""
     volume = command.volume
     known = state.volumes.get(volume.id)
-    fault = ""
+    error = ""
     if (wrong := check_id(volume.id)) or volume.number < 1 or volume.size_bytes < 1:
-        fault = f"invalid volume: {wrong or 'the number or the size is missing'}"
+        error = f"invalid volume: {wrong or 'the number or the size is missing'}"
     elif known is not None and known.number != volume.number:
-        fault = f"the agent already has volume {known.number} with this name"
+        error = f"the agent already has volume {known.number} with this name"
     elif volume.number in state.dropped:
-        fault = "the volume is being deleted"
+        error = "the volume is being deleted"
     elif known is None and len(state.volumes) >= VOLUMES_MAX:
-        fault = f"the agent has reached its limit of {VOLUMES_MAX} volumes"
-    if fault:
-        return Decision(effects=(_report(volume, VolumeState.FAILED, fault),))
+        error = f"the agent has reached its limit of {VOLUMES_MAX} volumes"
+    if error:
+        return Decision(effects=(_report(volume, VolumeState.FAILED, error),))
     if known is None:
         made = replace(volume, state=VolumeState.CREATING)
         return Decision(events=(VolumeKept(made),), effects=(MakeVolume(made),))
@@ -160,7 +160,7 @@ def is_mounted(state: State, name: str, group: Container[int] = ()) -> bool:
     )
 
 
-def fault_of_mounts(state: State, launch: Launch) -> str:
+def validate_volume_mounts(state: State, launch: Launch) -> str:
     """Return the reason why the task cannot mount its volumes, or "". Its group may share them."""
     group = members_of(launch.launch, launch.description.group)
     for mount in launch.description.volumes:
@@ -198,5 +198,5 @@ def _wipe(state: State, name: str, number: int) -> WipeVolume:
     return WipeVolume(name, number, state.dropped_on.get(number, ""))
 
 
-def _report(volume: Volume, told: VolumeState, message: str = "") -> SendReports:
-    return SendReports((VolumeReport(replace(volume, state=told), message),))
+def _report(volume: Volume, volume_state: VolumeState, message: str = "") -> SendReports:
+    return SendReports((VolumeReport(replace(volume, state=volume_state), message),))

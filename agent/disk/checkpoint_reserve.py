@@ -6,7 +6,7 @@ import shutil
 from contextlib import suppress
 
 from agent.containerizer.linux.namespaces import check, libc
-from agent.disk.usage import Taken
+from agent.disk.usage import DiskUsage
 from agent.paths import Paths
 
 KEEP_SIZE = 1  # FALLOC_FL_KEEP_SIZE
@@ -15,7 +15,7 @@ SPARE_FILES_MAX = 1000  # Enough inodes for a hundred containers and their sandb
 SPARE_PART = 16  # The reserve takes at most 1/16 of a small disk.
 
 
-class Reserve:
+class CheckpointReserve:
     """Blocks allocated past the end of the checkpoint's data file, which no other file can use."""
 
     def __init__(self, paths: Paths) -> None:
@@ -30,7 +30,7 @@ class Reserve:
         """
         return min(SPARE_BYTES_MAX, shutil.disk_usage(self._work_dir).total // SPARE_PART)
 
-    def find_short(self) -> Taken:
+    def find_short(self) -> DiskUsage:
         """Return the bytes or inodes to free. Each is 0 if there is enough of it.
 
         Raises: OSError.
@@ -39,7 +39,7 @@ class Reserve:
         free_bytes, spare_bytes = found.f_bavail * found.f_frsize, self.spare_bytes
         # Some file systems report 0.
         spare_files = min(SPARE_FILES_MAX, found.f_files // SPARE_PART)
-        return Taken(
+        return DiskUsage(
             spare_bytes if free_bytes < spare_bytes else 0,
             spare_files if found.f_favail < spare_files else 0,
         )

@@ -7,11 +7,11 @@ from pathlib import Path
 
 import structlog
 
-from agent.core.kills import AT_ONCE_NS
+from agent.core.kills import NO_GRACE_NS
 from agent.core.state import State, TaskRecord
-from agent.disk.fs_quota import Fence, choose_fence
+from agent.disk.fs_quota import DirectoryQuota, choose_quota
 from agent.disk.unlinked import UnlinkedFiles
-from agent.disk.usage import Taken, files_of, format_bytes, measure
+from agent.disk.usage import DiskUsage, format_bytes, inode_limit_of, measure
 from agent.paths import Paths
 from protocol.messages.values import Volume
 
@@ -28,31 +28,31 @@ class Excess:
     text: str
 
 
-class DiskKeeper:
+class DiskEnforcer:
     """Applies and checks disk limits. Except for `open`, call its methods in a thread."""
 
     def __init__(self, paths: Paths) -> None:
         self._paths = paths
-        self._fence: Fence | None = None
+        self._quota: DirectoryQuota | None = None
         # Volume directory of each additional disk → its quota mechanism.
-        self._others: dict[Path, Fence | None] = {}
+        self._others: dict[Path, DirectoryQuota | None] = {}
 
     @property
     def name(self) -> str:
         """The enforcement mechanism, as it appears in the agent's isolation list."""
-        return f"disk:{self._fence.name if self._fence else 'measured'}"
+        return f"disk:{self._quota.name if self._quota else 'measured'}"
 
     @property
     def is_enforced(self) -> bool:
         """Whether kernel quotas enforce the limits on all disks."""
-        return self._fence is not None and None not in self._others.values()
+        return self._quota is not None and None not in self._others.values()
 
     def open(self) -> None:
         """Detect the quota mechanism of each disk."""
-        self._fence, reason = choose_fence(str(self._paths.work_dir))
+        self._quota, reason = choose_quota(str(self._paths.work_dir))
         log.info("disk limit mechanism selected", kind=self.name, reason=reason)
-        for name, place in self._paths.disks.items():
-            self._others[place], reason = choose_fence(str(place))
+        for name, directory in self._paths.disks.items():
+            self._others[directory], reason = choose_quota(str(directory))
             log.info("disk limit mechanism selected", disk=name, reason=reason)
 
     def make_directory(self, path: str) -> None:
@@ -60,19 +60,19 @@ class DiskKeeper:
 
         Raises: OSError.
         """
-        fence = self._others.get(Path(path).parent, self._fence)
-        if fence is None:
+        quota = self._others.get(Path(path).parent, self._quota)
+        if quota is None:
             os.mkdir(path, 0o755)
         else:
-            fence.make(path)
+            quota.make(path)
 
     def limit_sandbox(self, path: str, launch: int, size_bytes: int) -> None:
         """Limit a sandbox to `size_bytes`. A size of 0 means no limit.
 
         Raises: OSError.
         """
-        if self._fence is not None and size_bytes:
-            self._fence.limit(path, _number_of(launch), size_bytes)
+        if self._quota is not None and size_bytes:
+            self._quota.limit(path, _number_of(launch), size_bytes)
 
     def limit_volume(self, volume: Volume) -> None:
         """Set or change the limit of a volume.
@@ -80,19 +80,19 @@ class DiskKeeper:
         Raises: OSError.
         """
         path = self._paths.volume(volume.id, volume.number, volume.disk)
-        fence = self._others.get(path.parent, self._fence)
-        if fence is not None:
+        quota = self._others.get(path.parent, self._quota)
+        if quota is not None:
             number = _number_of(volume.number, is_volume=True)
-            fence.limit(str(path), number, volume.size_bytes)
+            quota.limit(str(path), number, volume.size_bytes)
 
     def explain_end(self, record: TaskRecord) -> str:
         """Return a message if a failed task had reached its disk quota, and otherwise ""."""
         limit_bytes = disk_of(record)
-        if self._fence is None or not limit_bytes:
+        if self._quota is None or not limit_bytes:
             return ""
         try:
             path = self._sandbox_of(record)
-            used_bytes = self._fence.used(path, _number_of(record.launch))
+            used_bytes = self._quota.used(path, _number_of(record.launch))
         except OSError:
             return ""
         if used_bytes + FULL_BYTES < limit_bytes:
@@ -101,7 +101,7 @@ class DiskKeeper:
 
     def find_excess(self, state: State, launches: tuple[int, ...]) -> Iterator[Excess]:
         """Scan the tasks' files and yield the violations. This is for disks without quotas."""
-        volumes: dict[str, Taken] = {}
+        volumes: dict[str, DiskUsage] = {}
         unlinked = UnlinkedFiles()
         for launch in launches:
             record = state.tasks.get(launch)
@@ -112,11 +112,11 @@ class DiskKeeper:
             if text:
                 yield Excess(launch, text)
 
-    def find_greediest(
+    def find_largest_user(
         self,
         state: State,
         launches: tuple[int, ...],
-        least: Taken,
+        minimum: DiskUsage,
         layers: Mapping[int, Collection[Path]],
     ) -> Excess | None:
         """Return the task that is furthest over its disk allocation, if by at least `minimum`.
@@ -124,42 +124,42 @@ class DiskKeeper:
         Tasks are compared by bytes, or by inodes if only inodes are short. `layers` lists the image
         layers that count toward each task, because ending the task would free them.
         """
-        greediest, most = None, least.size_bytes or least.files
+        largest, most = None, minimum.size_bytes or minimum.files
         unlinked = UnlinkedFiles()
-        sizes: dict[Path, Taken] = {}
+        sizes: dict[Path, DiskUsage] = {}
         for launch in launches:
             record = state.tasks.get(launch)
             if record is None or record.is_ended:
                 continue
-            taken, limit_bytes = self._measure(record, unlinked), disk_of(record)
+            usage, limit_bytes = self._measure(record, unlinked), disk_of(record)
             for layer in layers.get(launch, ()):
                 if layer not in sizes:
                     sizes[layer] = measure(str(layer))
-                taken = taken.plus(sizes[layer])
-            beyond = taken.size_bytes - limit_bytes
-            if not least.size_bytes:
-                beyond = taken.files - files_of(limit_bytes)
+                usage = usage.plus(sizes[layer])
+            beyond = usage.size_bytes - limit_bytes
+            if not minimum.size_bytes:
+                beyond = usage.files - inode_limit_of(limit_bytes)
             if beyond >= most:
-                greediest, most = record, beyond
-        if greediest is None or (greediest.kill and greediest.kill.grace_ns <= AT_ONCE_NS):
+                largest, most = record, beyond
+        if largest is None or (largest.kill and largest.kill.grace_ns <= NO_GRACE_NS):
             return None  # No task qualifies, or it is already being killed.
-        amount = format_bytes(most) if least.size_bytes else f"{most} files"
-        limit_bytes = disk_of(greediest)
+        amount = format_bytes(most) if minimum.size_bytes else f"{most} files"
+        limit_bytes = disk_of(largest)
         beyond_text = (
             f"beyond its {format_bytes(limit_bytes)}" if limit_bytes else "without a limit"
         )
         text = f"the agent's disk was full, and this task used the most: {amount} {beyond_text}"
-        return Excess(greediest.launch, text)
+        return Excess(largest.launch, text)
 
-    def _measure(self, record: TaskRecord, unlinked: UnlinkedFiles) -> Taken:
+    def _measure(self, record: TaskRecord, unlinked: UnlinkedFiles) -> DiskUsage:
         """Return the usage of a task's sandbox and writable layer."""
         sandbox, root = self._sandbox_of(record), str(self._paths.root(record.launch))
         pid = record.newest.pid
         volumes = tuple(f"{sandbox}/{mount.path}" for mount in record.description.volumes)
-        taken = unlinked.below(pid, _names_of(sandbox), volumes).plus(measure(sandbox))
+        usage = unlinked.below(pid, _names_of(sandbox), volumes).plus(measure(sandbox))
         if os.path.isdir(root):
-            taken = taken.plus(measure(root)).plus(unlinked.on_root(pid))
-        return taken
+            usage = usage.plus(measure(root)).plus(unlinked.on_root(pid))
+        return usage
 
     def _explain_sandbox(self, record: TaskRecord, unlinked: UnlinkedFiles) -> str:
         limit_bytes = disk_of(record)
@@ -172,7 +172,7 @@ class DiskKeeper:
         self,
         state: State,
         record: TaskRecord,
-        sizes: dict[str, Taken],
+        sizes: dict[str, DiskUsage],
         unlinked: UnlinkedFiles,
     ) -> str:
         """Return a message if a writable volume is over its size. `sizes` caches the scans."""
@@ -185,8 +185,8 @@ class DiskKeeper:
             unnamed = unlinked.below(record.newest.pid, places)
             if volume.id not in sizes:
                 sizes[volume.id] = measure(path)
-            taken = sizes[volume.id].plus(unnamed)
-            if excess := _compare(taken, volume.size_bytes):
+            usage = sizes[volume.id].plus(unnamed)
+            if excess := _compare(usage, volume.size_bytes):
                 return f"volume {volume.id} had {excess}"
         return ""
 
@@ -205,14 +205,14 @@ def _names_of(path: str) -> tuple[str, str]:
     return path, os.path.realpath(path)
 
 
-def _compare(taken: Taken, limit_bytes: int) -> str:
+def _compare(usage: DiskUsage, limit_bytes: int) -> str:
     """Return a message if `usage` exceeds the byte or inode limit, and otherwise ""."""
     limit = format_bytes(limit_bytes)
-    if taken.size_bytes > limit_bytes:
-        return f"{format_bytes(taken.size_bytes)} on disk, more than its {limit}"
-    files_max = files_of(limit_bytes)
-    if taken.files > files_max:
-        return f"{taken.files} files on disk, more than the {files_max} allowed for {limit}"
+    if usage.size_bytes > limit_bytes:
+        return f"{format_bytes(usage.size_bytes)} on disk, more than its {limit}"
+    files_max = inode_limit_of(limit_bytes)
+    if usage.files > files_max:
+        return f"{usage.files} files on disk, more than the {files_max} allowed for {limit}"
     return ""
 
 

@@ -13,7 +13,7 @@ import struct
 from collections.abc import Iterator
 from typing import Protocol
 
-from agent.disk.usage import BLOCK_BYTES, files_of, measure
+from agent.disk.usage import BLOCK_BYTES, inode_limit_of, measure
 from agent.disk.walk import remove_tree, walk
 
 SYS_QUOTACTL_FD = 443  # The same on every architecture.
@@ -38,7 +38,7 @@ BTRFS_AMOUNTS = struct.Struct(
 libc = ctypes.CDLL(None, use_errno=True)
 
 
-class Fence(Protocol):
+class DirectoryQuota(Protocol):
     """A kernel mechanism that limits the size of directories."""
 
     name: str
@@ -62,7 +62,7 @@ class Fence(Protocol):
         """
 
 
-class ProjectFence:
+class ProjectQuota:
     """Project quotas of XFS and ext4. Every file inherits the project id of its directory."""
 
     name = "project-quota"
@@ -73,16 +73,16 @@ class ProjectFence:
     def limit(self, path: str, number: int, size_bytes: int) -> None:
         project = _project_of(number)
         blocks = -(-size_bytes // BLOCK_BYTES)
-        files = files_of(size_bytes)
+        files = inode_limit_of(size_bytes)
         limits = (blocks, blocks, files, files)
-        quota = QUOTA.pack(1, OF_PROJECT, SETS_LIMITS, project, *limits, 0, 0)
+        request = QUOTA.pack(1, OF_PROJECT, SETS_LIMITS, project, *limits, 0, 0)
         directory = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC)
         try:
             if _read_project(directory) != project:
                 _assign(directory, project)
                 for handle in _open_all(path):
                     _assign(handle, project)
-            _control(directory, Q_XSETQLIM, project, bytearray(quota))
+            _control(directory, Q_XSETQLIM, project, bytearray(request))
         finally:
             os.close(directory)
 
@@ -108,7 +108,7 @@ class ProjectFence:
             raise OSError(errno.ENOTSUP, "the file system is not mounted with prjquota")
 
 
-class BtrfsFence:
+class BtrfsQuota:
     """Btrfs subvolumes, each with its own qgroup."""
 
     name = "btrfs-quota"
@@ -138,20 +138,20 @@ class BtrfsFence:
         """Do nothing. Setting the test quota detects btrfs support."""
 
 
-def choose_fence(directory: str) -> tuple[Fence | None, str]:
+def choose_quota(directory: str) -> tuple[DirectoryQuota | None, str]:
     """Return the quota mechanism that works in `directory`, or None and the reasons."""
     reasons = []
-    for fence in (ProjectFence(), BtrfsFence()):
+    for quota in (ProjectQuota(), BtrfsQuota()):
         trial = f"{directory}/.fence-{os.getpid()}"
         try:
-            fence.check(directory)
-            fence.make(trial)
-            fence.limit(trial, 0, TRIED_BYTES)
-            fence.limit(trial, 0, 0)
+            quota.check(directory)
+            quota.make(trial)
+            quota.limit(trial, 0, TRIED_BYTES)
+            quota.limit(trial, 0, 0)
         except OSError as error:
-            reasons.append(f"{fence.name}: {error.strerror or error}")
+            reasons.append(f"{quota.name}: {error.strerror or error}")
         else:
-            return fence, ""
+            return quota, ""
         finally:
             remove_tree(trial)
     return None, "; ".join(reasons)

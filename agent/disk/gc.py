@@ -12,9 +12,9 @@ from agent.checkpoint import CheckpointLoop
 from agent.config import AgentConfig
 from agent.core.kills import LimitExceeded
 from agent.core.state import State
-from agent.disk.checkpoint_reserve import Reserve
-from agent.disk.enforcer import DiskKeeper, Excess
-from agent.metrics_hooks import AgentProbe
+from agent.disk.checkpoint_reserve import CheckpointReserve
+from agent.disk.enforcer import DiskEnforcer, Excess
+from agent.metrics_hooks import AgentHooks
 from agent.paths import Paths
 from agent.tasks.provisioner import Provisioner
 from agent.tasks.sandbox import collect_sandboxes, empty_sandboxes, free_sandboxes
@@ -23,8 +23,8 @@ from protocol.messages.values import TaskReason
 log = structlog.get_logger()
 
 COLLECT_S = 60.0
-RELIEVE_S = 2.0  # Interval of the full-disk check, which costs two system calls.
-ENDING_S, ENDING_LOOKS_MAX = 0.1, 100  # Polling for the exit of a killed task.
+FULL_DISK_CHECK_S = 2.0  # Interval of the full-disk check, which costs two system calls.
+ENDING_S, ENDING_POLLS_MAX = 0.1, 100  # Polling for the exit of a killed task.
 CLOCK_NS = 1_000_000_000  # File timestamps may lag the clock by this much.
 YOUNG_NS = 300 * 1_000_000_000  # Newer files are kept, because they may be about to be used.
 BUSY_FACTOR = 20  # Scans take at most about 1/20 of the time.
@@ -38,7 +38,7 @@ class Removed(NamedTuple):
     cached_bytes: int = 0
 
 
-class Housekeeper:
+class GarbageCollector:
     """Removes old files, removes more when space is low, and kills tasks that fill the disk."""
 
     def __init__(
@@ -46,7 +46,7 @@ class Housekeeper:
         config: AgentConfig,
         paths: Paths,
         provisioner: Provisioner,
-        disk: DiskKeeper,
+        disk: DiskEnforcer,
         clock_ns: Callable[[], int],
     ) -> None:
         self._config = config
@@ -55,7 +55,7 @@ class Housekeeper:
         self._disk = disk
         self._clock_ns = clock_ns
 
-    async def collect(self, loop: CheckpointLoop, probe: AgentProbe) -> NoReturn:
+    async def collect(self, loop: CheckpointLoop, hooks: AgentHooks) -> NoReturn:
         """Collect garbage periodically."""
         running = asyncio.get_running_loop()
         while True:
@@ -68,7 +68,7 @@ class Housekeeper:
                 continue
             if any(removed):
                 log.info("old files removed", **removed._asdict())
-                probe.sandboxes_removed(removed.sandboxes)
+                hooks.sandboxes_removed(removed.sandboxes)
 
     def collect_once(self, live: Collection[int]) -> Removed:
         """Remove expired files. While space is low, also remove the least recently used ones."""
@@ -100,7 +100,7 @@ class Housekeeper:
             started_s = running.time()
             launches = tuple(loop.state.live.values())
             try:
-                found = await running.run_in_executor(None, self._look, loop, launches)
+                found = await running.run_in_executor(None, self._scan, loop, launches)
             except Exception:
                 log.exception("disk usage scan failed")
                 found = ()
@@ -109,7 +109,7 @@ class Housekeeper:
             elapsed_s = running.time() - started_s
             pause_s = max(self._config.disk_interval_s, BUSY_FACTOR * elapsed_s)
 
-    async def relieve(self, loop: CheckpointLoop) -> NoReturn:
+    async def watch_full_disk(self, loop: CheckpointLoop) -> NoReturn:
         """Periodically renew the checkpoint's reserve, and free space if the disk is full."""
         running = asyncio.get_running_loop()
         while True:
@@ -119,7 +119,7 @@ class Housekeeper:
             launches = tuple(loop.state.live.values())
             try:
                 excess = await running.run_in_executor(
-                    None, self.relieve_once, loop.state, launches, ended_until_ns
+                    None, self.free_full_disk, loop.state, launches, ended_until_ns
                 )
             except Exception:
                 log.exception("cannot free space on the full disk")
@@ -130,14 +130,14 @@ class Housekeeper:
                 await _await_end(loop, excess.launch)
             await asyncio.sleep(pause_s)
 
-    def relieve_once(
+    def free_full_disk(
         self, state: State, launches: tuple[int, ...], ended_until_ns: int
     ) -> Excess | None:
         """If the disk is full, delete unused images and cache entries, then ended tasks' files.
 
         Return the task to kill if that does not free enough space.
         """
-        reserve = Reserve(self._paths)
+        reserve = CheckpointReserve(self._paths)
         reserve.renew()
         if not reserve.is_short():
             return None
@@ -151,7 +151,7 @@ class Housekeeper:
         if not reserve.is_short():
             return None
         layers = self._find_own_layers(state, launches)
-        return self._disk.find_greediest(state, launches, reserve.find_short(), layers)
+        return self._disk.find_largest_user(state, launches, reserve.find_short(), layers)
 
     def _find_own_layers(self, state: State, launches: tuple[int, ...]) -> dict[int, list[Path]]:
         """Return, for each task, the image layers that no other framework uses."""
@@ -165,7 +165,7 @@ class Housekeeper:
             for launch, layers in used.items()
         }
 
-    def _look(self, loop: CheckpointLoop, launches: tuple[int, ...]) -> tuple[Excess, ...]:
+    def _scan(self, loop: CheckpointLoop, launches: tuple[int, ...]) -> tuple[Excess, ...]:
         return tuple(self._disk.find_excess(loop.state, launches))
 
     def _is_short(self) -> bool:
@@ -191,12 +191,12 @@ def choose_pause_s(elapsed_s: float, *, has_ended: bool) -> float:
     After a kill the pause is short, so that the killed task's files are deleted soon. Other tasks
     need that space.
     """
-    return RELIEVE_S if has_ended else max(RELIEVE_S, BUSY_FACTOR * elapsed_s)
+    return FULL_DISK_CHECK_S if has_ended else max(FULL_DISK_CHECK_S, BUSY_FACTOR * elapsed_s)
 
 
 async def _await_end(loop: CheckpointLoop, launch: int) -> None:
     """Wait up to ten seconds for a task to end. The next check repeats the kill if needed."""
-    for _ in range(ENDING_LOOKS_MAX):
+    for _ in range(ENDING_POLLS_MAX):
         if launch not in loop.state.live.values():
             return
         await asyncio.sleep(ENDING_S)

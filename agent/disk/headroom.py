@@ -8,7 +8,7 @@ KEPT_PART = 8  # At most 1/8 of a small disk, which is twice the checkpoint's re
 KEPT_FILES_MAX = 10_000
 
 
-def explain_lack(directory: os.PathLike[str], free_bytes_min: int, coming_bytes: int = 0) -> str:
+def check_headroom(directory: os.PathLike[str], free_bytes_min: int, coming_bytes: int = 0) -> str:
     """Return an error if `coming_bytes` more would leave too little space or too few inodes.
 
     Return "" if there is enough room.

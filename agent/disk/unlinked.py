@@ -7,7 +7,7 @@ from contextlib import suppress
 from functools import cached_property
 from typing import NamedTuple
 
-from agent.disk.usage import BLOCK_BYTES, Taken
+from agent.disk.usage import BLOCK_BYTES, DiskUsage
 
 MARK = " (deleted)"  # /proc appends this to the path of a deleted file.
 
@@ -36,26 +36,28 @@ class UnlinkedFiles:
             with suppress(OSError):  # The process exited or belongs to another user.
                 files = found.setdefault(os.readlink(f"/proc/{pid}/ns/mnt"), {})
                 for name in os.listdir(f"/proc/{pid}/fd"):
-                    _look(f"/proc/{pid}/fd/{name}", files)
+                    _scan(f"/proc/{pid}/fd/{name}", files)
                 for name in _find_mapped(pid):
-                    _look(f"/proc/{pid}/map_files/{name}", files)
+                    _scan(f"/proc/{pid}/map_files/{name}", files)
         return found
 
-    def below(self, pid: int, directories: tuple[str, ...], but: tuple[str, ...] = ()) -> Taken:
+    def below(
+        self, pid: int, directories: tuple[str, ...], excluded: tuple[str, ...] = ()
+    ) -> DiskUsage:
         """Return the usage of the task of `pid` in `directories`, except for those in `excluded`."""
-        inside, outside = (tuple(f"{each}/" for each in paths) for paths in (directories, but))
+        inside, outside = (tuple(f"{each}/" for each in paths) for paths in (directories, excluded))
         return _add_up(
             file
             for file in self._of(pid)
             if file.path.startswith(inside) and not file.path.startswith(outside)
         )
 
-    def on_root(self, pid: int) -> Taken:
+    def on_root(self, pid: int) -> DiskUsage:
         """Return the usage of the task of `pid` on its root file system."""
         try:
             device = os.stat(f"/proc/{pid}/root").st_dev
         except OSError:
-            return Taken()
+            return DiskUsage()
         return _add_up(file for file in self._of(pid) if file.device == device)
 
     def _of(self, pid: int) -> Iterable[_File]:
@@ -72,7 +74,7 @@ def _find_mapped(pid: str) -> list[str]:
     return ["-".join(f"{int(end, 16):x}" for end in each.split("-")) for each in ranges]
 
 
-def _look(link: str, files: dict[tuple[int, int], _File]) -> None:
+def _scan(link: str, files: dict[tuple[int, int], _File]) -> None:
     with suppress(OSError):  # The file was closed in the meantime.
         path = os.readlink(link)
         if not path.endswith(MARK):
@@ -84,6 +86,6 @@ def _look(link: str, files: dict[tuple[int, int], _File]) -> None:
             files[found.st_dev, found.st_ino] = file
 
 
-def _add_up(files: Iterable[_File]) -> Taken:
+def _add_up(files: Iterable[_File]) -> DiskUsage:
     sizes = [file.size_bytes for file in files]
-    return Taken(sum(sizes), len(sizes))
+    return DiskUsage(sum(sizes), len(sizes))

@@ -13,17 +13,17 @@ FILE_BYTES = 4096  # One inode is allowed per this many bytes, so empty files ca
 FILES_MIN = 1000  # The inode limit of even the smallest disk allocation.
 
 
-class Taken(NamedTuple):
+class DiskUsage(NamedTuple):
     """An amount of disk, in bytes and inodes."""
 
     size_bytes: int = 0
     files: int = 0
 
-    def plus(self, other: "Taken") -> "Taken":
-        return Taken(self.size_bytes + other.size_bytes, self.files + other.files)
+    def plus(self, other: "DiskUsage") -> "DiskUsage":
+        return DiskUsage(self.size_bytes + other.size_bytes, self.files + other.files)
 
 
-def measure(path: str, entries_max: int = sys.maxsize) -> Taken:
+def measure(path: str, entries_max: int = sys.maxsize) -> DiskUsage:
     """Return the usage of at most `entries_max` entries of a tree. Deleted files are skipped."""
     total_bytes = files = 0
     for entry in islice(walk(path), entries_max):
@@ -31,10 +31,10 @@ def measure(path: str, entries_max: int = sys.maxsize) -> Taken:
             found = os.stat(entry.name, dir_fd=entry.directory, follow_symlinks=False)
             total_bytes += found.st_blocks * BLOCK_BYTES
             files += 1
-    return Taken(total_bytes, files)
+    return DiskUsage(total_bytes, files)
 
 
-def files_of(size_bytes: int) -> int:
+def inode_limit_of(size_bytes: int) -> int:
     """Return the inode limit that goes with a byte limit. For both, 0 means no limit."""
     return max(size_bytes // FILE_BYTES, FILES_MIN) if size_bytes else 0
 

@@ -9,7 +9,7 @@ import os
 import struct
 from pathlib import Path
 
-from agent.disk.enforcer import DiskKeeper
+from agent.disk.enforcer import DiskEnforcer
 from agent.disk.usage import measure
 from agent.disk.walk import remove_tree
 from agent.paths import Paths
@@ -24,11 +24,11 @@ DEFAULT_RIGHTS = struct.pack("<I", 2) + b"".join(
 )
 
 
-class TooMuchInside(QuorateError):
+class VolumeTooSmall(QuorateError):
     """A volume holds more data than its requested size."""
 
 
-def make_volume(paths: Paths, volume: Volume, disk: DiskKeeper) -> None:
+def make_volume(paths: Paths, volume: Volume, disk: DiskEnforcer) -> None:
     """Durably create a volume's directory, or check that an existing one fits the volume's size.
 
     Raises: OSError, VolumeTooSmall.
@@ -41,7 +41,7 @@ def make_volume(paths: Paths, volume: Volume, disk: DiskKeeper) -> None:
         used_bytes = measure(str(path)).size_bytes
         if used_bytes > volume.size_bytes:
             text = f"the volume holds {used_bytes} bytes, more than {volume.size_bytes}"
-            raise TooMuchInside(text) from None
+            raise VolumeTooSmall(text) from None
     else:
         if volume.is_shared:
             _open_to_group(str(path), group_of(volume.number))
@@ -84,8 +84,8 @@ def wipe_volume(paths: Paths, name: str, number: int, disk: str = "") -> None:
     except FileNotFoundError:
         if not dying.exists():
             return
-    if fault := remove_tree(dying):
-        raise fault
+    if first_error := remove_tree(dying):
+        raise first_error
     _sync(str(path.parent))
 
 

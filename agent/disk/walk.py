@@ -22,7 +22,7 @@ class Entry(NamedTuple):
 
 def remove_tree(path: str | Path) -> OSError | None:
     """Remove a directory tree. Return the first error, or None if the tree is gone."""
-    fault = None
+    first_error = None
     for entry in walk(path, is_ours=os.geteuid() != 0):  # Root ignores permissions.
         remove = os.rmdir if entry.is_directory else os.unlink
         try:
@@ -30,13 +30,13 @@ def remove_tree(path: str | Path) -> OSError | None:
         except FileNotFoundError:
             continue
         except OSError as error:
-            fault = fault or error
+            first_error = first_error or error
     try:
         os.rmdir(path)
     except FileNotFoundError:
         return None
     except OSError as error:
-        return fault or error
+        return first_error or error
     return None
 
 
@@ -125,12 +125,12 @@ def _open_up(name: str, above: int | None) -> None:
 
     Raises: OSError.
     """
-    place = os.open(name, os.O_PATH | DIRECTORY, dir_fd=above)
+    handle = os.open(name, os.O_PATH | DIRECTORY, dir_fd=above)
     try:
-        if ~os.fstat(place).st_mode & stat.S_IRWXU:
-            os.chmod(f"/proc/self/fd/{place}", stat.S_IRWXU)
+        if ~os.fstat(handle).st_mode & stat.S_IRWXU:
+            os.chmod(f"/proc/self/fd/{handle}", stat.S_IRWXU)
     finally:
-        os.close(place)
+        os.close(handle)
 
 
 def _climb(levels: list[_Level]) -> None:

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 import structlog
 
 from agent.checkpoint import CheckpointLoop, submit
-from agent.core.executors import ExecutorLinked, ExecutorTold, ExecutorUnlinked
+from agent.core.executors import ExecutorConnected, ExecutorDisconnected, ExecutorReported
 from agent.core.state import State
 from agent.executors.socket_auth import listen, make_key, token_of
 from agent.paths import Paths
@@ -29,55 +29,61 @@ from protocol.transport.streams import read_content
 
 log = structlog.get_logger()
 
-STRANGERS_MAX = 4  # Unauthenticated connections per executor socket. Further ones wait.
-GREETING_S_MAX = 10.0
+UNAUTHENTICATED_MAX = 4  # Unauthenticated connections per executor socket. Further ones wait.
+HANDSHAKE_TIMEOUT_S = 10.0
 HANDSHAKE_BYTES_MAX = 32 << 10  # The subscription lists all of the executor's tasks.
-TURNED_AWAY_S = 0.25  # A rejected connection holds its slot this long, which limits the retry rate.
+REJECTION_DELAY_S = (
+    0.25  # A rejected connection holds its slot this long, which limits the retry rate.
+)
 UNDECIDED_MAX = 64  # Uncommitted status updates per executor. Reading pauses at this limit.
 # Rate limits for framework messages, so that one executor cannot saturate the agent or its
 # connection to the master.
-NOTE_S, NOTES_BYTES_PER_S = 0.002, 16 << 20
+MESSAGE_INTERVAL_S, MESSAGE_BYTES_PER_S = 0.002, 16 << 20
 UNSENT_BYTES_MAX = 16 << 20  # An executor with this much unread data is disconnected.
 
 
 @dataclass(slots=True)
-class _Line:
+class _Endpoint:
     """The state shared by all connections to one executor's socket."""
 
     writer: asyncio.StreamWriter | None = None
-    works: set[asyncio.Task[None]] = field(default_factory=set)  # Accept loop and handlers.
-    strangers: asyncio.Semaphore = field(default_factory=lambda: asyncio.Semaphore(STRANGERS_MAX))
+    tasks: set[asyncio.Task[None]] = field(default_factory=set)  # Accept loop and handlers.
+    unauthenticated: asyncio.Semaphore = field(
+        default_factory=lambda: asyncio.Semaphore(UNAUTHENTICATED_MAX)
+    )
 
     def work(
-        self, work: Coroutine[object, object, None], link: socket.socket | asyncio.StreamWriter
+        self,
+        work: Coroutine[object, object, None],
+        connection: socket.socket | asyncio.StreamWriter,
     ) -> None:
         """Run `work` until it ends or the endpoint is closed, and then close the connection."""
         task = asyncio.get_running_loop().create_task(work)
-        self.works.add(task)
-        task.add_done_callback(self.works.discard)
-        task.add_done_callback(lambda task: link.close())
+        self.tasks.add(task)
+        task.add_done_callback(self.tasks.discard)
+        task.add_done_callback(lambda task: connection.close())
 
 
 @dataclass(frozen=True, slots=True)
-class _Caller:
+class _Client:
     """One accepted connection to an executor's socket."""
 
     launch: int
-    line: _Line
+    endpoint: _Endpoint
     reader: asyncio.StreamReader
     writer: asyncio.StreamWriter
 
 
-class Switchboard:
+class ExecutorServer:
     """Owns the sockets of this agent's executors. The owner sets `loop` before the first `open`."""
 
     loop: CheckpointLoop
 
     def __init__(self, paths: Paths) -> None:
-        self.on_note: Callable[[PassedNote], None] = lambda note: None
+        self.on_framework_message: Callable[[PassedNote], None] = lambda note: None
         self._paths = paths
         self._key = b""
-        self._lines: dict[int, _Line] = {}
+        self._endpoints: dict[int, _Endpoint] = {}
 
     def open(self, launch: int, sandbox: str) -> str:
         """Listen on the socket of an executor, and return the executor's token.
@@ -85,11 +91,11 @@ class Switchboard:
         Raises: OSError.
         """
         self._key = self._key or make_key(self._paths)
-        if launch not in self._lines:
+        if launch not in self._endpoints:
             found = os.stat(sandbox)
             listener = listen(sandbox, (found.st_uid, found.st_gid))
-            line = self._lines[launch] = _Line()
-            line.work(self._accept(launch, line, listener), listener)
+            endpoint = self._endpoints[launch] = _Endpoint()
+            endpoint.work(self._accept(launch, endpoint, listener), listener)
         return token_of(self._key, launch)
 
     def recover(self, state: State) -> None:
@@ -112,88 +118,88 @@ class Switchboard:
 
     def is_connected(self, launch: int) -> bool:
         """Return whether the executor is subscribed."""
-        line = self._lines.get(launch)
-        return line is not None and line.writer is not None
+        endpoint = self._endpoints.get(launch)
+        return endpoint is not None and endpoint.writer is not None
 
-    def tell(self, launch: int, message: ExecutorMessage) -> None:
+    def send(self, launch: int, message: ExecutorMessage) -> None:
         """Send a message to an executor. The message is dropped if it is not connected."""
-        line = self._lines.get(launch)
-        if line is None or line.writer is None:
+        endpoint = self._endpoints.get(launch)
+        if endpoint is None or endpoint.writer is None:
             return
-        if line.writer.transport.get_write_buffer_size() > UNSENT_BYTES_MAX:
+        if endpoint.writer.transport.get_write_buffer_size() > UNSENT_BYTES_MAX:
             log.warning("disconnecting an executor that does not read its messages", launch=launch)
-            line.writer.transport.abort()
+            endpoint.writer.transport.abort()
             return
-        line.writer.write(encode_executor_message(message))
+        endpoint.writer.write(encode_executor_message(message))
 
-    def pass_on(self, launch: int, content: bytes) -> None:
+    def forward_message(self, launch: int, content: bytes) -> None:
         """Forward a framework message from the scheduler to an executor."""
-        self.tell(launch, ExecutorNote(content))
+        self.send(launch, ExecutorNote(content))
 
     def close(self, launch: int) -> None:
         """Close an executor's socket and connections, if there are any."""
-        line = self._lines.pop(launch, None)
-        if line is not None:
-            for work in line.works:
+        endpoint = self._endpoints.pop(launch, None)
+        if endpoint is not None:
+            for work in endpoint.tasks:
                 work.cancel()
 
     async def stop(self) -> None:
         """Close all sockets. The executors reconnect after the agent restarts."""
-        works = [work for line in self._lines.values() for work in line.works]
-        for launch in tuple(self._lines):
+        tasks = [work for endpoint in self._endpoints.values() for work in endpoint.tasks]
+        for launch in tuple(self._endpoints):
             self.close(launch)
-        if works:
-            await asyncio.wait(works)
+        if tasks:
+            await asyncio.wait(tasks)
 
-    async def _accept(self, launch: int, line: _Line, listener: socket.socket) -> None:
+    async def _accept(self, launch: int, endpoint: _Endpoint, listener: socket.socket) -> None:
         """Accept connections while few are unauthenticated. The rest wait in the kernel's backlog.
 
         Any process in the container can connect, and this limit keeps a flood cheap for the agent.
         """
         while True:
-            await line.strangers.acquire()
+            await endpoint.unauthenticated.acquire()
             try:
-                link, _ = await asyncio.get_running_loop().sock_accept(listener)
-                reader, writer = await asyncio.open_unix_connection(sock=link)
+                connection, _ = await asyncio.get_running_loop().sock_accept(listener)
+                reader, writer = await asyncio.open_unix_connection(sock=connection)
             except OSError as error:
                 log.warning("cannot accept executor connections", launch=launch, reason=str(error))
-                await asyncio.sleep(GREETING_S_MAX)
-                line.strangers.release()
+                await asyncio.sleep(HANDSHAKE_TIMEOUT_S)
+                endpoint.unauthenticated.release()
             else:
-                line.work(self._serve(_Caller(launch, line, reader, writer)), writer)
+                endpoint.work(self._serve(_Client(launch, endpoint, reader, writer)), writer)
 
-    async def _serve(self, caller: _Caller) -> None:
+    async def _serve(self, client: _Client) -> None:
         """Serve one connection until it closes or violates the protocol."""
         try:
-            if await self._admit(caller):
-                await self._listen(caller.launch, caller.reader)
+            if await self._admit(client):
+                await self._listen(client.launch, client.reader)
         except (Malformed, asyncio.IncompleteReadError, TimeoutError) as error:
-            log.warning("executor connection dropped", launch=caller.launch, reason=str(error))
+            log.warning("executor connection dropped", launch=client.launch, reason=str(error))
         except (OSError, QuorateError, asyncio.CancelledError):
             pass  # The executor disconnected, or the agent is stopping.
         finally:
-            if caller.line.writer is caller.writer:
-                caller.line.writer = None
-                self.loop.submit(ExecutorUnlinked(caller.launch))
+            if client.endpoint.writer is client.writer:
+                client.endpoint.writer = None
+                self.loop.submit(ExecutorDisconnected(client.launch))
 
-    async def _admit(self, caller: _Caller) -> bool:
+    async def _admit(self, client: _Client) -> bool:
         """Run the handshake and return whether it succeeded. A failure frees its slot late."""
-        is_admitted, strangers = False, caller.line.strangers
+        is_admitted, unauthenticated = False, client.endpoint.unauthenticated
         try:
-            is_admitted = await self._greet(caller)
+            is_admitted = await self._handshake(client)
         finally:
             if is_admitted:
-                strangers.release()
+                unauthenticated.release()
             else:
-                asyncio.get_running_loop().call_later(TURNED_AWAY_S, strangers.release)
+                asyncio.get_running_loop().call_later(REJECTION_DELAY_S, unauthenticated.release)
         return is_admitted
 
-    async def _greet(self, caller: _Caller) -> bool:
+    async def _handshake(self, client: _Client) -> bool:
         """Accept a subscription. Return False if the start is not recorded yet; it is retried."""
-        launch, line = caller.launch, caller.line
-        async with asyncio.timeout(GREETING_S_MAX):
+        launch, endpoint = client.launch, client.endpoint
+        async with asyncio.timeout(HANDSHAKE_TIMEOUT_S):
             message = decode_executor_message(
-                await read_content(caller.reader, HANDSHAKE_BYTES_MAX)
+                await read_content(client.reader, HANDSHAKE_BYTES_MAX)
             )
         if not isinstance(message, SubscribeExecutor):
             raise UnknownMessage("the first message is not a subscription")
@@ -202,13 +208,13 @@ class Switchboard:
         record = self.loop.state.tasks.get(launch)
         if record is None or not record.is_started:
             return False
-        if line.writer is not None:
-            line.writer.close()
-        line.writer = caller.writer
+        if endpoint.writer is not None:
+            endpoint.writer.close()
+        endpoint.writer = client.writer
         names = (self.loop.state.agent_id, record.framework_id, record.description.task_id)
-        self.tell(launch, ExecutorSubscribed(*names))
+        self.send(launch, ExecutorSubscribed(*names))
         log.info("executor subscribed", launch=launch, tasks=len(message.launches))
-        reply = await submit(self.loop, ExecutorLinked(launch, message.launches))
+        reply = await submit(self.loop, ExecutorConnected(launch, message.launches))
         return not isinstance(reply, Refused)
 
     async def _listen(self, launch: int, reader: asyncio.StreamReader) -> None:
@@ -226,11 +232,11 @@ class Switchboard:
                 raise failed[0]
             if isinstance(message, ExecutorStatus):
                 await room.acquire()
-                self.loop.submit(ExecutorTold(launch, message), decided, len(content))
+                self.loop.submit(ExecutorReported(launch, message), decided, len(content))
             elif isinstance(message, ExecutorNote):
                 if record := self.loop.state.tasks.get(launch):
                     names = (record.framework_id, record.description.task_id)
-                    self.on_note(PassedNote(*names, message.content))
-                await asyncio.sleep(max(NOTE_S, len(content) / NOTES_BYTES_PER_S))
+                    self.on_framework_message(PassedNote(*names, message.content))
+                await asyncio.sleep(max(MESSAGE_INTERVAL_S, len(content) / MESSAGE_BYTES_PER_S))
             else:
                 raise UnknownMessage(f"{type(message).__name__} from an executor")

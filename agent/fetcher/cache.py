@@ -18,17 +18,17 @@ from typing import IO, NamedTuple, NoReturn
 import msgspec
 
 from agent.disk.walk import remove_tree
-from agent.fetcher.transfer import CHUNK_BYTES, Transfer, Turns, length_of
+from agent.fetcher.transfer import CHUNK_BYTES, KeyedLock, Transfer, length_of
 from protocol.errors import QuorateError
 
-PAGES_MAX = 10_000
+ENTRIES_MAX = 10_000
 
 
-class Damaged(QuorateError):
+class CorruptCacheEntry(QuorateError):
     """Cached content did not match its digest, and was removed."""
 
 
-class Page(msgspec.Struct, frozen=True):
+class CacheEntry(msgspec.Struct, frozen=True):
     """The stored result of a URI's last fetch: digest, ETag (`tag`) and Last-Modified (`date`)."""
 
     digest: str
@@ -36,10 +36,10 @@ class Page(msgspec.Struct, frozen=True):
     date: str = ""
 
 
-class Kept(NamedTuple):
+class CachedFile(NamedTuple):
     """An open cached file, which stays readable after eviction. The caller closes it."""
 
-    page: Page
+    entry: CacheEntry
     content: IO[bytes]
 
 
@@ -51,7 +51,7 @@ class Cache:
         self._blobs = directory / "blobs"
         self._pages = directory / "pages"
         self._incoming = directory / "incoming"
-        self.turns = Turns()
+        self.locks = KeyedLock()
         self._evicting = threading.Lock()
 
     def open(self) -> None:
@@ -60,26 +60,26 @@ class Cache:
         for directory in (self._blobs, self._pages, self._incoming):
             os.makedirs(directory, 0o700, exist_ok=True)
 
-    def find(self, uri: str) -> Kept | None:
+    def find(self, uri: str) -> CachedFile | None:
         """Open the cached content of a URI, or return None if there is none."""
         try:
-            page = msgspec.json.decode((self._pages / _name(uri)).read_bytes(), type=Page)
-            content = (self._blobs / page.digest).open("rb")
+            entry = msgspec.json.decode((self._pages / _name(uri)).read_bytes(), type=CacheEntry)
+            content = (self._blobs / entry.digest).open("rb")
         except (OSError, msgspec.DecodeError):
             return None
         os.utime(content.fileno())  # Mark it as recently used.
-        return Kept(page, content)
+        return CachedFile(entry, content)
 
     def receive(self) -> IO[bytes]:
         """Create a file for a download. The caller passes it to `keep` or `drop`."""
         name = f"{threading.get_ident()}.{os.urandom(4).hex()}"
         return (self._incoming / name).open("x+b")
 
-    def keep(self, uri: str, received: IO[bytes], page: Page) -> None:
+    def keep(self, uri: str, received: IO[bytes], entry: CacheEntry) -> None:
         """Add a download whose verified digest is `entry.digest`. The file stays open."""
         received.flush()
-        os.rename(received.name, self._blobs / page.digest)
-        self._note(uri, page)
+        os.rename(received.name, self._blobs / entry.digest)
+        self._write_entry(uri, entry)
         self.shrink(self.bytes_max)
 
     def drop(self, received: IO[bytes]) -> None:
@@ -88,34 +88,34 @@ class Cache:
         with contextlib.suppress(FileNotFoundError):
             os.unlink(received.name)
 
-    def copy(self, kept: Kept, out: IO[bytes], transfer: Transfer) -> None:
+    def copy(self, cached: CachedFile, out: IO[bytes], transfer: Transfer) -> None:
         """Copy cached content to a file and verify its digest.
 
         Raises: CorruptCacheEntry, ValueError, OSError, FetchCancelled, DiskFull.
         """
-        size_bytes = length_of(kept.content)
+        size_bytes = length_of(cached.content)
         transfer.check_size(size_bytes)
         transfer.check(size_bytes)
-        transfer.progress.begin(transfer.progress.what, size_bytes)
+        transfer.progress.begin(transfer.progress.step, size_bytes)
         found = hashlib.sha256()
-        kept.content.seek(0)
-        while chunk := self._read(kept):
+        cached.content.seek(0)
+        while chunk := self._read(cached):
             transfer.check()
             found.update(chunk)
             out.write(chunk)
             transfer.progress.advance(len(chunk))
-        if found.hexdigest() != kept.page.digest:
-            self._remove_damaged(kept.page.digest)
+        if found.hexdigest() != cached.entry.digest:
+            self._remove_damaged(cached.entry.digest)
 
-    def _read(self, kept: Kept) -> bytes:
+    def _read(self, cached: CachedFile) -> bytes:
         try:
-            return kept.content.read(CHUNK_BYTES)
+            return cached.content.read(CHUNK_BYTES)
         except OSError:  # An I/O error counts as corruption.
-            self._remove_damaged(kept.page.digest)
+            self._remove_damaged(cached.entry.digest)
 
     def _remove_damaged(self, digest: str) -> NoReturn:
         (self._blobs / digest).unlink(missing_ok=True)
-        raise Damaged(f"the cached content {digest} was corrupt")
+        raise CorruptCacheEntry(f"the cached content {digest} was corrupt")
 
     def shrink(self, bytes_max: int, used_since_ns: int = 0) -> int:
         """Evict content not used since `used_since_ns`, and LRU content beyond `bytes_max`.
@@ -138,14 +138,14 @@ class Cache:
                 removed += size
             return removed
 
-    def _note(self, uri: str, page: Page) -> None:
+    def _write_entry(self, uri: str, entry: CacheEntry) -> None:
         names = os.listdir(self._pages)
-        if len(names) >= PAGES_MAX:  # Most of them refer to evicted content by now.
+        if len(names) >= ENTRIES_MAX:  # Most of them refer to evicted content by now.
             for name in names:
                 (self._pages / name).unlink(missing_ok=True)
         target = self._pages / _name(uri)
         temporary = self._incoming / f"page.{target.name}"
-        temporary.write_bytes(msgspec.json.encode(page))
+        temporary.write_bytes(msgspec.json.encode(entry))
         os.rename(temporary, target)
 
 

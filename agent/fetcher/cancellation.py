@@ -8,7 +8,7 @@ from contextlib import suppress
 from protocol.errors import QuorateError
 
 
-class Unwanted(QuorateError):
+class FetchCancelled(QuorateError):
     """The transfer was cancelled."""
 
 
@@ -23,7 +23,7 @@ class Cancellation:
     def check(self) -> None:
         """Raise FetchCancelled if the transfer was cancelled."""
         if self._is_cancelled:
-            raise Unwanted("cancelled")
+            raise FetchCancelled("cancelled")
 
     def hold(self, end: Callable[[], None]) -> None:
         """Register the function that aborts the next operation, and abort the previous one.

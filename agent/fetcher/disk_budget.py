@@ -8,7 +8,7 @@ from protocol.resources import format_amount
 
 
 @dataclass(slots=True)
-class Allowance:
+class DiskBudget:
     """The disk limit of one launch (0 for none) and the bytes used, rounded up to whole blocks."""
 
     disk_bytes: int = 0
@@ -41,7 +41,7 @@ class Bounds(Protocol):
     def bytes_max(self) -> int: ...
 
     @property
-    def allowance(self) -> Allowance: ...
+    def budget(self) -> DiskBudget: ...
 
     def check(self) -> None:
         """Raise an exception to abort the extraction. It is called frequently."""
@@ -52,7 +52,7 @@ class FixedBounds:
     """Limits that stay constant during the extraction."""
 
     bytes_max: int
-    allowance: Allowance
+    budget: DiskBudget
 
     def check(self) -> None:
         """Do nothing. The agent cancels an extraction by killing the worker process."""

@@ -14,12 +14,12 @@ from typing import Any, TypeAlias
 from agent.fetcher.cancellation import Cancellation
 
 # Resolver threads, including abandoned ones. Beyond this, the caller resolves in its own thread.
-ASKING_MAX = 256
+RESOLVER_THREADS_MAX = 256
 
 # Results of `getaddrinfo`: family, type, protocol, canonical name and address.
 Found: TypeAlias = Sequence[tuple[int, int, int, str, Any]]
 
-_asking = threading.BoundedSemaphore(ASKING_MAX)
+_resolver_slots = threading.BoundedSemaphore(RESOLVER_THREADS_MAX)
 
 
 def find_addresses(server: tuple[str, int], cancellation: Cancellation) -> Found:
@@ -27,23 +27,23 @@ def find_addresses(server: tuple[str, int], cancellation: Cancellation) -> Found
 
     Raises: OSError, ValueError, FetchCancelled.
     """
-    if not _asking.acquire(blocking=False):
-        return _ask(server)
+    if not _resolver_slots.acquire(blocking=False):
+        return _resolve(server)
     answers: SimpleQueue[Found | OSError | ValueError | None] = SimpleQueue()
 
     def work() -> None:
         try:
-            answers.put(_ask(server))
+            answers.put(_resolve(server))
         except (OSError, ValueError) as error:  # A failed lookup or an invalid host name.
             answers.put(error)
         finally:
-            _asking.release()
+            _resolver_slots.release()
 
     try:
         threading.Thread(target=work, name="resolve", daemon=True).start()
     except RuntimeError:  # No more threads can be started.
-        _asking.release()
-        return _ask(server)
+        _resolver_slots.release()
+        return _resolve(server)
     cancellation.hold(partial(answers.put, None))
     found = answers.get()
     cancellation.check()
@@ -53,5 +53,5 @@ def find_addresses(server: tuple[str, int], cancellation: Cancellation) -> Found
     return found
 
 
-def _ask(server: tuple[str, int]) -> Found:
+def _resolve(server: tuple[str, int]) -> Found:
     return socket.getaddrinfo(*server, type=socket.SOCK_STREAM)

@@ -100,13 +100,13 @@ def _write_only(paths: Sequence[str]) -> None:
     ruleset = check(int(libc.syscall(SYS_CREATE_RULESET, rules, size, 0)), "landlock")
     try:
         for path in (os.devnull, *paths):
-            place = os.open(path, os.O_PATH | os.O_CLOEXEC)
+            handle = os.open(path, os.O_PATH | os.O_CLOEXEC)
             try:
                 allowed = handled if os.path.isdir(path) else handled & ON_FILES
-                rule = RULE.pack(allowed, place)
+                rule = RULE.pack(allowed, handle)
                 check(int(libc.syscall(SYS_ADD_RULE, ruleset, PATH_BENEATH, rule, 0)), "landlock")
             finally:
-                os.close(place)
+                os.close(handle)
         check(int(libc.syscall(SYS_RESTRICT_SELF, ruleset, 0)), "landlock")
     finally:
         os.close(ruleset)

@@ -7,12 +7,12 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import TypeAlias
 
-TURN_S = 0.2  # Interval at which a waiting thread checks for cancellation.
+WAIT_POLL_S = 0.2  # Interval at which a waiting thread checks for cancellation.
 
 Owner: TypeAlias = tuple[str, ...]  # A path in a hierarchy: principal, framework, server.
 
 
-class Places:
+class FairSemaphore:
     """An asyncio semaphore in which an owner gets a slot only if it holds fewer than are free.
 
     The rule applies at each level: a principal gets at most half of all slots, a framework half of
@@ -26,32 +26,32 @@ class Places:
 
     async def take(self, owner: Owner) -> None:
         """Acquire a slot for `owner`, waiting if necessary."""
-        if self.take_now(owner):
+        if self.try_take(owner):
             return
-        turn = asyncio.get_running_loop().create_future()
-        self._waiting[turn] = owner
+        waiter = asyncio.get_running_loop().create_future()
+        self._waiting[waiter] = owner
         try:
-            await turn
+            await waiter
         except asyncio.CancelledError:
-            if self._waiting.pop(turn, None) is None:  # The slot was already granted.
-                self.give_back(owner)
+            if self._waiting.pop(waiter, None) is None:  # The slot was already granted.
+                self.release(owner)
             raise
 
-    def take_now(self, owner: Owner) -> bool:
+    def try_take(self, owner: Owner) -> bool:
         """Acquire a slot without waiting, and return whether one was available."""
         has_room = self._has_room(owner)
         if has_room:
             self._count_in(owner, 1)
         return has_room
 
-    def give_back(self, owner: Owner) -> None:
+    def release(self, owner: Owner) -> None:
         """Release a slot and wake the waiters that may now have one."""
         self._count_in(owner, -1)
-        for turn, waiting in tuple(self._waiting.items()):
-            if not turn.done() and self._has_room(waiting):  # A done future was cancelled.
-                del self._waiting[turn]
+        for waiter, waiting in tuple(self._waiting.items()):
+            if not waiter.done() and self._has_room(waiting):  # A done future was cancelled.
+                del self._waiting[waiter]
                 self._count_in(waiting, 1)
-                turn.set_result(None)
+                waiter.set_result(None)
 
     def _has_room(self, owner: Owner) -> bool:
         room = self._count
@@ -70,23 +70,23 @@ class Places:
                 del self._taken[owner[:depth]]
 
 
-class ThreadPlaces:
+class ThreadFairSemaphore:
     """A `FairSemaphore` for threads."""
 
     def __init__(self, count: int) -> None:
-        self._places = Places(count)
+        self._slots = FairSemaphore(count)
         self._changed = threading.Condition()
 
     @contextmanager
     def hold(self, owner: Owner, check: Callable[[], None]) -> Iterator[None]:
         """Hold a slot within the context. While waiting, call `check`, which may raise to abort."""
         with self._changed:
-            while not self._places.take_now(owner):
-                self._changed.wait(TURN_S)
+            while not self._slots.try_take(owner):
+                self._changed.wait(WAIT_POLL_S)
                 check()
         try:
             yield
         finally:
             with self._changed:
-                self._places.give_back(owner)
+                self._slots.release(owner)
                 self._changed.notify_all()

@@ -7,13 +7,13 @@ from contextlib import ExitStack
 from dataclasses import dataclass
 from typing import IO
 
-from agent.fetcher.cache import Cache, Damaged, Kept, Page
-from agent.fetcher.cancellation import Unwanted
+from agent.fetcher.cache import Cache, CachedFile, CacheEntry, CorruptCacheEntry
+from agent.fetcher.cancellation import FetchCancelled
 from agent.fetcher.extract.archive import Owner, is_archive, is_zip
-from agent.fetcher.extract.client import Kind, unpack_apart
+from agent.fetcher.extract.client import Kind, unpack_in_worker
 from agent.fetcher.extract.tar import BadArchive
-from agent.fetcher.fsspec_source import LibraryFile
-from agent.fetcher.http import SCHEMES, PageError, Web, WebPolicy
+from agent.fetcher.fsspec_source import FsspecFile
+from agent.fetcher.http import SCHEMES, HttpContext, HttpPolicy, HttpStatusError
 from agent.fetcher.resume import Download, open_download
 from agent.fetcher.sources import check_scheme, local_path, open_file
 from agent.fetcher.transfer import Transfer, check_digest, length_of, text_of
@@ -42,7 +42,7 @@ class FetchRules:
     """
 
     cache: Cache
-    web: WebPolicy
+    web: HttpPolicy
     schemes: tuple[str, ...] = ()
     hidden: str = ""
 
@@ -70,11 +70,11 @@ class Fetcher:
 
         Raises: FetchFailed, DiskFull.
         """
-        self._transfer.allowance.taken_bytes = 0
+        self._transfer.budget.taken_bytes = 0
         for uri in uris:
             try:
                 self._fetch_one(uri)
-            except (BadArchive, Unwanted) as error:
+            except (BadArchive, FetchCancelled) as error:
                 raise FetchFailed(f"{uri.value}: {error}") from error
             except (OSError, ValueError, http.client.HTTPException) as error:
                 raise FetchFailed(f"{uri.value}: {text_of(error)}") from error
@@ -92,7 +92,7 @@ class Fetcher:
         flags = os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_NOFOLLOW | os.O_CLOEXEC
         with open(os.open(path, flags, mode), "wb") as out:
             self._write(uri, out)
-            self._transfer.allowance.take(out.tell())
+            self._transfer.budget.take(out.tell())
             if self._owner is not None:
                 os.fchown(out.fileno(), *self._owner)
             os.fchmod(out.fileno(), mode)
@@ -106,7 +106,7 @@ class Fetcher:
             archive.flush()
             transfer.progress.begin(f"unpacking {name}")
             kind = Kind.ZIP if is_zip(name) else Kind.TAR
-            unpack_apart(kind, archive.name, self._sandbox, transfer, self._owner)
+            unpack_in_worker(kind, archive.name, self._sandbox, transfer, self._owner)
         finally:
             cache.drop(archive)
 
@@ -115,29 +115,31 @@ class Fetcher:
         wanted = parse_digest(uri.checksum) if uri.checksum else ""
         if local := local_path(uri.value):
             with open_file(local, self._reader, self._rules.hidden) as source:
-                check_digest(self._transfer.pour(source, out), wanted)
+                check_digest(self._transfer.copy(source, out), wanted)
         else:
-            self._write_far(uri.value, wanted, out)
+            self._write_remote(uri.value, wanted, out)
 
-    def _write_far(self, value: str, wanted: str, out: IO[bytes]) -> None:
+    def _write_remote(self, value: str, wanted: str, out: IO[bytes]) -> None:
         """Write remote content to `out`, through the cache if it has room."""
         cache = self._rules.cache
         for _ in range(CACHE_TRIES):
             with ExitStack() as held:
-                with cache.turns.take(value, self._transfer):
-                    kept = self._bring(value, wanted, out, held)
-                if kept is None:
+                with cache.locks.take(value, self._transfer):
+                    cached = self._download(value, wanted, out, held)
+                if cached is None:
                     return
                 try:
-                    cache.copy(kept, out, self._transfer)
-                except Damaged:
+                    cache.copy(cached, out, self._transfer)
+                except CorruptCacheEntry:
                     out.seek(0)
                     out.truncate()
                 else:
                     return
         raise ValueError("the cached copy was repeatedly corrupt; check the agent's disk")
 
-    def _bring(self, value: str, wanted: str, out: IO[bytes], held: ExitStack) -> Kept | None:
+    def _download(
+        self, value: str, wanted: str, out: IO[bytes], held: ExitStack
+    ) -> CachedFile | None:
         """Return the content from the cache, downloading it if needed. `held` closes the file.
 
         Return None if the content bypassed the cache and was written directly to `out`.
@@ -146,43 +148,43 @@ class Fetcher:
         known = cache.find(value)
         if known is not None:
             held.enter_context(known.content)
-            if wanted and known.page.digest == wanted:
+            if wanted and known.entry.digest == wanted:
                 return known
             known = None if wanted else known
         try:
-            source = self._open(value, known and known.page, is_checked=bool(wanted))
-        except PageError as refused:
+            source = self._open(value, known and known.entry, is_checked=bool(wanted))
+        except HttpStatusError as refused:
             if known is None or refused.status != NOT_MODIFIED:
                 raise
             return known
         with source:
-            promised = length_of(source)
+            announced = length_of(source)
             # Cached content takes disk space twice: in the cache and in the sandbox.
-            if promised >= cache.bytes_max or self._transfer.explain_lack(2 * promised):
-                check_digest(self._transfer.pour(source, out), wanted)
+            if announced >= cache.bytes_max or self._transfer.check_headroom(2 * announced):
+                check_digest(self._transfer.copy(source, out), wanted)
                 return None
             received = cache.receive()
             held.callback(cache.drop, received)
-            digest = self._transfer.pour(source, received)
+            digest = self._transfer.copy(source, received)
             check_digest(digest, wanted)
             if received.tell() > cache.bytes_max:  # The server did not announce the size.
                 received.seek(0)
-                self._transfer.pour(received, out)
+                self._transfer.copy(received, out)
                 return None
-            page = _page_of(source, digest)
-            cache.keep(value, received, page)
-        return Kept(page, received)
+            entry = _entry_of(source, digest)
+            cache.keep(value, received, entry)
+        return CachedFile(entry, received)
 
-    def _open(self, value: str, known: Page | None, *, is_checked: bool) -> IO[bytes]:
+    def _open(self, value: str, known: CacheEntry | None, *, is_checked: bool) -> IO[bytes]:
         if urllib.parse.urlsplit(value).scheme not in SCHEMES:
             check_scheme(value, self._rules.schemes)
-            return LibraryFile(value, self._transfer.cancellation)
+            return FsspecFile(value, self._transfer.cancellation)
         headers = {}
         if known is not None and known.tag:
             headers["If-None-Match"] = known.tag
         elif known is not None and known.date:
             headers["If-Modified-Since"] = known.date
-        web = Web(self._rules.web, self._transfer.cancellation)
+        web = HttpContext(self._rules.web, self._transfer.cancellation)
         return open_download(value, web, headers, is_checked=is_checked)
 
 
@@ -198,7 +200,7 @@ def file_name(uri: Uri) -> str:
     return parts[0]
 
 
-def _page_of(source: IO[bytes], digest: str) -> Page:
+def _entry_of(source: IO[bytes], digest: str) -> CacheEntry:
     if not isinstance(source, Download):
-        return Page(digest)
-    return Page(digest, source.headers["ETag"] or "", source.headers["Last-Modified"] or "")
+        return CacheEntry(digest)
+    return CacheEntry(digest, source.headers["ETag"] or "", source.headers["Last-Modified"] or "")

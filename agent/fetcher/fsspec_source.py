@@ -14,11 +14,11 @@ from typing import Any
 from agent.fetcher.cancellation import Cancellation
 
 COMMAND = (sys.executable, "-P", "-m", "agent.fetcher.fsspec_worker")
-COMPLAINT_BYTES_MAX = 1000
+STDERR_BYTES_MAX = 1000
 BUFFER_BYTES = 64 << 10
 
 
-class LibraryFile(io.BufferedReader):
+class FsspecFile(io.BufferedReader):
     """A remote file for sequential reading. `size` is 0 if it is unknown."""
 
     def __init__(self, value: str, cancellation: Cancellation) -> None:
@@ -34,9 +34,9 @@ class LibraryFile(io.BufferedReader):
 class _Content(io.RawIOBase):
     def __init__(self, value: str, cancellation: Cancellation) -> None:
         super().__init__()
-        self._complaint = tempfile.TemporaryFile()  # noqa: SIM115 - closed by `close`
+        self._stderr = tempfile.TemporaryFile()  # noqa: SIM115 - closed by `close`
         self._process = subprocess.Popen(
-            COMMAND, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=self._complaint
+            COMMAND, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=self._stderr
         )
         try:
             cancellation.hold(self._process.kill)
@@ -70,12 +70,12 @@ class _Content(io.RawIOBase):
         if not self.closed:
             self._process.kill()
             self._process.__exit__(None, None, None)
-            self._complaint.close()
+            self._stderr.close()
         super().close()
 
     def _check_end(self) -> None:
         if self._process.wait():
-            end = self._complaint.seek(0, io.SEEK_END)
-            self._complaint.seek(max(end - COMPLAINT_BYTES_MAX, 0))
-            lines = self._complaint.read().decode(errors="replace").splitlines()
+            end = self._stderr.seek(0, io.SEEK_END)
+            self._stderr.seek(max(end - STDERR_BYTES_MAX, 0))
+            lines = self._stderr.read().decode(errors="replace").splitlines()
             raise ValueError(lines[-1] if lines else "the fsspec worker failed")

@@ -31,7 +31,7 @@ WRAPPED = ipaddress.IPv6Network("64:ff9b::/96")  # The NAT64 prefix, which embed
 Network = ipaddress.IPv4Network | ipaddress.IPv6Network
 
 
-class PageError(ValueError):
+class HttpStatusError(ValueError):
     """The server responded with an unexpected HTTP status."""
 
     def __init__(self, status: int, reason: str, headers: Message) -> None:
@@ -41,7 +41,7 @@ class PageError(ValueError):
 
 
 @dataclass(frozen=True, slots=True)
-class WebPolicy:
+class HttpPolicy:
     """The blocked addresses, the redirect limit and the optional proxy.
 
     The blocklist does not apply with a proxy, because the proxy makes the connections.
@@ -68,14 +68,14 @@ class WebPolicy:
 
 
 @dataclass(frozen=True, slots=True)
-class Web:
+class HttpContext:
     """The HTTP policy and the cancellation token of one transfer, for one request at a time."""
 
-    policy: WebPolicy = WebPolicy()
+    policy: HttpPolicy = HttpPolicy()
     cancellation: Cancellation = field(default_factory=Cancellation)
 
 
-def open_page(url: str, web: Web, headers: Mapping[str, str] | None = None) -> HTTPResponse:
+def open_url(url: str, web: HttpContext, headers: Mapping[str, str] | None = None) -> HTTPResponse:
     """Send a GET request and return the response with its body unread. The caller closes it.
 
     Raises: HttpStatusError, ValueError, OSError, FetchCancelled.
@@ -90,16 +90,16 @@ def open_page(url: str, web: Web, headers: Mapping[str, str] | None = None) -> H
     url, login = _split_login(url)
     request = urllib.request.Request(url, headers={**(headers or {}), **login})  # noqa: S310 - see SCHEMES
     try:
-        page = opener.open(request, timeout=STALL_S)
+        response = opener.open(request, timeout=STALL_S)
     except urllib.error.HTTPError as error:
         error.close()  # The error is also a response, and holds the connection.
-        raise PageError(error.code, error.reason, error.headers) from None
+        raise HttpStatusError(error.code, error.reason, error.headers) from None
     except urllib.error.URLError as error:
         if isinstance(error.reason, Exception):
             raise error.reason from None
         raise
-    assert isinstance(page, HTTPResponse)
-    return page
+    assert isinstance(response, HTTPResponse)
+    return response
 
 
 class _Redirects(urllib.request.HTTPRedirectHandler):
@@ -154,7 +154,7 @@ def _split_login(url: str) -> tuple[str, dict[str, str]]:
 
 
 class _Plain(urllib.request.HTTPHandler):
-    def __init__(self, web: Web) -> None:
+    def __init__(self, web: HttpContext) -> None:
         super().__init__()
         self._web = web
 
@@ -163,7 +163,7 @@ class _Plain(urllib.request.HTTPHandler):
 
 
 class _Secure(urllib.request.HTTPSHandler):
-    def __init__(self, web: Web) -> None:
+    def __init__(self, web: HttpContext) -> None:
         super().__init__()
         self._web = web
 
@@ -173,7 +173,7 @@ class _Secure(urllib.request.HTTPSHandler):
 
 
 def _make_connection(
-    kind: type[HTTPConnection], web: Web, host: str, **options: Any
+    kind: type[HTTPConnection], web: HttpContext, host: str, **options: Any
 ) -> HTTPConnection:
     """Return a connection that opens its socket with `_connect`."""
     connection = kind(host, **options)
@@ -191,7 +191,7 @@ def _with(kind: type, **changes: object) -> Any:
     return type(kind.__name__, (kind,), changes)
 
 
-def _connect(web: Web, server: tuple[str, int], *_options: object) -> socket.socket:
+def _connect(web: HttpContext, server: tuple[str, int], *_options: object) -> socket.socket:
     """Connect to the first address that accepts. A blocked address aborts the attempt.
 
     Raises: ValueError, OSError, FetchCancelled.

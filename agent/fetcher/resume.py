@@ -10,19 +10,19 @@ from functools import partial
 from http.client import HTTPResponse
 from typing import Any
 
-from agent.fetcher.http import PageError, Web, open_page
+from agent.fetcher.http import HttpContext, HttpStatusError, open_url
 
-WHOLE, PARTIAL, TROUBLED_MIN = (200, 203), 206, 500
+WHOLE, PARTIAL, SERVER_ERROR_MIN = (200, 203), 206, 500
 BUFFER_BYTES = 64 << 10
 PAUSES_S = (0.1, 0.5, 2.0, 5.0)  # Delays between consecutive retries that receive no data.
 
-OpenPage = Callable[[Mapping[str, str]], HTTPResponse]
+OpenResponse = Callable[[Mapping[str, str]], HTTPResponse]
 
 
 class Download(io.BufferedReader):
     """A resumable stream of a response body. The caller closes it."""
 
-    def __init__(self, page: HTTPResponse, reopen: OpenPage, *, is_checked: bool) -> None:
+    def __init__(self, response: HTTPResponse, reopen: OpenResponse, *, is_checked: bool) -> None:
         """`reopen` repeats the request with the given headers.
 
         If the server sends no strong validator, the download resumes only when `is_checked` says
@@ -30,30 +30,30 @@ class Download(io.BufferedReader):
 
         Raises: HttpStatusError.
         """
-        if page.status not in WHOLE:  # Unrequested partial content, or no content.
-            page.close()
-            raise PageError(page.status, page.reason, page.headers)
-        self.headers = page.headers
-        self.size = page.length or 0  # 0 without a Content-Length.
-        super().__init__(_Content(page, reopen, is_checked), BUFFER_BYTES)
+        if response.status not in WHOLE:  # Unrequested partial content, or no content.
+            response.close()
+            raise HttpStatusError(response.status, response.reason, response.headers)
+        self.headers = response.headers
+        self.size = response.length or 0  # 0 without a Content-Length.
+        super().__init__(_Content(response, reopen, is_checked), BUFFER_BYTES)
 
 
 def open_download(
-    url: str, web: Web, headers: Mapping[str, str] | None = None, *, is_checked: bool
+    url: str, web: HttpContext, headers: Mapping[str, str] | None = None, *, is_checked: bool
 ) -> Download:
     """Start a resumable download.
 
     Raises: HttpStatusError, ValueError, OSError.
     """
-    reopen = partial(open_page, url, web)
+    reopen = partial(open_url, url, web)
     return Download(reopen(headers), reopen, is_checked=is_checked)
 
 
 class _Content(io.RawIOBase):
-    def __init__(self, page: HTTPResponse, reopen: OpenPage, is_checked: bool) -> None:
-        self._page: HTTPResponse | None = page
+    def __init__(self, response: HTTPResponse, reopen: OpenResponse, is_checked: bool) -> None:
+        self._response: HTTPResponse | None = response
         self._reopen = reopen
-        self._validator = find_validator(page.headers)
+        self._validator = find_validator(response.headers)
         self._can_resume = is_checked or bool(self._validator)
         self._read_bytes = 0
 
@@ -68,9 +68,9 @@ class _Content(io.RawIOBase):
         pauses_s = iter(PAUSES_S if self._can_resume else ())
         while True:
             try:
-                if self._page is None:
-                    self._page = self._resume()
-                content = read_piece(self._page, len(buffer))
+                if self._response is None:
+                    self._response = self._resume()
+                content = read_chunk(self._response, len(buffer))
             except (OSError, http.client.HTTPException):
                 pause_s = next(pauses_s, None)
                 if pause_s is None:
@@ -87,9 +87,9 @@ class _Content(io.RawIOBase):
         super().close()
 
     def _drop(self) -> None:
-        if self._page is not None:
-            self._page.close()
-        self._page = None
+        if self._response is not None:
+            self._response.close()
+        self._response = None
 
     def _resume(self) -> HTTPResponse:
         """Repeat the request, and return a response that is positioned at the next unread byte."""
@@ -97,27 +97,29 @@ class _Content(io.RawIOBase):
         if self._validator:
             headers["If-Range"] = self._validator
         try:
-            page = self._reopen(headers)
-        except PageError as error:
-            if error.status < TROUBLED_MIN:
+            response = self._reopen(headers)
+        except HttpStatusError as error:
+            if error.status < SERVER_ERROR_MIN:
                 raise
             raise OSError(str(error)) from None  # Retry: the server may be restarting.
         try:
-            if page.status != PARTIAL:  # The server ignored the range.
-                if find_validator(page.headers) != self._validator:
+            if response.status != PARTIAL:  # The server ignored the range.
+                if find_validator(response.headers) != self._validator:
                     raise ValueError("the file changed during the download")
                 left_bytes = self._read_bytes
                 while left_bytes:
-                    content = read_piece(page, min(left_bytes, BUFFER_BYTES))
+                    content = read_chunk(response, min(left_bytes, BUFFER_BYTES))
                     if not content:
                         raise ValueError("the file became shorter during the download")
                     left_bytes -= len(content)
-            elif not page.headers.get("Content-Range", "").startswith(f"bytes {self._read_bytes}-"):
+            elif not response.headers.get("Content-Range", "").startswith(
+                f"bytes {self._read_bytes}-"
+            ):
                 raise ValueError("the server sent a different range than requested")
         except BaseException:
-            page.close()
+            response.close()
             raise
-        return page
+        return response
 
 
 def find_validator(headers: Message) -> str:
@@ -132,12 +134,12 @@ def find_validator(headers: Message) -> str:
     return changed if is_settled else ""
 
 
-def read_piece(page: HTTPResponse, size: int) -> bytes:
+def read_chunk(response: HTTPResponse, size: int) -> bytes:
     """Return the bytes that are available, or b"" at the end of the body.
 
     Raises: OSError, HTTPException.
     """
-    content = page.read1(size)
-    if not content and page.length:
-        raise ConnectionResetError(f"ended {page.length} bytes too early")
+    content = response.read1(size)
+    if not content and response.length:
+        raise ConnectionResetError(f"ended {response.length} bytes too early")
     return content

@@ -41,11 +41,13 @@ def open_file(path: str, reader: Owner, hidden: str = "") -> IO[bytes]:
         found = os.fstat(source)
         if not stat.S_ISREG(found.st_mode):
             raise ValueError("not a regular file")
-        place = os.readlink(f"/proc/self/fd/{source}")  # The real path, with all symlinks resolved.
-        if hidden and place.startswith(f"{hidden}/"):
+        real_path = os.readlink(
+            f"/proc/self/fd/{source}"
+        )  # The real path, with all symlinks resolved.
+        if hidden and real_path.startswith(f"{hidden}/"):
             raise PermissionError("the file is inside the agent's work directory")
         if reader is not None:
-            _check_permits(place, found, reader[0])
+            _check_permits(real_path, found, reader[0])
         return open(f"/proc/self/fd/{source}", "rb")
     finally:
         os.close(source)

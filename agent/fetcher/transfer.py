@@ -10,8 +10,8 @@ from http.client import BadStatusLine
 from typing import IO
 
 from agent.fetcher.cancellation import Cancellation
-from agent.fetcher.disk_budget import Allowance
-from agent.fetcher.fair_semaphore import TURN_S
+from agent.fetcher.disk_budget import DiskBudget
+from agent.fetcher.fair_semaphore import WAIT_POLL_S
 from agent.fetcher.resume import Download
 from agent.tasks.fetch_progress import Progress
 from protocol.errors import QuorateError
@@ -20,7 +20,7 @@ CHUNK_BYTES = 1 << 20
 SHOWN_CHARS_MAX = 40  # Characters of a non-HTTP response that an error message quotes.
 
 
-class NoRoom(QuorateError):
+class DiskFull(QuorateError):
     """The agent's disk has too little free space for the transfer."""
 
 
@@ -35,34 +35,34 @@ class Transfer:
     bytes_max: int
     cancellation: Cancellation = field(default_factory=Cancellation)
     progress: Progress = field(default_factory=Progress)
-    explain_lack: Callable[[int], str] = lambda coming_bytes: ""
-    allowance: Allowance = field(default_factory=Allowance)
+    check_headroom: Callable[[int], str] = lambda coming_bytes: ""
+    budget: DiskBudget = field(default_factory=DiskBudget)
     # Acquires a slot for an extraction.
     unpacking: Callable[[], AbstractContextManager[None]] = nullcontext
 
     def check(self, coming_bytes: int = 0) -> None:
         """Raise FetchCancelled if cancelled, or DiskFull if `coming_bytes` more do not fit."""
         self.cancellation.check()
-        if lack := self.explain_lack(coming_bytes):
-            raise NoRoom(lack)
+        if lack := self.check_headroom(coming_bytes):
+            raise DiskFull(lack)
 
     def check_size(self, size_bytes: int) -> None:
         """Raise ValueError if a file of this size exceeds `bytes_max` or the task's budget."""
         if size_bytes > self.bytes_max:
             raise ValueError(f"more than {self.bytes_max} bytes (fetch_bytes_max)")
-        self.allowance.check(size_bytes)
+        self.budget.check(size_bytes)
 
-    def pour(self, source: IO[bytes], out: IO[bytes]) -> str:
+    def copy(self, source: IO[bytes], out: IO[bytes]) -> str:
         """Copy `source` to `out` and return its SHA-256 digest.
 
         A source that announces too large a size is refused before it is read.
 
         Raises: ValueError, OSError, FetchCancelled, DiskFull.
         """
-        promised = length_of(source)
-        self.check_size(promised)
-        self.check(promised)
-        self.progress.begin(self.progress.what, promised)
+        announced = length_of(source)
+        self.check_size(announced)
+        self.check(announced)
+        self.progress.begin(self.progress.step, announced)
         found = hashlib.sha256()
         written = 0
         for chunk in _chunks(source):
@@ -74,12 +74,12 @@ class Transfer:
             self.progress.advance(len(chunk))
         self.cancellation.check()  # A cancelled read can look like a normal EOF.
         # Not for local files: sysfs reports sizes that are too large.
-        if written < promised and hasattr(source, "size"):
-            raise ValueError(f"ended after {written} of {promised} bytes")
+        if written < announced and hasattr(source, "size"):
+            raise ValueError(f"ended after {written} of {announced} bytes")
         return found.hexdigest()
 
 
-class Turns:
+class KeyedLock:
     """One lock per key, so that concurrent threads download the same content only once."""
 
     def __init__(self) -> None:
@@ -94,7 +94,7 @@ class Turns:
         """
         with self._changed:
             while name in self._taken:
-                self._changed.wait(TURN_S)
+                self._changed.wait(WAIT_POLL_S)
                 transfer.cancellation.check()
             self._taken.add(name)
         try:

@@ -6,18 +6,18 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import TypeVar
 
 from agent.core.state import TASKS_MAX
-from agent.fetcher.fair_semaphore import Owner, Places
+from agent.fetcher.fair_semaphore import FairSemaphore, Owner
 from agent.fetcher.transfer import Transfer
 from protocol.support.fd_limit import bound_connections
 
-LOOK_S = 2.0  # Interval between checks of a transfer's throughput.
+THROUGHPUT_POLL_S = 2.0  # Interval between checks of a transfer's throughput.
 SLOW_BYTES = 128 << 10  # A transfer that moves less per interval releases its slot.
 DESCRIPTORS = 8  # File descriptors budgeted per thread: twice the number that a fetch holds.
 
 T = TypeVar("T")
 
 
-class Workers:
+class TransferPool:
     """Runs at most `count` active transfers at a time.
 
     A stalled transfer keeps its thread but releases its slot. The pool can have a thread for every
@@ -25,7 +25,7 @@ class Workers:
     """
 
     def __init__(self, count: int, name: str) -> None:
-        self._places = Places(count)
+        self._slots = FairSemaphore(count)
         threads_max = bound_connections(TASKS_MAX * DESCRIPTORS) // DESCRIPTORS
         self._threads = ThreadPoolExecutor(threads_max, name)  # Threads are started on demand.
 
@@ -34,26 +34,26 @@ class Workers:
 
         If the caller is cancelled, the thread keeps running until `work` returns.
         """
-        await self._places.take(owner)
-        has_place = True
+        await self._slots.take(owner)
+        has_slot = True
         working = asyncio.get_running_loop().run_in_executor(self._threads, work, transfer)
 
         def finish(done: asyncio.Future[T]) -> None:
-            if has_place:
-                self._places.give_back(owner)
+            if has_slot:
+                self._slots.release(owner)
             if not done.cancelled():
                 done.exception()  # Retrieve it, or asyncio logs it as an unhandled exception.
 
         working.add_done_callback(finish)
         while not working.done():
             before = transfer.progress.moved_bytes
-            await asyncio.wait((working,), timeout=LOOK_S)
+            await asyncio.wait((working,), timeout=THROUGHPUT_POLL_S)
             is_slow = transfer.progress.moved_bytes - before < SLOW_BYTES
-            if working.done() or is_slow != has_place:
+            if working.done() or is_slow != has_slot:
                 continue
             if is_slow:
-                self._places.give_back(owner)
-            has_place = not is_slow and self._places.take_now(owner)
+                self._slots.release(owner)
+            has_slot = not is_slow and self._slots.try_take(owner)
         return working.result()
 
     def stop(self) -> None:

@@ -66,7 +66,7 @@ class LayerTree:
         return self.open(path, os.O_RDONLY | os.O_DIRECTORY)
 
 
-class _Outflow:
+class _LayerWriter:
     """Writes a layer's files and enforces the compression ratio limit.
 
     Images can legitimately contain long runs of zeros, such as empty disk images. Those become
@@ -77,7 +77,7 @@ class _Outflow:
         self._left_bytes = max(RATIO_FREE_BYTES, RATIO_MAX * packed_bytes)
         self._bounds = bounds
 
-    def pour(self, content: IO[bytes], out: IO[bytes]) -> None:
+    def copy(self, content: IO[bytes], out: IO[bytes]) -> None:
         """Copy one file's content.
 
         Raises: BadArchive, OSError, and any exception of `bounds.check`.
@@ -101,7 +101,7 @@ def unpack_layer(archive: io.BufferedReader, directory: str, bounds: Bounds) -> 
     """
     tree = LayerTree(directory)
     unpacked = 0
-    outflow = _Outflow(archive.seek(0, os.SEEK_END), bounds)
+    writer = _LayerWriter(archive.seek(0, os.SEEK_END), bounds)
     archive.seek(0)
     try:
         with refuse_unreadable(), open_tar(archive) as tar:
@@ -112,13 +112,13 @@ def unpack_layer(archive: io.BufferedReader, directory: str, bounds: Bounds) -> 
                 if unpacked > bounds.bytes_max:
                     raise BadArchive(f"the layer unpacks to more than {bounds.bytes_max} bytes")
                 bounds.check()
-                _place(tree, tar, member, outflow)
+                _extract_member(tree, tar, member, writer)
     finally:
         tree.close()
 
 
-def _place(
-    tree: LayerTree, tar: tarfile.TarFile, member: tarfile.TarInfo, outflow: _Outflow
+def _extract_member(
+    tree: LayerTree, tar: tarfile.TarFile, member: tarfile.TarInfo, writer: _LayerWriter
 ) -> None:
     path = "/".join(part for part in member.name.split("/") if part not in ("", "."))
     if ".." in path.split("/") or "\0" in path:
@@ -140,7 +140,7 @@ def _place(
             content = tar.extractfile(member)
             assert content is not None
             with content:
-                _write(content, member, (parent, name), outflow)
+                _write(content, member, (parent, name), writer)
         elif member.issym():
             _clear(parent, name)
             os.symlink(member.linkname, name, dir_fd=parent)
@@ -196,13 +196,13 @@ def _own(directory: int, member: tarfile.TarInfo) -> None:
 
 
 def _write(
-    content: IO[bytes], member: tarfile.TarInfo, place: tuple[int, str], outflow: _Outflow
+    content: IO[bytes], member: tarfile.TarInfo, location: tuple[int, str], writer: _LayerWriter
 ) -> None:
     """Create a file at `location`, which is a directory descriptor and a name."""
-    parent, name = place
+    parent, name = location
     flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os.O_CLOEXEC
     with open(os.open(name, flags, 0o600, dir_fd=parent), "wb") as out:
-        outflow.pour(content, out)
+        writer.copy(content, out)
         os.fchown(out.fileno(), member.uid, member.gid)
         os.fchmod(out.fileno(), member.mode & 0o777)  # Drop setuid and setgid.
         stamp_ns = int(member.mtime * 1e9)

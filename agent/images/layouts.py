@@ -24,8 +24,8 @@ OpenFile = Callable[[str], IO[bytes]]
 class Layout:
     """An OCI image layout whose files are read through `open_file`."""
 
-    def __init__(self, place: str, open_file: OpenFile) -> None:
-        self.place = place
+    def __init__(self, location: str, open_file: OpenFile) -> None:
+        self.location = location
         self._open_file = open_file
 
     def read_manifest(self, name: str) -> bytes:
@@ -48,7 +48,7 @@ class SavedImages:
     """An extracted archive in the legacy format of `docker save` and `podman save`."""
 
     def __init__(self, directory: str) -> None:
-        self.place = directory
+        self.location = directory
         self._paths: dict[str, str] = {}  # Digest → path of the blob.
 
     def read_manifest(self, name: str) -> bytes:
@@ -77,7 +77,7 @@ class SavedImages:
             return {"digest": digest, "size": os.fstat(file.fileno()).st_size}
 
     def _open(self, path: str) -> IO[bytes]:
-        return open_below(self.place, path)
+        return open_below(self.location, path)
 
 
 def open_below(directory: str, path: str) -> IO[bytes]:

@@ -57,7 +57,7 @@ class Configuration(msgspec.Struct, frozen=True):
     config: Runtime | None = None
 
 
-def decode(content: bytes, kind: Any, what: str) -> Any:
+def decode(content: bytes, kind: Any, label: str) -> Any:
     """Decode untrusted JSON as `kind`. `label` names the document in the error message.
 
     Raises: ValueError.
@@ -65,7 +65,7 @@ def decode(content: bytes, kind: Any, what: str) -> Any:
     try:
         return msgspec.json.decode(content, type=kind)
     except (msgspec.DecodeError, RecursionError) as error:
-        raise ValueError(f"{what} cannot be read: {error}") from None
+        raise ValueError(f"{label} cannot be read: {error}") from None
 
 
 def choose_platform(manifests: tuple[Descriptor, ...]) -> Descriptor:

@@ -9,9 +9,9 @@ from typing import IO
 from agent.disk.walk import remove_tree
 from agent.fetcher.extract.archive import Owner
 from agent.fetcher.extract.client import Kind as Unpacked
-from agent.fetcher.extract.client import unpack_apart
+from agent.fetcher.extract.client import unpack_in_worker
 from agent.fetcher.fetcher import Fetcher, FetchRules
-from agent.fetcher.http import Web
+from agent.fetcher.http import HttpContext
 from agent.fetcher.resume import open_download
 from agent.fetcher.sources import check_directory, local_path, open_file
 from agent.fetcher.transfer import Transfer
@@ -56,8 +56,8 @@ class Puller:
         """
         reference = parse_reference(name, self._rules.registry)
         if reference.kind is Kind.DIRECTORY:
-            check_directory(reference.place, self._rules.fetch.hidden)
-            return Image((reference.place,))
+            check_directory(reference.location, self._rules.fetch.hidden)
+            return Image((reference.location,))
         if reference.kind is Kind.ARCHIVE:
             return self._pull_archive(reference)
         wanted = f"sha256:{reference.digest}" if reference.digest else reference.tag
@@ -70,15 +70,15 @@ class Puller:
             self._transfer.cancellation.release()
 
     def _source_of(self, reference: Reference) -> Source:
-        web = Web(self._rules.fetch.web, self._transfer.cancellation)
+        web = HttpContext(self._rules.fetch.web, self._transfer.cancellation)
         if reference.kind is Kind.REGISTRY:
             return Registry(reference, web, self._rules.logins, self._rules.plain_registries)
-        place = reference.place
-        if place.startswith(("http://", "https://")):
+        location = reference.location
+        if location.startswith(("http://", "https://")):
             return Layout(
-                place, lambda path: open_download(f"{place}/{path}", web, is_checked=False)
+                location, lambda path: open_download(f"{location}/{path}", web, is_checked=False)
             )
-        return Layout(place, lambda path: self._open_file(f"{place}/{path}"))
+        return Layout(location, lambda path: self._open_file(f"{location}/{path}"))
 
     def _open_file(self, path: str) -> IO[bytes]:
         return open_file(path, self._reader, self._rules.fetch.hidden)
@@ -91,7 +91,7 @@ class Puller:
         directory = self._store.new_directory()
         try:
             checksum = f"sha256:{reference.digest}" if reference.digest else ""
-            uri = Uri(reference.place, filename=PACKED, checksum=checksum)
+            uri = Uri(reference.location, filename=PACKED, checksum=checksum)
             Fetcher(directory, None, self._rules.fetch, self._transfer, self._reader).fetch((uri,))
             self._transfer.progress.begin("unpacking the image")
             image = self._open_archive(Path(directory, PACKED), f"{directory}/files")
@@ -103,20 +103,22 @@ class Puller:
 
     def _name_archive(self, reference: Reference) -> str:
         """Return a cache key that identifies an archive without reading it, or "" if none does."""
-        if path := local_path(reference.place):
+        if path := local_path(reference.location):
             with self._open_file(path) as file:
                 found = os.fstat(file.fileno())
             return f"{found.st_dev}.{found.st_ino}.{found.st_size}.{found.st_ctime_ns}"
         return f"archive {reference.digest}" if reference.digest else ""
 
     def _open_archive(self, archive: Path, files: str) -> Image:
-        listing = unpack_apart(Unpacked.LISTING, str(archive), str(archive.parent), self._transfer)
+        listing = unpack_in_worker(
+            Unpacked.LISTING, str(archive), str(archive.parent), self._transfer
+        )
         if not listing:  # A plain root file system becomes an image with one layer.
             with archive.open("rb") as packed, open(os.devnull, "wb") as nowhere:
-                digits = self._transfer.pour(packed, nowhere)
+                digits = self._transfer.copy(packed, nowhere)
             return Image((self._store.add_layer(archive, digits, self._transfer),))
         os.mkdir(files)
-        unpack_apart(Unpacked.TAR, str(archive), files, self._transfer)
+        unpack_in_worker(Unpacked.TAR, str(archive), files, self._transfer)
         source: Source = SavedImages(files)
         if listing == INDEX:
             source = Layout(files, _opener(files))

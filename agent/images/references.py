@@ -37,18 +37,18 @@ class Reference:
     """A parsed reference. `location` is host/repository, a path or a URL. A digest overrides a tag."""
 
     kind: Kind
-    place: str
+    location: str
     tag: str = ""
     digest: str = ""  # Hexadecimal, without the "sha256:" prefix.
 
     @property
     def host(self) -> str:
         """The registry's host."""
-        return self.place.partition("/")[0]
+        return self.location.partition("/")[0]
 
     @property
     def repository(self) -> str:
-        return self.place.partition("/")[2]
+        return self.location.partition("/")[2]
 
 
 def parse_reference(text: str, registry: str = DOCKER) -> Reference:
@@ -71,21 +71,21 @@ def parse_reference(text: str, registry: str = DOCKER) -> Reference:
     if name.startswith(("/", "file:///", "http://", "https://")):
         return Reference(Kind.ARCHIVE, name, digest=digits)
     if name.startswith("oci:"):
-        place, tag = _split_tag(name.removeprefix("oci:"))
-        return Reference(Kind.LAYOUT, place, tag, digits)
-    place, tag = _split_tag(name)
-    first, slash, _ = place.partition("/")
+        location, tag = _split_tag(name.removeprefix("oci:"))
+        return Reference(Kind.LAYOUT, location, tag, digits)
+    location, tag = _split_tag(name)
+    first, slash, _ = location.partition("/")
     has_host = bool(slash) and ("." in first or ":" in first or first == "localhost")
     if not has_host and registry.startswith("oci:"):
-        return Reference(Kind.LAYOUT, f"{registry.removeprefix('oci:')}/{place}", tag, digits)
+        return Reference(Kind.LAYOUT, f"{registry.removeprefix('oci:')}/{location}", tag, digits)
     if not has_host:
         is_official = registry == DOCKER and not slash
-        place = f"{registry}/library/{place}" if is_official else f"{registry}/{place}"
-    if not REPOSITORY.fullmatch(place.partition("/")[2]):
+        location = f"{registry}/library/{location}" if is_official else f"{registry}/{location}"
+    if not REPOSITORY.fullmatch(location.partition("/")[2]):
         raise ValueError(
             f"invalid image name {text[:80]!r}: use lowercase letters, digits and ._-/"
         )
-    return Reference(Kind.REGISTRY, place, tag or ("" if digits else LATEST), digits)
+    return Reference(Kind.REGISTRY, location, tag or ("" if digits else LATEST), digits)
 
 
 def name_in_full(text: str, registry: str) -> str:
@@ -96,9 +96,9 @@ def name_in_full(text: str, registry: str) -> str:
         return text
     if reference.kind not in (Kind.REGISTRY, Kind.LAYOUT):
         return text
-    place = f"oci:{reference.place}" if reference.kind is Kind.LAYOUT else reference.place
+    location = f"oci:{reference.location}" if reference.kind is Kind.LAYOUT else reference.location
     tag = f":{reference.tag}" if reference.tag else ""
-    return f"{place}{tag}" + (f"@sha256:{reference.digest}" if reference.digest else "")
+    return f"{location}{tag}" + (f"@sha256:{reference.digest}" if reference.digest else "")
 
 
 def _split_tag(name: str) -> tuple[str, str]:

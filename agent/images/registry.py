@@ -12,7 +12,7 @@ from typing import IO, Any
 
 import msgspec
 
-from agent.fetcher.http import PageError, Web, open_page
+from agent.fetcher.http import HttpContext, HttpStatusError, open_url
 from agent.fetcher.resume import Download
 from agent.images.manifests import ACCEPTED, MANIFEST_BYTES_MAX, decode
 from agent.images.references import DOCKER, Reference
@@ -33,9 +33,11 @@ class Token(msgspec.Struct, frozen=True):
 class Registry:
     """Reads one repository, and authenticates when the registry sends a challenge."""
 
-    def __init__(self, reference: Reference, web: Web, logins: str, plain: tuple[str, ...]) -> None:
+    def __init__(
+        self, reference: Reference, web: HttpContext, logins: str, plain: tuple[str, ...]
+    ) -> None:
         """`logins` is a `docker login` config file. Hosts in `plain` are accessed over HTTP."""
-        self.place = reference.place
+        self.location = reference.location
         self._reference = reference
         self._web = web
         self._logins = logins
@@ -51,14 +53,14 @@ class Registry:
         Raises: ValueError, OSError.
         """
         try:
-            page = self._open(f"{self._base}/manifests/{name}", {"Accept": ", ".join(ACCEPTED)})
-        except PageError as error:
+            response = self._open(f"{self._base}/manifests/{name}", {"Accept": ", ".join(ACCEPTED)})
+        except HttpStatusError as error:
             if error.status in (UNAUTHORIZED, NOT_FOUND):
                 text = f"{self._reference.host} has no such image, or denies access ({error})"
                 raise ValueError(text) from None
             raise
-        with page:
-            return page.read(MANIFEST_BYTES_MAX)
+        with response:
+            return response.read(MANIFEST_BYTES_MAX)
 
     def open_blob(self, digest: str) -> IO[bytes]:
         """Open a blob for reading.
@@ -70,13 +72,13 @@ class Registry:
 
     def _open(self, url: str, headers: Mapping[str, str]) -> HTTPResponse:
         try:
-            return open_page(url, self._web, {**headers, **self._authorize()})
-        except PageError as error:
+            return open_url(url, self._web, {**headers, **self._authorize()})
+        except HttpStatusError as error:
             challenge = error.headers.get("WWW-Authenticate", "")
             if error.status != UNAUTHORIZED or not challenge:
                 raise
             self._authorization = self._answer(challenge)
-            return open_page(url, self._web, {**headers, **self._authorize()})
+            return open_url(url, self._web, {**headers, **self._authorize()})
 
     def _authorize(self) -> dict[str, str]:
         return {"Authorization": self._authorization} if self._authorization else {}
@@ -101,8 +103,8 @@ class Registry:
         if "service" in parts:
             query["service"] = parts["service"]
         headers = {"Authorization": f"Basic {login}"} if login else {}
-        with open_page(f"{realm}?{urllib.parse.urlencode(query)}", self._web, headers) as page:
-            found: Token = decode(page.read(TOKEN_BYTES_MAX), Token, "the token")
+        with open_url(f"{realm}?{urllib.parse.urlencode(query)}", self._web, headers) as response:
+            found: Token = decode(response.read(TOKEN_BYTES_MAX), Token, "the token")
         return f"Bearer {found.token or found.access_token}"
 
 

@@ -16,7 +16,7 @@ from protocol.messages.values import TaskDescription
 
 
 @dataclass(frozen=True, slots=True)
-class Room:
+class PreparedImage:
     """An image that is prepared for one container.
 
     `layers` has the topmost layer first, `changes` is the writable directory, and `user` is the
@@ -30,9 +30,9 @@ class Room:
     account: Account
 
 
-def make_room(
+def prepare_image(
     store: ImageStore, image: Image, directory: Path, task_user: str, default: Owner
-) -> Room:
+) -> PreparedImage:
     """Resolve the layer paths and the user: the task's user, else the image's, else `default`.
 
     Raises: ValueError if the user does not exist in the image.
@@ -44,32 +44,34 @@ def make_room(
         account = find_image_account(user, lambda path: read_in(layers, path))
     except StepError as error:
         raise ValueError(error.text) from None
-    return Room(layers, str(directory), image.runtime, user, account)
+    return PreparedImage(layers, str(directory), image.runtime, user, account)
 
 
-def move_in(spec: ContainerSpec, room: Room, description: TaskDescription) -> ContainerSpec:
+def apply_image(
+    spec: ContainerSpec, image: PreparedImage, description: TaskDescription
+) -> ContainerSpec:
     """Add the image's layers, user, entrypoint and environment. The task's variables win.
 
     Raises: ValueError if neither the task nor the image has a command.
     """
     named = {variable.name for variable in description.environment}
-    usual = {"HOME": room.account.home}
-    usual |= dict(each.partition("=")[::2] for each in room.runtime.env or ())
+    usual = {"HOME": image.account.home}
+    usual |= dict(each.partition("=")[::2] for each in image.runtime.env or ())
     variables = dict(spec.environment)
     variables |= {name: value for name, value in usual.items() if name and name not in named}
     ignores = description.container.image.ignores_entrypoint
-    entrypoint = () if ignores else room.runtime.entrypoint or ()
-    argv = (*entrypoint, *(description.command or room.runtime.cmd or ()))
+    entrypoint = () if ignores else image.runtime.entrypoint or ()
+    argv = (*entrypoint, *(description.command or image.runtime.cmd or ()))
     if not argv:
         raise ValueError("neither the task nor its image specifies a command")
     return replace(
         spec,
         argv=argv,
         environment=tuple(sorted(variables.items())),
-        user=room.user,
-        layers=room.layers,
-        changes=room.changes,
-        working_directory=room.runtime.working_dir,
+        user=image.user,
+        layers=image.layers,
+        changes=image.changes,
+        working_directory=image.runtime.working_dir,
     )
 
 

@@ -7,7 +7,7 @@ class Source(Protocol):
     """One image repository, identified by `location`."""
 
     @property
-    def place(self) -> str: ...
+    def location(self) -> str: ...
 
     def read_manifest(self, name: str) -> bytes:
         """Return the unverified manifest of a tag or of a `sha256:…` digest.

@@ -18,8 +18,8 @@ from pathlib import Path
 import msgspec
 
 from agent.disk.walk import remove_tree
-from agent.fetcher.extract.client import Kind, unpack_apart
-from agent.fetcher.transfer import Transfer, Turns, check_digest
+from agent.fetcher.extract.client import Kind, unpack_in_worker
+from agent.fetcher.transfer import KeyedLock, Transfer, check_digest
 from agent.images.manifests import (
     LAYERS_MAX,
     MANIFEST_BYTES_MAX,
@@ -59,8 +59,8 @@ class ImageStore:
         self._records = images / "records"
         self._incoming = images / "incoming"
         self._roots = roots
-        self._turns = Turns()
-        self._keeping = threading.Lock()  # Serializes garbage collection and the pinning of layers.
+        self._locks = KeyedLock()
+        self._gc_lock = threading.Lock()  # Serializes garbage collection and the pinning of layers.
 
     def open(self) -> None:
         """Create the directories and remove unfinished work."""
@@ -78,7 +78,7 @@ class ImageStore:
         """Return the image recorded under `name`, or None if it or one of its layers is missing."""
         path = self._records / _digest_of(name)
         image = _read(path)
-        if image is None or not self._is_whole(image):
+        if image is None or not self._is_complete(image):
             return None
         os.utime(path)  # Mark it as recently used.
         return image
@@ -111,11 +111,11 @@ class ImageStore:
 
     def add_layer(self, archive: Path, digits: str, transfer: Transfer) -> str:
         """Extract a layer whose digest was already verified, and return its name."""
-        with self._turns.take(f"unpack {digits}", transfer):
+        with self._locks.take(f"unpack {digits}", transfer):
             if not (self.layers / digits).exists():
                 directory = self.new_directory()
                 try:
-                    unpack_apart(Kind.LAYER, str(archive), directory, transfer)
+                    unpack_in_worker(Kind.LAYER, str(archive), directory, transfer)
                     _sync(directory)
                     os.rename(directory, self.layers / digits)
                 finally:
@@ -129,8 +129,8 @@ class ImageStore:
         """
         root = self._roots / str(launch)
         remove_tree(root)
-        with self._keeping:
-            if not self._is_whole(image):
+        with self._gc_lock:
+            if not self._is_complete(image):
                 raise ImageGoneError
             make_directory(str(root))
             (root / "image").write_bytes(msgspec.json.encode(image))
@@ -140,16 +140,16 @@ class ImageStore:
         """Remove a container's writable layer and unpin its image."""
         remove_tree(self._roots / str(launch))
 
-    def collect(self, live: Collection[int], used_since_ns: int, brought_until_ns: int) -> int:
+    def collect(self, live: Collection[int], used_since_ns: int, created_until_ns: int) -> int:
         """Remove images not used since `used_since_ns`, and the roots of launches not in `live`.
 
         Files created after `created_until_ns` stay, because their container may be about to start.
         Return the number of removed layers.
         """
         for root in self._roots.iterdir():
-            if int(root.name) not in live and root.stat().st_ctime_ns < brought_until_ns:
+            if int(root.name) not in live and root.stat().st_ctime_ns < created_until_ns:
                 self.remove_root(int(root.name))
-        return self._drop(used_since_ns, brought_until_ns)
+        return self._drop(used_since_ns, created_until_ns)
 
     def free(self) -> int:
         """Remove all images that no container uses, regardless of their age.
@@ -164,8 +164,8 @@ class ImageStore:
         names = image.layers if image is not None else ()
         return tuple(self.layers / name for name in names if "/" not in name)
 
-    def _drop(self, used_since_ns: int, brought_until_ns: int) -> int:
-        with self._keeping:
+    def _drop(self, used_since_ns: int, created_until_ns: int) -> int:
+        with self._gc_lock:
             images = [_read(path) for path in self._roots.glob("*/image")]
             running = {image.layers for image in images if image is not None}
             needed = {name for layers in running for name in layers}
@@ -177,17 +177,17 @@ class ImageStore:
                     path.unlink(missing_ok=True)
                     continue
                 needed.update(image.layers)
-            dying = [
+            unused = [
                 name
                 for name in os.listdir(self.layers)
-                if name not in needed and (self.layers / name).stat().st_ctime_ns < brought_until_ns
+                if name not in needed and (self.layers / name).stat().st_ctime_ns < created_until_ns
             ]
-            graves = [self._incoming / f"{name}.{os.urandom(4).hex()}" for name in dying]
-            for name, grave in zip(dying, graves, strict=True):
-                os.rename(self.layers / name, grave)
-        for grave in graves:
-            remove_tree(grave)
-        return len(dying)
+            trash_paths = [self._incoming / f"{name}.{os.urandom(4).hex()}" for name in unused]
+            for name, trash in zip(unused, trash_paths, strict=True):
+                os.rename(self.layers / name, trash)
+        for trash in trash_paths:
+            remove_tree(trash)
+        return len(unused)
 
     def _pull_manifest(self, source: Source, manifest: Manifest, transfer: Transfer) -> Image:
         if manifest.config is None or not manifest.layers:
@@ -202,27 +202,27 @@ class ImageStore:
         found: Configuration = decode(content, Configuration, "the image configuration")
         count = len(manifest.layers)
         layers = tuple(
-            self._bring_layer(source, layer, f"pulling layer {number} of {count}", transfer)
+            self._pull_layer(source, layer, f"pulling layer {number} of {count}", transfer)
             for number, layer in enumerate(manifest.layers, 1)
         )
         return Image(layers, found.config or Runtime())
 
-    def _bring_layer(self, source: Source, layer: Descriptor, what: str, transfer: Transfer) -> str:
+    def _pull_layer(self, source: Source, layer: Descriptor, step: str, transfer: Transfer) -> str:
         digits = parse_digest(layer.digest)
         # The key includes the source, so that a slow source does not block a faster one.
-        with self._turns.take(f"{source.place} {digits}", transfer):
+        with self._locks.take(f"{source.location} {digits}", transfer):
             if (self.layers / digits).exists():
                 return digits
             archive = self._incoming / f"{digits}.{os.urandom(4).hex()}.packed"
-            transfer.progress.begin(what)
+            transfer.progress.begin(step)
             try:
                 with source.open_blob(layer.digest) as blob, archive.open("wb") as out:
-                    check_digest(transfer.pour(blob, out), digits)
+                    check_digest(transfer.copy(blob, out), digits)
                 return self.add_layer(archive, digits, transfer)
             finally:
                 archive.unlink(missing_ok=True)
 
-    def _is_whole(self, image: Image) -> bool:
+    def _is_complete(self, image: Image) -> bool:
         return all((self.layers / name).exists() for name in image.layers)
 
 

@@ -13,33 +13,33 @@ from agent.checkpoint import CheckpointLoop
 from agent.containerizer.interface import Containerizer, Exited
 from agent.containerizer.network.network import Network
 from agent.core.effects import (
-    AskTask,
     DestroyContainer,
     Effect,
-    FitExecutor,
     KillContainer,
     MakeVolume,
     ResizeContainer,
+    ResizeExecutor,
+    RunCheck,
     SendReports,
     SendStatuses,
+    SendToExecutor,
     StartContainer,
-    TellExecutor,
     WipeVolume,
 )
-from agent.core.executor_tasks import executor_of, needs_of
-from agent.core.health_checks import CheckAnswered
+from agent.core.executor_tasks import executor_of, total_resources
+from agent.core.health_checks import CheckCompleted
 from agent.core.machine import Command
 from agent.core.resizes import ContainerResized
-from agent.core.tasks import ContainerEnded, ContainerStarted, LaunchFailed, Progressed
+from agent.core.tasks import ContainerEnded, ContainerStarted, LaunchFailed, LaunchProgressed
 from agent.core.volumes import VolumeDeleted, VolumeMade, VolumeNotMade
-from agent.disk.volumes import TooMuchInside, make_volume, wipe_volume
+from agent.disk.volumes import VolumeTooSmall, make_volume, wipe_volume
 from agent.disk.walk import remove_tree
-from agent.metrics_hooks import AgentProbe
+from agent.metrics_hooks import AgentHooks
 from agent.paths import Paths, Sandbox
 from agent.rpc.master_session import Session
-from agent.tasks.health_checks import Prober
-from agent.tasks.launch import Starter, amounts_of, outcome_of
-from agent.tasks.provisioner import Start
+from agent.tasks.health_checks import CheckRunner
+from agent.tasks.launch import TaskStarter, amounts_of, outcome_of
+from agent.tasks.provisioner import PendingLaunch
 from agent.tasks.sandbox import mark_ended
 from protocol.errors import Overloaded, Unavailable
 from protocol.messages.agent import Launch
@@ -51,11 +51,11 @@ from protocol.support.decision import Refused
 log = structlog.get_logger()
 
 REPORT_RETRY_S = 0.2
-CLEARING_MAX = 2  # Cleanup has its own threads, because a task may leave millions of files.
-CLEAR_AGAIN_S_MIN, CLEAR_AGAIN_S_MAX = 0.5, 30.0
+CLEANUP_THREADS = 2  # Cleanup has its own threads, because a task may leave millions of files.
+CLEANUP_RETRY_S_MIN, CLEANUP_RETRY_S_MAX = 0.5, 30.0
 
 
-class Performer:
+class EffectRunner:
     """Runs effects, and owns the pending launches and the background work on containers.
 
     The owner sets `loop` and `session` before the first effect.
@@ -66,24 +66,26 @@ class Performer:
 
     def __init__(
         self,
-        starter: Starter,
+        starter: TaskStarter,
         containerizer: Containerizer,
         network: Network,
         paths: Paths,
-        probe: AgentProbe,
+        hooks: AgentHooks,
     ) -> None:
         self._starter = starter
-        starter.provisioner.on_progress = lambda *told: self.report(Progressed(*told))
+        starter.provisioner.on_progress = lambda *args: self.report(LaunchProgressed(*args))
         self._network = network
         self._containerizer = containerizer
         self._paths = paths
-        self._probe = probe
-        self.prober = Prober(containerizer, probe)
-        self._starts: dict[int, Start] = {}
-        self._fits: dict[int, bool] = {}  # Executor being resized → whether to resize again.
+        self._hooks = hooks
+        self.check_runner = CheckRunner(containerizer, hooks)
+        self._starts: dict[int, PendingLaunch] = {}
+        self._executor_resizes: dict[
+            int, bool
+        ] = {}  # Executor being resized → whether to resize again.
         self._resizes: dict[int, None] = {}  # Launches that are being resized.
-        self._clearing = ThreadPoolExecutor(CLEARING_MAX, "clear")
-        self._works: set[asyncio.Task[object]] = set()
+        self._cleanup_pool = ThreadPoolExecutor(CLEANUP_THREADS, "clear")
+        self._tasks: set[asyncio.Task[object]] = set()
         self._is_stopping = False
 
     def perform(self, effect: Effect) -> None:
@@ -94,21 +96,21 @@ class Performer:
             case KillContainer(launch, grace_ns):
                 self._kill(launch, grace_ns)
             case ResizeContainer():
-                self._work(self._resize(effect))
-            case AskTask(launch, place):
-                self._work(self._ask(launch, place))
-            case TellExecutor(executor, message):
-                self._starter.switchboard.tell(executor, message)
-            case FitExecutor(executor):
-                self._work(self._fit(executor))
+                self._spawn(self._resize(effect))
+            case RunCheck(launch, index):
+                self._spawn(self._run_check(launch, index))
+            case SendToExecutor(executor, message):
+                self._starter.executor_server.send(executor, message)
+            case ResizeExecutor(executor):
+                self._spawn(self._resize_executor(executor))
             case DestroyContainer():
-                self._work(self._destroy(effect))
+                self._spawn(self._destroy(effect))
             case SendStatuses(statuses):
                 self.session.send_statuses(statuses)
             case MakeVolume(volume):
-                self._work(self._make_volume(volume))
+                self._spawn(self._make_volume(volume))
             case WipeVolume():
-                self._work(self._wipe_volume(effect))
+                self._spawn(self._wipe_volume(effect))
             case SendReports(reports):
                 self.session.send_reports(reports)
 
@@ -119,13 +121,13 @@ class Performer:
             if isinstance(reply, Overloaded) and not self._is_stopping:
                 asyncio.get_running_loop().call_later(REPORT_RETRY_S, self.report, command)
             elif reply is None:
-                self._note(command)
+                self._log_result(command)
             elif isinstance(reply, Refused):
                 log.debug("report refused", reason=reply.reason.name, text=reply.text)
 
         self.loop.submit(command, done)
 
-    def note_exit(self, container: str, exited: Exited) -> None:
+    def on_container_exit(self, container: str, exited: Exited) -> None:
         """Report a container's exit. The containerizer calls this."""
         outcome = outcome_of(int(container), exited)
         record = self.loop.state.tasks.get(outcome.launch)
@@ -135,7 +137,7 @@ class Performer:
                 outcome = replace(outcome, message=f"{outcome.message}; {why}")
         self.report(outcome)
 
-    def note_ended(self, status: TaskStatus) -> None:
+    def log_terminal_status(self, status: TaskStatus) -> None:
         """Log and count a task's terminal status."""
         log.info(
             "task ended",
@@ -146,17 +148,17 @@ class Performer:
             reason=status.reason.name,
             text=status.message,
         )
-        self._probe.task_ended(status.state.name, status.reason.name)
+        self._hooks.task_ended(status.state.name, status.reason.name)
 
     async def stop(self) -> None:
         """Cancel all pending work. Containers keep running, and recovery resumes the rest."""
         self._is_stopping = True
         self._starter.stop()
-        self._clearing.shutdown(wait=False, cancel_futures=True)
-        await self._starter.switchboard.stop()
+        self._cleanup_pool.shutdown(wait=False, cancel_futures=True)
+        await self._starter.executor_server.stop()
         for start in self._starts.values():
-            start.unwanted.set()
-        works = tuple(self._works)
+            start.cancelled.set()
+        works = tuple(self._tasks)
         for work in works:
             work.cancel()
         if works:
@@ -164,10 +166,10 @@ class Performer:
 
     def _start(self, launch: Launch) -> None:
         if launch.launch not in self._starts:
-            self._starts[launch.launch] = Start(launch)
-            self._work(self._run(self._starts[launch.launch]))
+            self._starts[launch.launch] = PendingLaunch(launch)
+            self._spawn(self._run(self._starts[launch.launch]))
 
-    async def _run(self, start: Start) -> None:
+    async def _run(self, start: PendingLaunch) -> None:
         number = start.launch.launch
         try:
             outcome = await self._starter.run(start, self.loop.state)
@@ -179,41 +181,41 @@ class Performer:
         start = self._starts.get(launch)
         if start is not None:
             # If the container still starts, the core kills it when the start is reported.
-            start.unwanted.set()
+            start.cancelled.set()
             return
-        record, switchboard = self.loop.state.tasks.get(launch), self._starter.switchboard
+        record, executor_server = self.loop.state.tasks.get(launch), self._starter.executor_server
         number = (record.description.kill_signal if record else 0) or SIGTERM
         if record is not None and record.description.execution.executor:
-            if executor := executor_of(self.loop.state, record.order):
-                switchboard.tell(executor.launch, KillInExecutor(launch, grace_ns))
+            if executor := executor_of(self.loop.state, record.launch_message):
+                executor_server.send(executor.launch, KillInExecutor(launch, grace_ns))
             return
-        if switchboard.is_connected(launch):
-            switchboard.tell(launch, ShutdownExecutor(grace_ns))
+        if executor_server.is_connected(launch):
+            executor_server.send(launch, ShutdownExecutor(grace_ns))
             number = 0  # No signal: the executor kills its own tasks within the grace period.
         kill = partial(self._containerizer.kill, str(launch), grace_ns / 1e9, number)
-        self._work(self._try("cannot kill the container", launch, kill))
+        self._spawn(self._try("cannot kill the container", launch, kill))
 
-    async def _fit(self, launch: int) -> None:
+    async def _resize_executor(self, launch: int) -> None:
         """Resize an executor's container to its current needs. Concurrent requests are merged."""
-        is_fitting = launch in self._fits
-        self._fits[launch] = True
-        if is_fitting:
+        is_resizing = launch in self._executor_resizes
+        self._executor_resizes[launch] = True
+        if is_resizing:
             return
         try:
-            while self._fits[launch]:
-                self._fits[launch] = False
-                await self._fit_once(launch)
+            while self._executor_resizes[launch]:
+                self._executor_resizes[launch] = False
+                await self._resize_executor_once(launch)
         finally:
-            del self._fits[launch]
+            del self._executor_resizes[launch]
 
-    async def _fit_once(self, launch: int) -> None:
+    async def _resize_executor_once(self, launch: int) -> None:
         record = self.loop.state.tasks.get(launch)
         if record is None or record.is_ended or not record.is_started:
             return
-        needs = needs_of(self.loop.state, record)
+        needs = total_resources(self.loop.state, record)
         amounts = amounts_of(needs, record.description.limits)
-        if fault := await self._containerizer.resize(str(launch), amounts):
-            log.info("cannot resize the executor", launch=launch, reason=fault)
+        if error_text := await self._containerizer.resize(str(launch), amounts):
+            log.info("cannot resize the executor", launch=launch, reason=error_text)
         try:
             if ports := self._starter.ports_of(record.description, needs):
                 self._containerizer.allow_ports(str(launch), ports)
@@ -230,27 +232,27 @@ class Performer:
             limits = record.description.limits if record else EMPTY
             amounts = amounts_of(resources, limits)
             if record and record.description.execution != Execution():
-                fault = "executors and their tasks cannot be resized; launch another task"
+                error_text = "executors and their tasks cannot be resized; launch another task"
             else:
-                fault = await self._containerizer.resize(str(launch), amounts)
+                error_text = await self._containerizer.resize(str(launch), amounts)
         finally:
             del self._resizes[launch]
-        log.info("task resized", launch=launch, to=format_resources(resources), fault=fault)
-        self.report(ContainerResized(launch, effect.number, resources, fault))
+        log.info("task resized", launch=launch, to=format_resources(resources), fault=error_text)
+        self.report(ContainerResized(launch, effect.number, resources, error_text))
 
-    async def _ask(self, launch: int, place: int) -> None:
+    async def _run_check(self, launch: int, index: int) -> None:
         record = self.loop.state.tasks.get(launch)
         if record is not None and not record.is_ended:
-            fault = await self.prober.ask(record, place)
-            if fault is not None:  # Without a result, the core runs the check again.
-                self.report(CheckAnswered(launch, place, fault))
+            error_text = await self.check_runner.run(record, index)
+            if error_text is not None:  # Without a result, the core runs the check again.
+                self.report(CheckCompleted(launch, index, error_text))
 
     async def _destroy(self, effect: DestroyContainer) -> None:
         """Release everything that a container used. Failed steps are retried with backoff."""
         path = self._paths.sandbox(effect.framework_id, effect.task_id, effect.launch)
         sandbox = Sandbox(effect.framework_id, effect.task_id, effect.launch, path)
         ended_ns = self.loop.state.now_ns
-        self._starter.switchboard.close(effect.launch)
+        self._starter.executor_server.close(effect.launch)
         images, mounts = self._starter.provisioner.images, self._starter.mounts
         works: list[Callable[[], Awaitable[None]]] = [
             partial(self._clear, mark_ended, sandbox, ended_ns),
@@ -261,17 +263,17 @@ class Performer:
         ]
         if effect.group and not any(map(self._is_live, effect.group)):
             works.append(partial(self._clear, remove_tree, self._paths.group(effect.group[0])))
-        pause_s = CLEAR_AGAIN_S_MIN
+        pause_s = CLEANUP_RETRY_S_MIN
         failure = "container cleanup failed; retrying"
         while works := [
             work for work in works if not await self._try(failure, effect.launch, work)
         ]:
             await asyncio.sleep(pause_s)
-            pause_s = min(2 * pause_s, CLEAR_AGAIN_S_MAX)
+            pause_s = min(2 * pause_s, CLEANUP_RETRY_S_MAX)
 
     async def _clear(self, work: Callable[..., object], *arguments: object) -> None:
         """Run a file cleanup function in the cleanup thread pool."""
-        await asyncio.get_running_loop().run_in_executor(self._clearing, work, *arguments)
+        await asyncio.get_running_loop().run_in_executor(self._cleanup_pool, work, *arguments)
 
     def _is_live(self, launch: int) -> bool:
         record = self.loop.state.tasks.get(launch)
@@ -281,7 +283,7 @@ class Performer:
         loop = asyncio.get_running_loop()
         try:
             await loop.run_in_executor(None, make_volume, self._paths, volume, self._starter.disk)
-        except (OSError, TooMuchInside) as error:
+        except (OSError, VolumeTooSmall) as error:
             log.warning("cannot create the volume", volume=volume.id, reason=str(error))
             self.report(VolumeNotMade(volume, str(error)))
         else:
@@ -310,12 +312,12 @@ class Performer:
             return True
         return False
 
-    def _work(self, work: Coroutine[object, object, object]) -> None:
+    def _spawn(self, work: Coroutine[object, object, object]) -> None:
         task = asyncio.get_running_loop().create_task(work)
-        self._works.add(task)
-        task.add_done_callback(self._works.discard)
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
 
-    def _note(self, command: Command) -> None:
+    def _log_result(self, command: Command) -> None:
         if not isinstance(command, ContainerStarted | ContainerEnded | LaunchFailed):
             return
         record = self.loop.state.tasks.get(command.launch)
@@ -330,4 +332,4 @@ class Performer:
                 pid=command.pid,
             )
         elif record.is_ended:
-            self.note_ended(record.newest)
+            self.log_terminal_status(record.newest)

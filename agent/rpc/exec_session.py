@@ -18,32 +18,32 @@ CHUNK_BYTES = 64 << 10
 WINDOW_SIZE = struct.Struct("4H")  # struct winsize: rows, columns and two unused pixel sizes
 
 
-class Onlooker:
+class ExecStream:
     """Copies bytes between a command's streams and an operator's connection, with flow control."""
 
     def __init__(
-        self, peer: Peer, call: int, visit: ExecHandle, on_end: Callable[["Onlooker"], None]
+        self, peer: Peer, call: int, handle: ExecHandle, on_end: Callable[["ExecStream"], None]
     ) -> None:
         """Take ownership of an open exec session. `on_end` is called once, when it closes."""
         self.peer = peer
         self.call = call
-        self._visit = visit
+        self._handle = handle
         self._on_end = on_end
         self._loop = asyncio.get_running_loop()
-        self._unread = dict(visit.outputs)  # Output streams that have not reached EOF.
+        self._unread = dict(handle.outputs)  # Output streams that have not reached EOF.
         self._sent_bytes = self._taken_bytes = 0  # Output sent, and output acknowledged.
         self._input: deque[bytes] = deque()
         self._input_bytes = self._written_bytes = 0  # Input buffered, and input written.
         self._is_input_over = False
         self._is_closed = False
         self._send(StreamOutput(call))  # An empty message signals that input is accepted.
-        visit.ended.add_done_callback(lambda ended: self._read_rest())
+        handle.ended.add_done_callback(lambda ended: self._read_rest())
         self._listen()
 
     def take(self, message: StreamInput) -> None:
         """Forward the client's input, and apply its acknowledgement and terminal size."""
         self._taken_bytes = max(self._taken_bytes, min(message.taken, self._sent_bytes))
-        terminal = self._visit.terminal
+        terminal = self._handle.terminal
         if terminal is not None and message.rows and message.columns:
             size = WINDOW_SIZE.pack(message.rows, message.columns, 0, 0)
             fcntl.ioctl(terminal, termios.TIOCSWINSZ, size)
@@ -55,7 +55,7 @@ class Onlooker:
         if message.content:
             self._input.append(message.content)
         self._write()
-        if self._visit.ended.done():
+        if self._handle.ended.done():
             self._read_rest()
         else:
             self._listen()
@@ -66,7 +66,7 @@ class Onlooker:
             return
         self._is_closed = True
         self._unread.clear()
-        self._visit.close()
+        self._handle.close()
         self._on_end(self)
 
     def _listen(self) -> None:
@@ -106,8 +106,8 @@ class Onlooker:
                 pass
         if self._unread and self._sent_bytes - self._taken_bytes >= CREDIT_BYTES:
             return  # The next acknowledgement resumes this.
-        status = os.waitstatus_to_exitcode(self._visit.ended.result())
-        missed = self._visit.missed_bytes
+        status = os.waitstatus_to_exitcode(self._handle.ended.result())
+        missed = self._handle.missed_bytes
         text = f"{missed:,} bytes were written too fast to be shown" if missed else ""
         self._send(StreamEnded(self.call, max(status, 0), max(-status, 0), text))
         self.close()
@@ -115,18 +115,18 @@ class Onlooker:
     def _write(self) -> None:
         """Write buffered input to the command. Input is discarded once its stdin is closed."""
         written = 0
-        descriptor = self._visit.input
+        descriptor = self._handle.input
         while self._input:
-            piece = self._input.popleft()
+            chunk = self._input.popleft()
             try:
-                count = len(piece) if descriptor is None else os.write(descriptor, piece)
+                count = len(chunk) if descriptor is None else os.write(descriptor, chunk)
             except BlockingIOError:
                 count = 0
             except OSError:
-                count = len(piece)
+                count = len(chunk)
             written += count
-            if count < len(piece):
-                self._input.appendleft(piece[count:])
+            if count < len(chunk):
+                self._input.appendleft(chunk[count:])
                 break
         if descriptor is not None:
             if self._input:
@@ -135,7 +135,7 @@ class Onlooker:
                 self._loop.remove_writer(descriptor)
         if self._is_input_over and not self._input:
             self._is_input_over = False  # Close the input only once.
-            self._visit.close_input()
+            self._handle.close_input()
         if written:
             self._input_bytes -= written
             self._written_bytes += written

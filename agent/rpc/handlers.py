@@ -6,13 +6,13 @@ from dataclasses import replace
 import structlog
 
 from agent.checkpoint import CheckpointLoop
-from agent.core.deadlines import NoteMasters
-from agent.core.kills import AcceptKill, EndAll
+from agent.core.deadlines import SetMasterConnected
+from agent.core.kills import AcceptKill, KillAll
 from agent.core.machine import Command
 from agent.core.recovery import JoinCluster
 from agent.core.resizes import AcceptResize
 from agent.core.state import State
-from agent.core.status_updates import AcknowledgeStatus, TellTasks, Told
+from agent.core.status_updates import AcknowledgeStatus, GetInventory, Inventory
 from agent.core.tasks import AcceptLaunch
 from agent.core.volumes import KeepVolume, RemoveVolume
 from agent.rpc.master_session import Session
@@ -45,18 +45,18 @@ class Handlers:
         self,
         loop: CheckpointLoop,
         session: Session,
-        introduction: RegisterAgent,
+        registration: RegisterAgent,
     ) -> None:
         """`registration` is the registration message without tasks and volumes."""
         self._loop = loop
         self._session = session
-        self._introduction = introduction
+        self._registration = registration
         self._registrations = 0
-        self.on_note: Callable[[int, bytes], None] = lambda executor, content: None
+        self.on_framework_message: Callable[[int, bytes], None] = lambda executor, content: None
         session.on_leader = self.register
         session.on_message = self.handle
-        session.on_gone = lambda: self._submit(EndAll())
-        session.on_led = lambda is_led: self._submit(NoteMasters(is_led))
+        session.on_gone = lambda: self._submit(KillAll())
+        session.on_led = lambda is_led: self._submit(SetMasterConnected(is_led))
 
     def register(self) -> None:
         """Register with all tasks, including launches that are still queued for a decision.
@@ -67,16 +67,18 @@ class Handlers:
         self._registrations += 1
         number = self._registrations
 
-        def done(told: Told | QuorateError) -> None:
+        def done(inventory: Inventory | QuorateError) -> None:
             if number != self._registrations:
                 return
-            if isinstance(told, QuorateError):
-                self._session.ask_again(OVERLOADED_S)
+            if isinstance(inventory, QuorateError):
+                self._session.reregister_after(OVERLOADED_S)
             else:
-                whole = replace(self._introduction, tasks=told.tasks, volumes=told.volumes)
+                whole = replace(
+                    self._registration, tasks=inventory.tasks, volumes=inventory.volumes
+                )
                 self._session.register(whole)
 
-        self._loop.submit(TellTasks(), done)
+        self._loop.submit(GetInventory(), done)
 
     def handle(self, message: AgentMessage, size_bytes: int) -> None:
         """Submit the commands for one message from the master.
@@ -100,7 +102,7 @@ class Handlers:
                 for resize in resizes:
                     self._submit(AcceptResize(resize))
             case PassedNote():
-                self._pass_on(message)
+                self._forward_message(message)
             case AcknowledgeStatuses(acknowledgements):
                 for acknowledgement in acknowledgements:
                     self._submit(AcknowledgeStatus(acknowledgement))
@@ -110,10 +112,10 @@ class Handlers:
             case _:
                 raise UnknownMessage(f"{type(message).__name__} from a master")
 
-    def _pass_on(self, note: PassedNote) -> None:
+    def _forward_message(self, note: PassedNote) -> None:
         launch = self._loop.state.live.get(task_key(note.framework_id, note.task_id))
         if launch is not None:
-            self.on_note(launch, note.content)
+            self.on_framework_message(launch, note.content)
 
     def _send_pending(self) -> None:
         def done(statuses: tuple[TaskStatus, ...] | QuorateError) -> None:
@@ -126,7 +128,7 @@ class Handlers:
         def done(reply: object) -> None:
             if isinstance(reply, Overloaded):
                 log.warning("command queue is full; the master will resend")
-                self._session.ask_again(OVERLOADED_S)
+                self._session.reregister_after(OVERLOADED_S)
             elif isinstance(reply, Refused):
                 log.debug("command refused", reason=reply.reason.name, text=reply.text)
 

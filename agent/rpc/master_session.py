@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import structlog
 
-from agent.metrics_hooks import AgentProbe
+from agent.metrics_hooks import AgentHooks
 from protocol.codecs.agent import decode_agent_message, encode_agent_message
 from protocol.messages.agent import (
     AgentMessage,
@@ -28,7 +28,7 @@ from protocol.transport.reconnecting_client import ConnectionTimeouts
 
 log = structlog.get_logger()
 
-ANSWER_S_MAX = 10.0  # An unanswered or refused registration is retried after this time.
+REGISTRATION_RETRY_S = 10.0  # An unanswered or refused registration is retried after this time.
 STATUSES_PER_MESSAGE = 256  # Well below the frame size limit.
 GONE = "AGENT_GONE"  # The only refusal reason that is permanent.
 
@@ -49,7 +49,7 @@ class Session:
         identity: LinkIdentity,
         rng: random.Random,
         pace: ConnectionTimeouts,
-        probe: AgentProbe,
+        hooks: AgentHooks,
         *,
         origin: str = "",
     ) -> None:
@@ -60,26 +60,26 @@ class Session:
         self.on_led: Callable[[bool], None] = lambda is_led: None
         self.on_message: Callable[[AgentMessage, int], None] = lambda message, size_bytes: None
         self._agent_id = identity.name
-        self._probe = probe
-        self._links = MasterConnections(masters, identity, self, rng, pace, origin=origin)
+        self._hooks = hooks
+        self._connections = MasterConnections(masters, identity, self, rng, pace, origin=origin)
         self._peer: Peer | None = None
         self._epoch = 0
-        self._again: asyncio.TimerHandle | None = None
+        self._retry_timer: asyncio.TimerHandle | None = None
 
     @property
     def origin(self) -> str:
         """The identity of the masters' cluster, or "" until a master is found."""
-        return self._links.origin
+        return self._connections.origin
 
     def start(self) -> None:
         """Start connecting to the masters."""
         self.on_led(False)
-        self._links.start()
+        self._connections.start()
 
     async def stop(self) -> None:
         """Close all connections."""
-        self._cancel_again()
-        await self._links.stop()
+        self._cancel_retry()
+        await self._connections.stop()
 
     def register(self, registration: RegisterAgent) -> None:
         """Send a registration, and retry if the master does not answer."""
@@ -92,13 +92,13 @@ class Session:
             "registering", master=self._peer.name, epoch=self._epoch, tasks=len(registration.tasks)
         )
         self._peer.send(content, self._epoch)
-        self.ask_again(ANSWER_S_MAX)
+        self.reregister_after(REGISTRATION_RETRY_S)
 
-    def ask_again(self, delay_s: float) -> None:
+    def reregister_after(self, delay_s: float) -> None:
         """Register again after a delay, which makes the master resend its pending requests."""
-        self._cancel_again()
+        self._cancel_retry()
         loop = asyncio.get_running_loop()
-        self._again = loop.call_later(delay_s, self._want_registration)
+        self._retry_timer = loop.call_later(delay_s, self._request_registration)
 
     def send_statuses(self, statuses: Sequence[TaskStatus]) -> None:
         """Send status updates if registered and not backlogged. The core retries dropped ones."""
@@ -107,14 +107,14 @@ class Session:
         for first in range(0, len(statuses), STATUSES_PER_MESSAGE):
             part = tuple(statuses[first : first + STATUSES_PER_MESSAGE])
             self._peer.send(encode_agent_message(StatusUpdates(part)), self._epoch)
-        self._probe.statuses_sent(len(statuses))
+        self._hooks.statuses_sent(len(statuses))
 
     def send_reports(self, reports: Sequence[VolumeReport]) -> None:
         """Send volume reports. If they are dropped, the master repeats its request."""
         if self.is_registered and self._peer is not None and self._peer.is_writable:
             self._peer.send(encode_agent_message(VolumeReports(tuple(reports))), self._epoch)
 
-    def send_note(self, note: PassedNote) -> None:
+    def send_framework_message(self, note: PassedNote) -> None:
         """Forward an executor's framework message. It is dropped if there is no leader."""
         if self.is_registered and self._peer is not None and self._peer.is_writable:
             self._peer.send(encode_agent_message(note), self._epoch)
@@ -131,17 +131,17 @@ class Session:
     def leader_found(self, peer: Peer, epoch: int) -> None:
         """Register with the new leader."""
         self._peer, self._epoch = peer, epoch
-        self._want_registration()
+        self._request_registration()
 
     def leader_lost(self) -> None:
         """Stop sending until a new leader is found. Tasks keep running."""
         was_registered, self.is_registered = self.is_registered, False
         self._peer = None
-        self._cancel_again()
+        self._cancel_retry()
         if was_registered:
             log.info("leading master lost", epoch=self._epoch)
             self.on_led(False)
-            self._probe.registered(0)
+            self._hooks.registered(0)
 
     def received(self, payload: bytes, epoch: int) -> None:
         """Dispatch a message from the leader.
@@ -150,11 +150,11 @@ class Session:
         """
         message = decode_agent_message(payload)
         if isinstance(message, AgentRegistered):
-            self._note_registered(message)
+            self._on_registered(message)
         elif isinstance(message, AgentRefused):
             log.error("agent refused", reason=message.reason, text=message.text)
             self.is_registered = False
-            self.ask_again(ANSWER_S_MAX)
+            self.reregister_after(REGISTRATION_RETRY_S)
             if message.reason == GONE:
                 self.on_gone()
             return
@@ -163,26 +163,26 @@ class Session:
     def refused(self, address: str, code: str, text: str) -> None:
         """Do nothing. The connection has logged the refusal and retries with a long delay."""
 
-    def _note_registered(self, message: AgentRegistered) -> None:
+    def _on_registered(self, message: AgentRegistered) -> None:
         if message.agent_id != self._agent_id:
             log.error("the master registered a different agent id", name=message.agent_id)
             return
-        self._cancel_again()
+        self._cancel_retry()
         if not self.is_registered:
             log.info("registered", epoch=self._epoch)
-            self._probe.registered(self._epoch)
+            self._hooks.registered(self._epoch)
             self.on_led(True)
         self.is_registered = True
 
-    def _want_registration(self) -> None:
-        self._again = None
+    def _request_registration(self) -> None:
+        self._retry_timer = None
         if self._peer is not None:
             self.on_leader()
 
-    def _cancel_again(self) -> None:
-        if self._again is not None:
-            self._again.cancel()
-            self._again = None
+    def _cancel_retry(self) -> None:
+        if self._retry_timer is not None:
+            self._retry_timer.cancel()
+            self._retry_timer = None
 
 
 def without_texts(registration: RegisterAgent) -> RegisterAgent:

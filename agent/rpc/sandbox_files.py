@@ -37,11 +37,13 @@ READS_MAX = 64  # Concurrent reads. Each needs a thread and a chunk of memory.
 FILES_MAX = 1000  # Directory entries per response.
 KINDS = {stat.S_IFREG: "file", stat.S_IFDIR: "directory", stat.S_IFLNK: "link"}
 
-Places: TypeAlias = Mapping[tuple[str, ...], Volume]  # Path in a sandbox → volume mounted there.
+VolumeMounts: TypeAlias = Mapping[
+    tuple[str, ...], Volume
+]  # Path in a sandbox → volume mounted there.
 Reading: TypeAlias = "asyncio.Future[FileChunk] | asyncio.Future[FileList]"
 
 
-class Unreadable(QuorateError):
+class UnreadableFile(QuorateError):
     """A file cannot be read. `reason` is the error code for the response."""
 
     def __init__(self, reason: str, text: str) -> None:
@@ -49,7 +51,7 @@ class Unreadable(QuorateError):
         self.reason = reason
 
 
-class Files:
+class SandboxFiles:
     """Runs operators' file reads in threads, because disk I/O may block."""
 
     def __init__(self, paths: Paths, state: Callable[[], State]) -> None:
@@ -61,17 +63,17 @@ class Files:
         """Respond with a chunk of a file, a page of a directory listing or an error."""
         if len(self._reads) >= READS_MAX:
             text = f"the agent has reached its limit of {READS_MAX} concurrent reads; try again"
-            self._answer(peer, Failed(request.call, "OVERLOADED", text))
+            self._respond(peer, Failed(request.call, "OVERLOADED", text))
             return
         state = self._state()
         live = state.live.get(task_key(request.framework_id, request.task_id), 0)
-        places = find_volumes(state, live)
+        volumes = find_volumes(state, live)
         running = asyncio.get_running_loop()
         reading: Reading
         if isinstance(request, ListFiles):
-            reading = running.run_in_executor(None, list_files, self._paths, request, places)
+            reading = running.run_in_executor(None, list_files, self._paths, request, volumes)
         else:
-            reading = running.run_in_executor(None, read_chunk, self._paths, request, live, places)
+            reading = running.run_in_executor(None, read_chunk, self._paths, request, live, volumes)
         self._reads.add(reading)
         reading.add_done_callback(partial(self._finish, peer, request.call))
 
@@ -81,18 +83,18 @@ class Files:
             return
         error = reading.exception()
         if error is None:
-            self._answer(peer, reading.result())
-        elif isinstance(error, Unreadable):
-            self._answer(peer, Failed(call, error.reason, str(error)))
+            self._respond(peer, reading.result())
+        elif isinstance(error, UnreadableFile):
+            self._respond(peer, Failed(call, error.reason, str(error)))
         else:
             log.error("reading a file failed", exc_info=error)
-            self._answer(peer, Failed(call, "INTERNAL", "the agent failed to read the file"))
+            self._respond(peer, Failed(call, "INTERNAL", "the agent failed to read the file"))
 
-    def _answer(self, peer: Peer, message: OperatorMessage) -> None:
+    def _respond(self, peer: Peer, message: OperatorMessage) -> None:
         peer.send(encode_operator_message(message))
 
 
-def find_volumes(state: State, live: int) -> Places:
+def find_volumes(state: State, live: int) -> VolumeMounts:
     """Return a running task's volumes by sandbox path. The host cannot see these mounts."""
     mounts = state.tasks[live].description.volumes if live else ()
     return {
@@ -103,7 +105,7 @@ def find_volumes(state: State, live: int) -> Places:
 
 
 def read_chunk(
-    paths: Paths, request: ReadFile, live: int, places: Places = MappingProxyType({})
+    paths: Paths, request: ReadFile, live: int, volumes: VolumeMounts = MappingProxyType({})
 ) -> FileChunk:
     """Read a chunk of a file in the sandbox of a task's latest launch.
 
@@ -119,8 +121,8 @@ def read_chunk(
     if sandbox is None:
         raise _no_sandbox(request)
     try:
-        descriptor = _open(paths, sandbox, request.file, os.O_RDONLY, places)
-    except Unreadable as error:
+        descriptor = _open(paths, sandbox, request.file, os.O_RDONLY, volumes)
+    except UnreadableFile as error:
         if is_output and error.reason == "UNKNOWN_FILE":
             return FileChunk(call=request.call, is_final=not live)
         raise
@@ -130,7 +132,9 @@ def read_chunk(
         os.close(descriptor)
 
 
-def list_files(paths: Paths, request: ListFiles, places: Places = MappingProxyType({})) -> FileList:
+def list_files(
+    paths: Paths, request: ListFiles, volumes: VolumeMounts = MappingProxyType({})
+) -> FileList:
     """List a directory in the sandbox of a task's latest launch, sorted, starting after `after`.
 
     Raises: UnreadableFile.
@@ -138,7 +142,7 @@ def list_files(paths: Paths, request: ListFiles, places: Places = MappingProxyTy
     sandbox = paths.newest_sandbox(request.framework_id, request.task_id)
     if sandbox is None:
         raise _no_sandbox(request)
-    directory = _open(paths, sandbox, request.path, os.O_RDONLY | os.O_DIRECTORY, places)
+    directory = _open(paths, sandbox, request.path, os.O_RDONLY | os.O_DIRECTORY, volumes)
     try:
         with os.scandir(directory) as found:  # There may be millions of entries.
             names = (each.name for each in found if each.name > request.after)
@@ -149,12 +153,12 @@ def list_files(paths: Paths, request: ListFiles, places: Places = MappingProxyTy
     return FileList(request.call, views, is_more=len(chosen) > FILES_MAX)
 
 
-def _no_sandbox(request: ReadFile | ListFiles) -> Unreadable:
+def _no_sandbox(request: ReadFile | ListFiles) -> UnreadableFile:
     text = f"this agent has no sandbox for task {request.task_id} of {request.framework_id}"
-    return Unreadable("UNKNOWN_TASK", text)
+    return UnreadableFile("UNKNOWN_TASK", text)
 
 
-def _open(paths: Paths, sandbox: Sandbox, path: str, flags: int, places: Places) -> int:
+def _open(paths: Paths, sandbox: Sandbox, path: str, flags: int, volumes: VolumeMounts) -> int:
     """Open a path in a sandbox, or the sandbox itself if the path is empty.
 
     Raises: UnreadableFile.
@@ -162,10 +166,13 @@ def _open(paths: Paths, sandbox: Sandbox, path: str, flags: int, places: Places)
     try:
         is_inside = any(part not in ("", ".") for part in path.split("/"))
         parts = split_inside(path) if is_inside else ()
-        mounted = max((place for place in places if parts[: len(place)] == place), default=())
+        mounted = max(
+            (mount_path for mount_path in volumes if parts[: len(mount_path)] == mount_path),
+            default=(),
+        )
         top = sandbox.path
         if mounted:
-            volume = places[mounted]
+            volume = volumes[mounted]
             top = paths.volume(volume.id, volume.number, volume.disk)
         root = os.open(top, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW)
         parts = parts[len(mounted) :]
@@ -173,22 +180,22 @@ def _open(paths: Paths, sandbox: Sandbox, path: str, flags: int, places: Places)
             return root
         try:
             descriptor = open_inside(root, parts, flags)
-            if _is_smuggled(os.fstat(descriptor), os.fstat(root)):
+            if _is_foreign_hard_link(os.fstat(descriptor), os.fstat(root)):
                 os.close(descriptor)
-                raise Unreadable("BAD_FILE", f"{path} is a hard link to another user's file")
+                raise UnreadableFile("BAD_FILE", f"{path} is a hard link to another user's file")
             return descriptor
         finally:
             os.close(root)
     except FileNotFoundError:
-        raise Unreadable("UNKNOWN_FILE", f"{path} does not exist in the sandbox") from None
+        raise UnreadableFile("UNKNOWN_FILE", f"{path} does not exist in the sandbox") from None
     except (ValueError, OSError) as error:
         text = error.strerror if isinstance(error, OSError) and error.strerror else str(error)
         if isinstance(error, OSError) and error.errno == errno.ELOOP:
             text = "symbolic links are not followed"
-        raise Unreadable("BAD_FILE", f"{path}: {text}") from error
+        raise UnreadableFile("BAD_FILE", f"{path}: {text}") from error
 
 
-def _is_smuggled(found: os.stat_result, root: os.stat_result) -> bool:
+def _is_foreign_hard_link(found: os.stat_result, root: os.stat_result) -> bool:
     """Return whether a file is a hard link to a file of a user other than the sandbox's owner."""
     is_linked = stat.S_ISREG(found.st_mode) and found.st_nlink > 1
     return is_linked and found.st_uid != root.st_uid
@@ -213,11 +220,11 @@ def _view(directory: int, name: str) -> FileView:
 def _read_open(descriptor: int, request: ReadFile, *, is_ended: bool, is_output: bool) -> FileChunk:
     found = os.fstat(descriptor)
     if not stat.S_ISREG(found.st_mode):
-        raise Unreadable("BAD_FILE", f"{request.file} is not a regular file")
+        raise UnreadableFile("BAD_FILE", f"{request.file} is not a regular file")
     offset = min(request.offset, found.st_size)
     length = min(request.length or LENGTH_MAX, LENGTH_MAX)
     content = os.pread(descriptor, length, offset)
-    while is_output and (kept := _find_kept(descriptor, offset, found.st_size)) > offset:
+    while is_output and (kept := _skip_hole(descriptor, offset, found.st_size)) > offset:
         offset = kept  # Skip the hole that log trimming left.
         content = os.pread(descriptor, length, offset)
     end = offset + len(content)
@@ -227,7 +234,7 @@ def _read_open(descriptor: int, request: ReadFile, *, is_ended: bool, is_output:
     return FileChunk(request.call, content, size, is_final=is_ended and end >= size, next=end)
 
 
-def _find_kept(descriptor: int, offset: int, size: int) -> int:
+def _skip_hole(descriptor: int, offset: int, size: int) -> int:
     """Return the first offset at or after `offset` that is not in a hole."""
     try:
         return os.lseek(descriptor, offset, os.SEEK_DATA)

@@ -9,14 +9,14 @@ MIB = 1 << 20
 class Progress:
     """A worker thread writes it and the event loop reads it. A race only yields a stale number."""
 
-    what: str = ""
+    step: str = ""
     done_bytes: int = 0
     total_bytes: int = 0  # 0 if unknown.
     moved_bytes: int = 0  # Total over all steps.
 
-    def begin(self, what: str, total_bytes: int = 0) -> None:
+    def begin(self, step: str, total_bytes: int = 0) -> None:
         """Start the next step."""
-        self.what, self.done_bytes, self.total_bytes = what, 0, total_bytes
+        self.step, self.done_bytes, self.total_bytes = step, 0, total_bytes
 
     def advance(self, count_bytes: int) -> None:
         self.done_bytes += count_bytes
@@ -24,8 +24,8 @@ class Progress:
 
     def describe(self) -> str:
         """Return a text such as "fetching app.tar.gz: 120 of 400 MiB", or "" before any step."""
-        if not self.what or not self.done_bytes:
-            return self.what
+        if not self.step or not self.done_bytes:
+            return self.step
         if self.total_bytes < MIB:
-            return f"{self.what}: {self.done_bytes / MIB:.1f} MiB"
-        return f"{self.what}: {self.done_bytes // MIB} of {self.total_bytes // MIB} MiB"
+            return f"{self.step}: {self.done_bytes / MIB:.1f} MiB"
+        return f"{self.step}: {self.done_bytes // MIB} of {self.total_bytes // MIB} MiB"

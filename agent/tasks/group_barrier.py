@@ -10,7 +10,7 @@ from agent.core.state import State, TaskRecord
 from agent.disk.walk import remove_tree
 from agent.fetcher.extract.archive import Owner
 from agent.paths import Paths
-from agent.tasks.provisioner import Start
+from agent.tasks.provisioner import PendingLaunch
 from protocol.model.task import members_of
 
 DIRECTORY = "group"  # Mount point in each member's sandbox.
@@ -24,35 +24,35 @@ class _Gate:
     opened: asyncio.Event = field(default_factory=asyncio.Event)
 
 
-class Gathering:
+class GroupBarrier:
     """Holds back the tasks of a group until all required members are ready to start."""
 
     def __init__(self) -> None:
         self._gates: dict[int, _Gate] = {}  # Keyed by the group's first launch.
 
-    async def wait(self, start: Start, state: State) -> None:
+    async def wait(self, start: PendingLaunch, state: State) -> None:
         """Wait until all members are ready, or until this launch is cancelled."""
-        gate = self._note_ready(start, state)
-        waits = [asyncio.ensure_future(each.wait()) for each in (gate.opened, start.unwanted)]
+        gate = self._mark_ready(start, state)
+        waits = [asyncio.ensure_future(each.wait()) for each in (gate.opened, start.cancelled)]
         try:
             await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)
         finally:
             for each in waits:
                 each.cancel()
 
-    def leave(self, start: Start, state: State) -> None:
+    def leave(self, start: PendingLaunch, state: State) -> None:
         """Record that a launch started or failed. An expendable member stops blocking the rest."""
         launch, group = start.launch.launch, start.launch.description.group
         members = members_of(launch, group)
         if group.is_expendable:
-            self._note_ready(start, state)
+            self._mark_ready(start, state)
         gate = self._gates.setdefault(members[0], _Gate())
         gate.left.add(launch)
         tasks = (state.tasks.get(each) for each in members if each not in gate.left)
         if all(each is None or each.is_ended for each in tasks):
             del self._gates[members[0]]
 
-    def _note_ready(self, start: Start, state: State) -> _Gate:
+    def _mark_ready(self, start: PendingLaunch, state: State) -> _Gate:
         launch = start.launch.launch
         members = members_of(launch, start.launch.description.group)
         gate = self._gates.setdefault(members[0], _Gate())

@@ -13,29 +13,29 @@ from agent.config import AgentConfig
 from agent.containerizer.container import EXITS_OF_STEPS, describe_unrunnable
 from agent.containerizer.interface import Amounts, Containerizer, ContainerSpec, Exited, Started
 from agent.containerizer.interface import LaunchFailed as NotLaunched
-from agent.containerizer.network.endpoints import Publication
-from agent.containerizer.network.network import Network, Wish
+from agent.containerizer.network.endpoints import PortMapping
+from agent.containerizer.network.network import Network, NetworkConfig
 from agent.containerizer.supervisor.console import INPUT, TERMINAL
 from agent.containerizer.supervisor.log_trim import HOLE_BYTES
 from agent.core.state import State
 from agent.core.tasks import ContainerEnded, ContainerStarted, LaunchFailed
-from agent.disk.enforcer import DiskKeeper
-from agent.executors.server import Switchboard
+from agent.disk.enforcer import DiskEnforcer
+from agent.executors.server import ExecutorServer
 from agent.fetcher.fetcher import FetchFailed
-from agent.images.runtime_config import move_in
-from agent.metrics_hooks import AgentProbe
+from agent.images.runtime_config import apply_image
+from agent.metrics_hooks import AgentHooks
 from agent.paths import Paths, Sandbox
 from agent.tasks.environment import TOKEN, environment_of
-from agent.tasks.group_barrier import Gathering
+from agent.tasks.group_barrier import GroupBarrier
 from agent.tasks.mounts import Mounts
-from agent.tasks.provisioner import Provisioner, Start
+from agent.tasks.provisioner import PendingLaunch, Provisioner
 from agent.tasks.sandbox import (
     Account,
     NoSuchUser,
     account_of,
+    image_account_of,
     list_permissions,
     make_sandbox,
-    stranger_of,
 )
 from protocol.errors import Unavailable
 from protocol.messages.agent import Launch
@@ -55,7 +55,7 @@ EVERY_PORT, NO_PORT = ((1, 65_535),), (0, 0)
 Outcome: TypeAlias = ContainerStarted | ContainerEnded | LaunchFailed
 
 
-class Starter:
+class TaskStarter:
     """Prepares the sandbox, fetches files and starts the container. A launch gets one attempt."""
 
     def __init__(
@@ -64,21 +64,21 @@ class Starter:
         paths: Paths,
         containerizer: Containerizer,
         network: Network,
-        probe: AgentProbe,
+        hooks: AgentHooks,
     ) -> None:
         self._config = config
         self._allowed = list_permissions(config.allow, config.user)
         self._network = network
-        self._gathering = Gathering()
-        self.switchboard = Switchboard(paths)
+        self._barrier = GroupBarrier()
+        self.executor_server = ExecutorServer(paths)
         self._paths = paths
         self._containerizer = containerizer
-        self._probe = probe
-        self.disk = DiskKeeper(paths)
+        self._hooks = hooks
+        self.disk = DiskEnforcer(paths)
         self.mounts = Mounts(config, paths, self.disk)
-        self.provisioner = Provisioner(config, paths, self.disk, probe)
+        self.provisioner = Provisioner(config, paths, self.disk, hooks)
 
-    async def run(self, start: Start, state: State) -> Outcome:
+    async def run(self, start: PendingLaunch, state: State) -> Outcome:
         """Run a launch and return the command that reports its result. Only cancellation raises.
 
         `state` supplies the agent's id and the volumes that the launch may mount.
@@ -91,9 +91,9 @@ class Starter:
             outcome = self._failed(start, "agent", f"the agent failed: {error!r}")
         finally:
             if start.launch.description.group.size:
-                self._gathering.leave(start, state)
+                self._barrier.leave(start, state)
         if isinstance(outcome, ContainerStarted):
-            self._probe.container_started(asyncio.get_running_loop().time() - started_s)
+            self._hooks.container_started(asyncio.get_running_loop().time() - started_s)
         return outcome
 
     def open(self) -> None:
@@ -109,11 +109,11 @@ class Starter:
         """Stop fetching."""
         self.provisioner.stop()
 
-    async def _prepare_and_launch(self, start: Start, state: State) -> Outcome:
+    async def _prepare_and_launch(self, start: PendingLaunch, state: State) -> Outcome:
         launch, description = start.launch, start.launch.description
         path = self._paths.sandbox(launch.framework_id, description.task_id, launch.launch)
         sandbox = Sandbox(launch.framework_id, description.task_id, launch.launch, path)
-        if not start.is_wanted:
+        if not start.is_active:
             return self._failed(start, "cancelled", "")
         user = description.user or launch.user
         if forbidden := find_forbidden(description.container, self._allowed, user):
@@ -136,7 +136,7 @@ class Starter:
             return self._failed(start, "network", text)
         try:
             if description.group.size:
-                await self._gathering.wait(start, state)
+                await self._barrier.wait(start, state)
             found = await self._launch(start, spec)
         finally:
             if spec.network >= 0:  # The container keeps the namespace alive.
@@ -146,10 +146,10 @@ class Starter:
         if isinstance(found, NotLaunched):
             # The task's command is at fault, not the agent.
             is_command = found.step in EXITS_OF_STEPS
-            self._probe.launch_failed("command" if is_command else "launcher")
+            self._hooks.launch_failed("command" if is_command else "launcher")
         return outcome_of(launch.launch, found)
 
-    async def _prepare(self, start: Start, state: State, sandbox: Sandbox) -> ContainerSpec:
+    async def _prepare(self, start: PendingLaunch, state: State, sandbox: Sandbox) -> ContainerSpec:
         """Prepare the sandbox, image, mounts and fetched files, and return the container spec.
 
         Raises: NoSuchUser, FetchFailed, OSError, ValueError.
@@ -158,7 +158,7 @@ class Starter:
         loop = asyncio.get_running_loop()
         is_in_image = bool(description.container.image.name)
         users = (description.user, launch.user, self._config.user)
-        account = stranger_of(*users, self._allowed) if is_in_image else account_of(*users)
+        account = image_account_of(*users, self._allowed) if is_in_image else account_of(*users)
         owner = account.owner
         disk_bytes = description.resources.scalars.get("disk", 0)
         await loop.run_in_executor(None, make_sandbox, sandbox, owner, self.disk, disk_bytes)
@@ -166,18 +166,20 @@ class Starter:
         if is_in_image:
             if not any("mnt" in each for each in self._containerizer.isolation):
                 raise ValueError("images need an agent that runs as root and has mount namespaces")
-            room = await self.provisioner.pull(start, account)
-            spec = move_in(spec, room, description)
-            owner = (room.account.uid, room.account.gid)
+            image = await self.provisioner.pull(start, account)
+            spec = apply_image(spec, image, description)
+            owner = (image.account.uid, image.account.gid)
             os.chown(sandbox.path, *owner)
-        mounted = await loop.run_in_executor(None, self.mounts.make_ready, launch, state, owner)
+        mounted = await loop.run_in_executor(None, self.mounts.prepare, launch, state, owner)
         await self.provisioner.fetch(start, sandbox, owner, account.reader)
         if description.execution.is_executor:
-            token = self.switchboard.open(launch.launch, str(sandbox.path))
+            token = self.executor_server.open(launch.launch, str(sandbox.path))
             spec = replace(spec, environment=(*spec.environment, (TOKEN, token)))
         return replace(spec, volumes=mounted.volumes, groups=mounted.groups)
 
-    async def _connect(self, start: Start, state: State, spec: ContainerSpec) -> ContainerSpec:
+    async def _connect(
+        self, start: PendingLaunch, state: State, spec: ContainerSpec
+    ) -> ContainerSpec:
         """Add a network namespace to the spec if the task wants one. The caller closes it.
 
         Raises: OSError.
@@ -187,12 +189,14 @@ class Starter:
             return spec
         if not any(each.startswith("namespaces:") for each in self._containerizer.isolation):
             raise OSError(errno.EPERM, "namespaces are not available on this host")
-        wish = wish_of(start.launch, state)
-        joined = await self._network.join(spec.container, wish)
-        return replace(spec, hostname=wish.hostname, network=joined.namespace, files=joined.files)
+        network = network_config_of(start.launch, state)
+        joined = await self._network.join(spec.container, network)
+        return replace(
+            spec, hostname=network.hostname, network=joined.namespace, files=joined.files
+        )
 
     async def _launch(
-        self, start: Start, spec: ContainerSpec
+        self, start: PendingLaunch, spec: ContainerSpec
     ) -> Started | Exited | NotLaunched | None:
         """Start the container. If the launcher dies, reconnect and check whether it started.
 
@@ -204,9 +208,9 @@ class Starter:
                 if not is_first:
                     await self._containerizer.start()
                     found = await self._containerizer.adopt(spec.container)
-                    if found is not None or not start.is_wanted:
+                    if found is not None or not start.is_active:
                         return found
-                elif not start.is_wanted:
+                elif not start.is_active:
                     return None
                 return await self._containerizer.launch(spec)
             except Unavailable as error:
@@ -217,7 +221,7 @@ class Starter:
                 await asyncio.sleep(LAUNCHER_RETRY_S)
 
     def _spec_of(
-        self, start: Start, agent_id: str, sandbox: Sandbox, account: Account
+        self, start: PendingLaunch, agent_id: str, sandbox: Sandbox, account: Account
     ) -> ContainerSpec:
         launch = start.launch
         amounts = amounts_of(launch.description.resources, launch.description.limits)
@@ -256,14 +260,18 @@ class Starter:
         return (NO_PORT, *ports) if description.execution.is_executor else ports
 
     def _failed(
-        self, start: Start, step: str, text: str, reason: TaskReason = TaskReason.LAUNCH_FAILED
+        self,
+        start: PendingLaunch,
+        step: str,
+        text: str,
+        reason: TaskReason = TaskReason.LAUNCH_FAILED,
     ) -> LaunchFailed:
-        if start.is_wanted:
-            self._probe.launch_failed(step)
+        if start.is_active:
+            self._hooks.launch_failed(step)
         return LaunchFailed(start.launch.launch, reason, text)
 
 
-def wish_of(launch: Launch, state: State) -> Wish:
+def network_config_of(launch: Launch, state: State) -> NetworkConfig:
     """Return a task's network config. A group shares one network with its highest rate limits."""
     description = launch.description
     members = members_of(launch.launch, description.group)
@@ -275,9 +283,9 @@ def wish_of(launch: Launch, state: State) -> Wish:
     ]
     receive_bits_max, send_bits_max = (max(each) if all(each) else 0 for each in limits)
     published = resolve_published(description.container.network, description.resources)
-    return Wish(
+    return NetworkConfig(
         hostname=description.task_id[:HOSTNAME_CHARS_MAX],
-        published=tuple(Publication(p.protocol, p.host_port, p.number) for p in published),
+        published=tuple(PortMapping(p.protocol, p.host_port, p.number) for p in published),
         receive_bits_max=receive_bits_max,
         send_bits_max=send_bits_max,
         shared=str(members[0]) if description.group.size else "",

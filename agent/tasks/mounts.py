@@ -16,7 +16,7 @@ from agent.containerizer.host_features import name_tree
 from agent.containerizer.interface import MountedVolume
 from agent.core.state import State
 from agent.core.volumes import is_unmade
-from agent.disk.enforcer import DiskKeeper
+from agent.disk.enforcer import DiskEnforcer
 from agent.disk.volumes import group_of, is_open_to_group, make_volume
 from agent.disk.walk import remove_tree
 from agent.fetcher.extract.archive import Owner
@@ -41,15 +41,15 @@ class Mounted(NamedTuple):
 class Mounts:
     """Prepares the mounts of launches. Its methods block, so call them in a thread."""
 
-    def __init__(self, config: AgentConfig, paths: Paths, disk: DiskKeeper) -> None:
+    def __init__(self, config: AgentConfig, paths: Paths, disk: DiskEnforcer) -> None:
         self.mode = 0o700  # Mode of the directory that holds the secrets of all tasks.
         self._secrets = config.secrets_dir
         self._paths = paths
         self._disk = disk
         owner = str(os.geteuid())  # Agents of several users may share a host.
-        self._memory = Path(find_memory(), f"quorate-{owner}", name_tree(str(paths.work_dir)))
+        self._memory = Path(find_tmpfs(), f"quorate-{owner}", name_tree(str(paths.work_dir)))
 
-    def make_ready(self, launch: Launch, state: State, owner: Owner) -> Mounted:
+    def prepare(self, launch: Launch, state: State, owner: Owner) -> Mounted:
         """Prepare and return a launch's mounts. An exclusive volume is chowned to the task's user.
 
         Raises: OSError; ValueError if a mount is not allowed.
@@ -72,8 +72,8 @@ class Mounts:
             first = members_of(launch.launch, group)[0]
             ready.append(MountedVolume(share_directory(self._paths, first, owner), DIRECTORY))
         if launch.description.container.secrets:
-            place = self._copy_secrets(launch, owner)
-            ready.append(MountedVolume(str(place), SECRETS))
+            directory = self._copy_secrets(launch, owner)
+            ready.append(MountedVolume(str(directory), SECRETS))
         return Mounted(tuple(ready), tuple(groups))
 
     def clear(self, launch: int) -> None:
@@ -100,18 +100,18 @@ class Mounts:
         os.chmod(self._memory, self.mode)
         with contextlib.suppress(FileExistsError):
             (self._memory / OWNER).symlink_to(self._paths.work_dir)
-        place = self._memory / str(launch.launch)
-        remove_tree(place)
-        place.mkdir(0o700)
+        directory = self._memory / str(launch.launch)
+        remove_tree(directory)
+        directory.mkdir(0o700)
         for name, content in contents.items():
             flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC
-            with open(os.open(place / name, flags, 0o400), "wb") as file:
+            with open(os.open(directory / name, flags, 0o400), "wb") as file:
                 file.write(content)
                 if owner is not None:
                     os.fchown(file.fileno(), *owner)
         if owner is not None:
-            os.chown(place, *owner)
-        return place
+            os.chown(directory, *owner)
+        return directory
 
     def _read_secret(self, role: str, name: str) -> bytes:
         """Read the secret of a role, or else of its nearest ancestor that has one."""
@@ -131,7 +131,7 @@ class Mounts:
         raise ValueError(f"this agent has no secret {name} for role {role}")
 
 
-def find_memory() -> str:
+def find_tmpfs() -> str:
     """Return a writable tmpfs mount point, or "" if there is none."""
     with open("/proc/self/mounts", encoding="utf-8") as file:
         mounted = {fields[1]: fields[2] for fields in map(str.split, file)}

@@ -13,24 +13,24 @@ from pathlib import Path
 from typing import TypeVar
 
 from agent.config import MACHINE, AgentConfig
-from agent.disk.enforcer import DiskKeeper
-from agent.disk.headroom import explain_lack
+from agent.disk.enforcer import DiskEnforcer
+from agent.disk.headroom import check_headroom
 from agent.fetcher.cache import Cache
-from agent.fetcher.cancellation import Cancellation, Unwanted
-from agent.fetcher.disk_budget import Allowance
+from agent.fetcher.cancellation import Cancellation, FetchCancelled
+from agent.fetcher.disk_budget import DiskBudget
 from agent.fetcher.extract.archive import Owner
 from agent.fetcher.extract.tar import BadArchive
-from agent.fetcher.fair_semaphore import ThreadPlaces
+from agent.fetcher.fair_semaphore import ThreadFairSemaphore
 from agent.fetcher.fetcher import Fetcher, FetchFailed, FetchRules
-from agent.fetcher.http import WebPolicy
+from agent.fetcher.http import HttpPolicy
 from agent.fetcher.sources import local_path
-from agent.fetcher.transfer import NoRoom, Transfer, text_of
-from agent.fetcher.workers import Workers
+from agent.fetcher.transfer import DiskFull, Transfer, text_of
+from agent.fetcher.workers import TransferPool
 from agent.images.puller import ImageRules, Puller
 from agent.images.references import name_in_full
-from agent.images.runtime_config import Room, make_room
+from agent.images.runtime_config import PreparedImage, prepare_image
 from agent.images.store import Image, ImageGoneError, ImageStore
-from agent.metrics_hooks import AgentProbe
+from agent.metrics_hooks import AgentHooks
 from agent.paths import Paths, Sandbox
 from agent.tasks.fetch_progress import Progress
 from agent.tasks.sandbox import Account
@@ -40,41 +40,41 @@ from protocol.messages.agent import Launch
 FETCHING_MAX, COPYING_MAX = 64, 16
 UNPACKING_MAX = 4  # Each extraction takes a CPU away from the tasks.
 # Interval between progress updates. It grows because every update is replicated to all masters.
-TELL_S_MIN, TELL_S_MAX = 1.0, 30.0
+PROGRESS_S_MIN, PROGRESS_S_MAX = 1.0, 30.0
 PULL_TRIES = 3  # Garbage collection may remove an image's layers before they are used.
 
 T = TypeVar("T")
 
 
 @dataclass(slots=True)
-class Start:
+class PendingLaunch:
     """A launch whose container has not started yet. A kill cancels it."""
 
     launch: Launch
-    unwanted: asyncio.Event = field(default_factory=asyncio.Event)
+    cancelled: asyncio.Event = field(default_factory=asyncio.Event)
 
     @property
-    def is_wanted(self) -> bool:
+    def is_active(self) -> bool:
         """Whether the launch has not been cancelled."""
-        return not self.unwanted.is_set()
+        return not self.cancelled.is_set()
 
 
 class Provisioner:
     """Fetches in worker threads and reports progress through `on_progress`."""
 
     def __init__(
-        self, config: AgentConfig, paths: Paths, disk: DiskKeeper, probe: AgentProbe
+        self, config: AgentConfig, paths: Paths, disk: DiskEnforcer, hooks: AgentHooks
     ) -> None:
         self.on_progress: Callable[[int, str], None] = lambda launch, text: None
         self.cache = Cache(paths.cache, config.fetch_cache_bytes)
         self.images = ImageStore(paths.images, paths.roots)
-        self._explain_lack = partial(explain_lack, paths.work_dir, config.fetch_free_bytes_min)
+        self._check_headroom = partial(check_headroom, paths.work_dir, config.fetch_free_bytes_min)
         self._timeout_s = config.fetch_timeout_s
         self._bytes_max = config.fetch_bytes_max
         self._disk = disk
-        self._probe = probe
+        self._hooks = hooks
         work_dir = os.path.realpath(paths.work_dir)
-        self._rules = FetchRules(self.cache, web_policy_of(config), config.fetch_schemes, work_dir)
+        self._rules = FetchRules(self.cache, http_policy_of(config), config.fetch_schemes, work_dir)
         self._image_rules = ImageRules(
             fetch=self._rules,
             registry=config.image_registry,
@@ -82,10 +82,10 @@ class Provisioner:
             plain_registries=config.image_plain_registries,
         )
         # Launches that are pulling again because their layers were collected.
-        self._robbed: set[int] = set()
-        self._fetching = Workers(FETCHING_MAX, "fetch")
-        self._copying = Workers(COPYING_MAX, "copy")
-        self._unpacking = ThreadPlaces(UNPACKING_MAX)
+        self._repulling: set[int] = set()
+        self._fetching = TransferPool(FETCHING_MAX, "fetch")
+        self._copying = TransferPool(COPYING_MAX, "copy")
+        self._unpacking = ThreadFairSemaphore(UNPACKING_MAX)
 
     def open(self) -> None:
         """Open the fetcher cache and the image store.
@@ -100,7 +100,9 @@ class Provisioner:
         self._fetching.stop()
         self._copying.stop()
 
-    async def fetch(self, start: Start, sandbox: Sandbox, owner: Owner, reader: Owner) -> None:
+    async def fetch(
+        self, start: PendingLaunch, sandbox: Sandbox, owner: Owner, reader: Owner
+    ) -> None:
         """Fetch the task's URIs into its sandbox as `owner`. Local files are read as `reader`.
 
         Raises: FetchFailed.
@@ -113,15 +115,15 @@ class Provisioner:
 
         def work(transfer: Transfer) -> None:
             fetcher = Fetcher(str(sandbox.path), owner, self._rules, transfer, reader)
-            self._find_room(lambda: fetcher.fetch(uris))
+            self._retry_with_eviction(lambda: fetcher.fetch(uris))
 
         try:
-            await self._wait(start, [uri.value for uri in uris], work, Allowance(disk_bytes))
-        except NoRoom as error:
+            await self._wait(start, [uri.value for uri in uris], work, DiskBudget(disk_bytes))
+        except DiskFull as error:
             raise FetchFailed(str(error)) from error
-        self._probe.fetched(len(uris), asyncio.get_running_loop().time() - started_s)
+        self._hooks.fetched(len(uris), asyncio.get_running_loop().time() - started_s)
 
-    async def pull(self, start: Start, account: Account) -> Room:
+    async def pull(self, start: PendingLaunch, account: Account) -> PreparedImage:
         """Pull the task's image and prepare its root file system. `account` is the default user.
 
         Raises: FetchFailed.
@@ -129,23 +131,23 @@ class Provisioner:
         name = start.launch.description.container.image.name
         full_name = name_in_full(name, self._image_rules.registry)
 
-        def work(transfer: Transfer) -> Room:
+        def work(transfer: Transfer) -> PreparedImage:
             puller = Puller(self.images, self._image_rules, account.reader, transfer)
             try:
                 for _ in range(PULL_TRIES):
-                    image = self._find_room(lambda: puller.pull(name))
+                    image = self._retry_with_eviction(lambda: puller.pull(name))
                     with suppress(ImageGoneError):
                         directory = self._make_root(start.launch, image)
                         user = start.launch.description.user
-                        return make_room(self.images, image, directory, user, account.owner)
-                    self._robbed.add(start.launch.launch)
+                        return prepare_image(self.images, image, directory, user, account.owner)
+                    self._repulling.add(start.launch.launch)
             finally:
-                self._robbed.discard(start.launch.launch)
+                self._repulling.discard(start.launch.launch)
             raise ValueError("the image was repeatedly garbage-collected; the disk may be too full")
 
         try:
             return await self._wait(start, [full_name], work)
-        except (BadArchive, Unwanted, NoRoom, FetchFailed) as error:
+        except (BadArchive, FetchCancelled, DiskFull, FetchFailed) as error:
             raise FetchFailed(f"image {full_name}: {error}") from error
         except (OSError, ValueError, RecursionError, http.client.HTTPException) as error:
             raise FetchFailed(f"image {full_name}: {text_of(error)}") from error
@@ -154,16 +156,16 @@ class Provisioner:
         """Delete all unused cache entries and image layers, and return a nonzero amount if any."""
         return self.cache.shrink(0) + self.images.free()
 
-    def _find_room(self, bring: Callable[[], T]) -> T:
+    def _retry_with_eviction(self, bring: Callable[[], T]) -> T:
         """Call `bring`. If the disk is full, delete unused cached data and retry once.
 
         Raises: DiskFull, and any exception of `bring`.
         """
         try:
             return bring()
-        except NoRoom:
+        except DiskFull:
             self.cache.shrink(0)
-            if not self._robbed:
+            if not self._repulling:
                 self.images.free()
             return bring()
 
@@ -176,10 +178,10 @@ class Provisioner:
 
     async def _wait(
         self,
-        start: Start,
+        start: PendingLaunch,
         names: Sequence[str],
         work: Callable[[Transfer], T],
-        allowance: Allowance | None = None,
+        budget: DiskBudget | None = None,
     ) -> T:
         """Run `work` for the given URIs or images in a thread, and return its result.
 
@@ -189,45 +191,45 @@ class Provisioner:
         """
         loop = asyncio.get_running_loop()
         deadline_s = loop.time() + self._timeout_s
-        far = [name for name in names if not is_here(name)]
-        workers = self._fetching if far else self._copying
-        launch, told, pause_s = start.launch, "", TELL_S_MIN
-        owner = (launch.principal, launch.framework_id, server_of(far[0]) if far else "")
-        transfer = self._begin(owner, allowance or Allowance())
+        remote = [name for name in names if not is_local(name)]
+        workers = self._fetching if remote else self._copying
+        launch, reported, pause_s = start.launch, "", PROGRESS_S_MIN
+        owner = (launch.principal, launch.framework_id, server_of(remote[0]) if remote else "")
+        transfer = self._begin(owner, budget or DiskBudget())
         progress = transfer.progress
         working = loop.create_task(workers.run(owner, work, transfer))
-        unwanted = loop.create_task(start.unwanted.wait())
+        cancelled = loop.create_task(start.cancelled.wait())
         try:
-            while start.is_wanted and not working.done() and loop.time() < deadline_s:
+            while start.is_active and not working.done() and loop.time() < deadline_s:
                 timeout_s = min(pause_s, deadline_s - loop.time())
-                both = (working, unwanted)
+                both = (working, cancelled)
                 await asyncio.wait(both, timeout=timeout_s, return_when=asyncio.FIRST_COMPLETED)
                 text = progress.describe()
-                if text != told and start.is_wanted and not working.done():
+                if text != reported and start.is_active and not working.done():
                     self.on_progress(launch.launch, text)
-                    told, pause_s = text, min(2 * pause_s, TELL_S_MAX)
+                    reported, pause_s = text, min(2 * pause_s, PROGRESS_S_MAX)
         finally:
-            unwanted.cancel()
+            cancelled.cancel()
             transfer.cancellation.cancel()
             working.cancel()
         if not working.done():
-            text = f"timed out after {self._timeout_s:g} s" if start.is_wanted else "cancelled"
+            text = f"timed out after {self._timeout_s:g} s" if start.is_active else "cancelled"
             raise FetchFailed(f"{text}; {progress.describe()}")
         return working.result()
 
-    def _begin(self, owner: tuple[str, ...], allowance: Allowance) -> Transfer:
+    def _begin(self, owner: tuple[str, ...], budget: DiskBudget) -> Transfer:
         cancellation = Cancellation()
         return Transfer(
             self._bytes_max,
             cancellation,
             Progress("waiting for a fetch slot"),
-            self._explain_lack,
-            allowance,
+            self._check_headroom,
+            budget,
             partial(self._unpacking.hold, owner, cancellation.check),
         )
 
 
-def is_here(name: str) -> bool:
+def is_local(name: str) -> bool:
     """Return whether a URI or an image name refers to this host's file system."""
     return name.startswith("dir:") or bool(local_path(name.removeprefix("oci:")))
 
@@ -237,9 +239,9 @@ def server_of(name: str) -> str:
     return urllib.parse.urlsplit(name.removeprefix("oci:")).netloc or name.partition("/")[0]
 
 
-def web_policy_of(config: AgentConfig) -> WebPolicy:
+def http_policy_of(config: AgentConfig) -> HttpPolicy:
     """Build the HTTP fetch policy from the settings."""
-    return WebPolicy(
+    return HttpPolicy(
         blocked=tuple(
             ipaddress.ip_network(each) for each in config.fetch_blocked if each != MACHINE
         ),

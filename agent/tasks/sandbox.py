@@ -9,7 +9,7 @@ from pathlib import Path
 
 from agent.containerizer.runtime_dir import read_spec
 from agent.containerizer.supervisor.log_trim import OUTPUTS
-from agent.disk.enforcer import DiskKeeper
+from agent.disk.enforcer import DiskEnforcer
 from agent.disk.usage import measure
 from agent.disk.walk import remove_tree
 from agent.fetcher.extract.archive import Owner
@@ -36,7 +36,7 @@ class Account:
 
     user: str = ""
     owner: Owner = None
-    is_stranger: bool = False
+    is_untrusted: bool = False
 
     @property
     def reader(self) -> Owner:
@@ -45,7 +45,7 @@ class Account:
         A task that runs as root reads host files as the unprivileged user 65534.
         """
         is_root = os.geteuid() == 0 and (self.owner is None or self.owner[0] == 0)
-        return NOBODY if is_root or self.is_stranger else self.owner
+        return NOBODY if is_root or self.is_untrusted else self.owner
 
 
 def account_of(task_user: str, framework_user: str, default_user: str) -> Account:
@@ -70,7 +70,7 @@ def account_of(task_user: str, framework_user: str, default_user: str) -> Accoun
     return Account(user, (found.pw_uid, found.pw_gid))
 
 
-def stranger_of(
+def image_account_of(
     task_user: str, framework_user: str, default_user: str, allowed: Collection[str]
 ) -> Account:
     """Return the host account of a task that runs in an image.
@@ -82,7 +82,7 @@ def stranger_of(
         account = account_of(task_user, framework_user, default_user)
     except NoSuchUser:
         return Account(owner=NOBODY)
-    return replace(account, is_stranger=not may_run_as(task_user or framework_user, allowed))
+    return replace(account, is_untrusted=not may_run_as(task_user or framework_user, allowed))
 
 
 def list_permissions(allow: Collection[str], default_user: str) -> tuple[str, ...]:
@@ -96,7 +96,7 @@ def list_permissions(allow: Collection[str], default_user: str) -> tuple[str, ..
     return tuple(dict.fromkeys((*allow, USER + usual)))
 
 
-def make_sandbox(sandbox: Sandbox, owner: Owner, disk: DiskKeeper, disk_bytes: int) -> None:
+def make_sandbox(sandbox: Sandbox, owner: Owner, disk: DiskEnforcer, disk_bytes: int) -> None:
     """Create an empty sandbox that the task's user owns, limited to `disk_bytes` unless it is 0.
 
     Files from an earlier attempt of the same launch are removed, because that attempt never ran.
@@ -117,7 +117,7 @@ def make_sandbox(sandbox: Sandbox, owner: Owner, disk: DiskKeeper, disk_bytes: i
         os.chown(sandbox.path, *owner)
 
 
-def guard_sandboxes(paths: Paths, live: Iterable[int], *, has_mounts: bool) -> int:
+def restrict_sandboxes(paths: Paths, live: Iterable[int], *, has_mounts: bool) -> int:
     """Restrict access to the sandbox directories, and return the mode that was set.
 
     A container's root user could leave a setuid program there. Tasks without a mount namespace,

@@ -24,7 +24,7 @@ class Estimator(Protocol):
 
 
 @dataclass(frozen=True, slots=True)
-class Fixed:
+class FixedEstimator:
     """A configured amount of slack, capped at the tasks' total allocation."""
 
     resources: Resources
@@ -35,7 +35,7 @@ class Fixed:
         return _rounded({name: min(amounts.get(name, 0), held[name]) for name in STEPS})
 
 
-class ByUsage:
+class UsageEstimator:
     """Estimates a task's slack as its allocation minus its peak usage and a margin.
 
     The peak is the 95th percentile for CPU and the maximum for memory.

@@ -19,18 +19,18 @@ CRITICAL = 2  # A signal that is this many times worse than its threshold is cri
 
 @dataclass(frozen=True, slots=True)
 class Memory:
-    """The host's memory pressure. `trouble` describes it, or is empty if there is none."""
+    """The host's memory pressure. `interference` describes it, or is empty if there is none."""
 
-    trouble: str = ""
+    interference: str = ""
     is_critical: bool = False
 
 
 def read_memory(root: Path = Path("/proc")) -> Memory:
     """Read the host's memory pressure from PSI and /proc/meminfo."""
     stalled_milli = _average(_read(root / "pressure/memory"))
-    told = _read(root / "meminfo")
-    total = number_after(told.replace(b" ", b""), b"MemTotal:")
-    available = number_after(told.replace(b" ", b""), b"MemAvailable:")
+    meminfo = _read(root / "meminfo")
+    total = number_after(meminfo.replace(b" ", b""), b"MemTotal:")
+    available = number_after(meminfo.replace(b" ", b""), b"MemAvailable:")
     left_milli = available * 1000 // total if total else 1000
     if left_milli < AVAILABLE_MILLI_MIN:
         text = f"only {left_milli / 10:g}% of the host's memory is available"

@@ -36,7 +36,7 @@ class Series:
     def __iter__(self) -> Iterator[int]:
         return iter(self._rings)
 
-    def note(self, launch: int, usage: ContainerUsage) -> ContainerUsage:
+    def add(self, launch: int, usage: ContainerUsage) -> ContainerUsage:
         """Store and return a sample, completed with the sandbox's last measured size."""
         if disk_bytes := self._disk_bytes.get(launch):
             usage = replace(usage, disk_bytes=disk_bytes)
@@ -46,7 +46,7 @@ class Series:
         ring.append(usage)
         return usage
 
-    def note_disk(self, launch: int, disk_bytes: int) -> None:
+    def set_disk_bytes(self, launch: int, disk_bytes: int) -> None:
         """Store the measured size of a sandbox."""
         if launch in self._rings:
             self._disk_bytes[launch] = disk_bytes

@@ -11,7 +11,7 @@ from agent.checkpoint import CheckpointLoop
 from agent.containerizer.interface import Containerizer
 from agent.core.state import State
 from agent.disk.usage import measure
-from agent.metrics_hooks import AgentProbe
+from agent.metrics_hooks import AgentHooks
 from agent.paths import Paths
 from agent.rpc.master_session import Session
 from agent.usage.series import Series
@@ -24,17 +24,17 @@ log = structlog.get_logger()
 
 Owner = tuple[str, str]  # Framework id and role.
 
-SAMPLES_PER_TURN = 16  # Samples per event loop iteration. Each one reads a few small files.
+SAMPLES_PER_ITERATION = 16  # Samples per event loop iteration. Each one reads a few small files.
 SANDBOXES_PER_SWEEP = 8
 ENTRIES_MAX = 20_000  # Files measured per sandbox. The size of a larger sandbox is underestimated.
 USAGES_MAX = 500  # Tasks per response.
-HELD = frozenset(
+GAUGES = frozenset(
     (
         *("memory_bytes", "memory_peak_bytes", "memory_rss_bytes", "memory_cache_bytes"),
         *("pids", "processes", "disk_bytes", "stamp_ns"),
     )
 )
-GROWING = tuple(each.name for each in fields(ContainerUsage) if each.name not in HELD)
+COUNTERS = tuple(each.name for each in fields(ContainerUsage) if each.name not in GAUGES)
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,7 +56,7 @@ class Statistics:
     containerizer: Containerizer
     loop: CheckpointLoop
     session: Session
-    probe: AgentProbe
+    hooks: AgentHooks
     interval_s: float
     paths: Paths
     on_sweep: Callable[[Sweep], AgentUsage] = lambda sweep: AgentUsage()  # Adds the slack estimate.
@@ -64,16 +64,16 @@ class Statistics:
     ended_usages: dict[Owner, ContainerUsage] = field(default_factory=dict)
     ended: dict[int, None] = field(default_factory=dict)  # Launches counted in `ended_usages`.
     # `ended_usages` as last sent to the master.
-    _told: dict[Owner, ContainerUsage] = field(default_factory=dict)
+    _reported: dict[Owner, ContainerUsage] = field(default_factory=dict)
     _unmeasured: dict[int, None] = field(default_factory=dict)  # Sandboxes left in this round.
 
-    def note_exit(self, launch: int, usage: ContainerUsage) -> None:
+    def on_container_exit(self, launch: int, usage: ContainerUsage) -> None:
         """Add an exited container's final usage, or else its last sample, to its framework's sum."""
         record = self.loop.state.tasks.get(launch)
         if record is not None and launch not in self.ended:
             owner = (record.framework_id, record.role)
             samples = (usage, *self.series.samples_of(launch)[-1:])
-            grown = {name: max(getattr(each, name) for each in samples) for name in GROWING}
+            grown = {name: max(getattr(each, name) for each in samples) for name in COUNTERS}
             before = self.ended_usages.get(owner, CONTAINER_USAGE_UNSET)
             self.ended_usages[owner] = add_usages((before, ContainerUsage(**grown)))
             self.ended[launch] = None
@@ -98,20 +98,20 @@ class Statistics:
         for number, record in enumerate(running, start=1):
             usage = self.containerizer.usage(str(record.launch))
             if usage is not None and record.launch not in self.ended:
-                last[record.launch] = self.series.note(record.launch, usage)
+                last[record.launch] = self.series.add(record.launch, usage)
                 owners[record.launch] = (record.framework_id, record.role)
-            if number % SAMPLES_PER_TURN == 0:
+            if number % SAMPLES_PER_ITERATION == 0:
                 await asyncio.sleep(0)
         self.series.keep_only(last)
         self._forget_ended(owners.values())
         frameworks = sum_usages(
             ((owners[launch], usage) for launch, usage in last.items()), self.ended_usages
         )
-        self.probe.tasks(len(state.live), len(state.unacknowledged))
-        self.probe.usage(frameworks)
+        self.hooks.tasks(len(state.live), len(state.unacknowledged))
+        self.hooks.usage(frameworks)
         known = self.on_sweep(Sweep(last, self.series))
-        is_told = self.session.send_usage(replace(known, frameworks=frameworks))
-        self._told = dict(self.ended_usages) if is_told else {}
+        is_sent = self.session.send_usage(replace(known, frameworks=frameworks))
+        self._reported = dict(self.ended_usages) if is_sent else {}
 
     async def _measure_sandboxes(self) -> None:
         """Measure the next few sandboxes in round-robin order, because walking them is slow."""
@@ -124,8 +124,8 @@ class Statistics:
             if record is not None and launch in self.series:
                 task_id = record.description.task_id
                 path = self.paths.sandbox(record.framework_id, task_id, launch)
-                taken = await running.run_in_executor(None, measure, str(path), ENTRIES_MAX)
-                self.series.note_disk(launch, taken.size_bytes)
+                usage = await running.run_in_executor(None, measure, str(path), ENTRIES_MAX)
+                self.series.set_disk_bytes(launch, usage.size_bytes)
 
     def _forget_ended(self, running: Iterable[Owner]) -> None:
         """Drop the sums that were reported, have not changed since, and have no running container.
@@ -133,7 +133,7 @@ class Statistics:
         Such a sum restarts at 0, so a consumer must first see a report without it.
         """
         kept = set(running)
-        for owner, usage in self._told.items():
+        for owner, usage in self._reported.items():
             if owner not in kept and self.ended_usages[owner] == usage:
                 del self.ended_usages[owner]
         for launch in [launch for launch in self.ended if launch not in self.loop.state.tasks]:
@@ -170,14 +170,16 @@ def answer_usage(state: State, series: Series, request: ListUsage) -> Usages:
     """Return a page of the tasks' usage ordered by launch, or one task's usage and samples."""
     if request.task_id:
         launch = state.live.get(task_key(request.framework_id, request.task_id), 0)
-        found = [_tell(state, series, launch, has_samples=True)] if launch in series else []
+        found = [_task_usage(state, series, launch, has_samples=True)] if launch in series else []
         return Usages(request.call, tuple(found))
     rest = sorted(launch for launch in series if launch > request.after and launch in state.tasks)
-    page = tuple(_tell(state, series, launch) for launch in islice(rest, USAGES_MAX))
+    page = tuple(_task_usage(state, series, launch) for launch in islice(rest, USAGES_MAX))
     return Usages(request.call, page, len(rest) > USAGES_MAX)
 
 
-def _tell(state: State, series: Series, launch: int, *, has_samples: bool = False) -> TaskUsage:
+def _task_usage(
+    state: State, series: Series, launch: int, *, has_samples: bool = False
+) -> TaskUsage:
     record, samples = state.tasks[launch], series.samples_of(launch)
     rates = series.rates_of(launch)
     return TaskUsage(

@@ -11,8 +11,8 @@ from pyroute2 import IPRoute
 from pyroute2.netlink.exceptions import NetlinkError
 
 from agent.containerizer.linux.namespaces import CLONE_NEWNET, check, join_namespaces, libc
-from agent.containerizer.network.container_interface import INSIDE, furnish
-from agent.containerizer.network.endpoints import Membership, gateway_of, name_device, name_hardware
+from agent.containerizer.network.container_interface import INSIDE, configure_interface
+from agent.containerizer.network.endpoints import Endpoint, gateway_of, mac_address_of, name_device
 
 ROOT = 0x10000  # The qdisc handle "1:".
 BURST_BYTES_MIN = 32768
@@ -25,7 +25,7 @@ LATENCY_MS_MIN, LATENCY_MS_MAX = 20, 200
 OPENED = {"ip_unprivileged_port_start": "0", "ping_group_range": "0 2147483647"}
 
 
-class Links:
+class Devices:
     """Manages one agent's network devices. Use it from one thread, whose namespace it switches."""
 
     def __init__(self, bridge: str) -> None:
@@ -46,11 +46,11 @@ class Links:
         """
         self._subnet = subnet
         gateway = gateway_of(subnet)
-        with suppress(FileExistsError), _told():
+        with suppress(FileExistsError), _as_os_error():
             self._route.link(
-                "add", ifname=self._bridge, kind="bridge", address=name_hardware(gateway)
+                "add", ifname=self._bridge, kind="bridge", address=mac_address_of(gateway)
             )
-        with _told():
+        with _as_os_error():
             (self._index,) = self._route.link_lookup(ifname=self._bridge)
             addresses = self._route.get_addr(index=self._index, family=2)
             wanted = (gateway, subnet.prefixlen)
@@ -63,41 +63,41 @@ class Links:
         # Lets the host reach published ports through 127.0.0.1.
         write_setting(f"conf/{self._bridge}/route_localnet", "1")
 
-    def connect(self, member: Membership) -> int:
+    def connect(self, endpoint: Endpoint) -> int:
         """Create a network namespace that is connected to the bridge, and return its descriptor.
 
         Raises: OSError.
         """
         namespace = self._make_namespace()
         try:
-            self.attach(member, namespace)
+            self.attach(endpoint, namespace)
         except BaseException:
             os.close(namespace)
             raise
         return namespace
 
-    def attach(self, member: Membership, namespace: int) -> None:
+    def attach(self, endpoint: Endpoint, namespace: int) -> None:
         """Connect a namespace with a new veth pair, replacing any device of the same name.
 
         Raises: OSError.
         """
-        device = name_device(self._bridge, self._subnet, member.address)
+        device = name_device(self._bridge, self._subnet, endpoint.address)
         try:
-            self._lay(device, member, namespace)
+            self._create_veth(device, endpoint, namespace)
         except FileExistsError:  # Left by an interrupted attempt, or not yet freed by the kernel.
             self.remove(device)
-            self._lay(device, member, namespace)
+            self._create_veth(device, endpoint, namespace)
         index = socket.if_nametoindex(device)
-        with _told():
+        with _as_os_error():
             # Hairpin mode lets a container connect to its own published ports.
             self._route.brport("set", index=index, mode=1)
-            if member.receive_bits_max:
-                _limit(self._route, index, member.receive_bits_max)
+            if endpoint.receive_bits_max:
+                _limit(self._route, index, endpoint.receive_bits_max)
         with self._entered(namespace):
-            furnish(member.address, self._subnet)
-            if member.send_bits_max:
-                with _told(), IPRoute() as route:
-                    _limit(route, socket.if_nametoindex(INSIDE), member.send_bits_max)
+            configure_interface(endpoint.address, self._subnet)
+            if endpoint.send_bits_max:
+                with _as_os_error(), IPRoute() as route:
+                    _limit(route, socket.if_nametoindex(INSIDE), endpoint.send_bits_max)
 
     def keep_only(self, wanted: Collection[str]) -> set[str]:
         """Return the `wanted` veth devices that are on the bridge, and remove the agent's others.
@@ -105,7 +105,7 @@ class Links:
         Raises: OSError.
         """
         found = set()
-        with _told():
+        with _as_os_error():
             for link in self._route.get_links():
                 device = str(link.get("ifname"))
                 if device in wanted and link.get("master") == self._index:
@@ -119,7 +119,7 @@ class Links:
 
         Raises: OSError.
         """
-        with _told():
+        with _as_os_error():
             for index in self._route.link_lookup(ifname=device):
                 with suppress(NetlinkError):  # The kernel may be removing it with its namespace.
                     self._route.link("del", index=index)
@@ -129,7 +129,7 @@ class Links:
 
         Raises: OSError.
         """
-        with _told():
+        with _as_os_error():
             own = self._route.link_lookup(ifname=self._bridge)
             return [
                 IPv4Network((route.get("dst"), route["dst_len"]))
@@ -161,13 +161,13 @@ class Links:
     def _return_home(self) -> None:
         join_namespaces(self._home, CLONE_NEWNET)
 
-    def _lay(self, device: str, member: Membership, namespace: int) -> None:
+    def _create_veth(self, device: str, endpoint: Endpoint, namespace: int) -> None:
         inside = {
             "ifname": INSIDE,
             "net_ns_fd": namespace,
-            "address": name_hardware(member.address),
+            "address": mac_address_of(endpoint.address),
         }
-        with _told():
+        with _as_os_error():
             self._route.link(
                 "add", ifname=device, kind="veth", master=self._index, state="up", peer=inside
             )
@@ -194,7 +194,7 @@ def _limit(route: Any, index: int, bits_max: int) -> None:
 
 
 @contextmanager
-def _told() -> Iterator[None]:
+def _as_os_error() -> Iterator[None]:
     """Convert NetlinkError to OSError."""
     try:
         yield

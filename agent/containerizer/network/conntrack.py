@@ -13,12 +13,12 @@ from typing import Any
 from pyroute2.conntrack import Conntrack, NFCTAttrTuple
 from pyroute2.netlink.exceptions import NetlinkError
 
-from agent.containerizer.network.endpoints import Publication
+from agent.containerizer.network.endpoints import PortMapping
 
 FILTERS_MAX = 8  # With more ports than this, dump all UDP entries instead of querying each port.
 
 
-def forget_connections(published: Iterable[Publication]) -> None:
+def flush_conntrack(published: Iterable[PortMapping]) -> None:
     """Delete the conntrack entries for these host ports, so that NAT is decided again.
 
     Raises: OSError.

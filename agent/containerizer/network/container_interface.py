@@ -20,23 +20,23 @@ ADDRESS = struct.Struct("=HH4s8x")  # struct sockaddr_in
 ROUTE = struct.Struct("@L16s16s16sH62x")  # struct rtentry; the remaining fields are zero
 
 
-def furnish(address: str, subnet: IPv4Network) -> None:
+def configure_interface(address: str, subnet: IPv4Network) -> None:
     """Bring up lo and eth0 and add the default route in the calling thread's namespace.
 
     Raises: OSError.
     """
     anywhere, up = _pack("0.0.0.0"), struct.pack("=H14x", UP_AND_RUNNING)  # noqa: S104
-    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as link:
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
         for device, call, value in (
             ("lo", SET_FLAGS, up),
             (INSIDE, SET_ADDRESS, _pack(address)),
             (INSIDE, SET_MASK, _pack(str(subnet.netmask))),
             (INSIDE, SET_FLAGS, up),
         ):
-            fcntl.ioctl(link, call, REQUEST.pack(device.encode(), value))
+            fcntl.ioctl(sock, call, REQUEST.pack(device.encode(), value))
         flags = ROUTE_IS_UP | ROUTE_BY_GATEWAY
         route = (anywhere, _pack(gateway_of(subnet)), anywhere, flags)
-        fcntl.ioctl(link, ADD_ROUTE, ROUTE.pack(0, *route))
+        fcntl.ioctl(sock, ADD_ROUTE, ROUTE.pack(0, *route))
 
 
 def _pack(address: str) -> bytes:

@@ -7,7 +7,7 @@ from typing import NamedTuple
 BRIDGE_PREFIX = "qrt"  # The prefix of all agents' network devices.
 
 
-class Publication(NamedTuple):
+class PortMapping(NamedTuple):
     """A host port that is forwarded to a container port."""
 
     protocol: str  # tcp or udp
@@ -15,7 +15,7 @@ class Publication(NamedTuple):
     number: int
 
 
-class Membership(NamedTuple):
+class Endpoint(NamedTuple):
     """One container's address, ports and rate limits (bits per second on the wire, 0 for none).
 
     Containers with the same `shared` name share one address and one namespace. The field names are
@@ -24,7 +24,7 @@ class Membership(NamedTuple):
 
     container: str
     address: str
-    published: tuple[Publication, ...] = ()
+    published: tuple[PortMapping, ...] = ()
     receive_bits_max: int = 0
     send_bits_max: int = 0
     shared: str = ""
@@ -68,6 +68,6 @@ def name_device(bridge: str, subnet: IPv4Network, address: str) -> str:
     return f"{bridge}-{number:x}"
 
 
-def name_hardware(address: str) -> str:
+def mac_address_of(address: str) -> str:
     """Derive a MAC address from an IP address, so that ARP caches stay valid after reuse."""
     return ":".join(f"{byte:02x}" for byte in b"\x02\x51" + IPv4Address(address).packed)

@@ -20,7 +20,7 @@ FORWARDING = "/proc/sys/net/ipv4/ip_forward"
 
 
 @contextmanager
-def one_at_a_time() -> Iterator[None]:
+def host_network_lock() -> Iterator[None]:
     """Hold the host-wide network lock within the context.
 
     Raises: TimeoutError.

@@ -5,22 +5,22 @@ import os
 from collections.abc import Collection, Iterable
 from ipaddress import IPv4Network
 
-from agent.containerizer.network.bridge_veth import Links
-from agent.containerizer.network.conntrack import forget_connections
+from agent.containerizer.network.bridge_veth import Devices
+from agent.containerizer.network.conntrack import flush_conntrack
 from agent.containerizer.network.endpoints import (
     BRIDGE_PREFIX,
-    Membership,
+    Endpoint,
     choose_subnet,
     name_device,
 )
-from agent.containerizer.network.host import begin_forwarding, end_forwarding, one_at_a_time
+from agent.containerizer.network.host import begin_forwarding, end_forwarding, host_network_lock
 from agent.containerizer.network.nftables import Rules
 
 POOL = IPv4Network("10.213.0.0/16")  # Agents without a configured subnet choose from this pool.
 POOL_PREFIX = 22  # 1,021 containers for each of 64 agents on one host.
 
 
-class Kernel:
+class KernelNetwork:
     """Reconciles the kernel's state with the desired endpoints. Use it from a single thread."""
 
     def __init__(self, tree: str, wanted: str, kept: str, *, must_keep: bool) -> None:
@@ -33,38 +33,38 @@ class Kernel:
         """
         # A veth name, with its suffix, may have 15 characters.
         bridge = f"{BRIDGE_PREFIX}{tree[:7]}"
-        self._links = Links(bridge)
+        self._devices = Devices(bridge)
         try:
-            with one_at_a_time():
-                taken = self._links.networks()
-                self.subnet = _settle_subnet(wanted, kept, taken, must_keep=must_keep)
-                self._links.build(self.subnet)
+            with host_network_lock():
+                taken = self._devices.networks()
+                self.subnet = _select_subnet(wanted, kept, taken, must_keep=must_keep)
+                self._devices.build(self.subnet)
                 self._routes_for_us = begin_forwarding()
             self._bridge = bridge
             self._rules = Rules(f"quorate-{tree}", bridge, self.subnet)
         except BaseException:
-            self._links.close()
+            self._devices.close()
             raise
 
-    def match(self, members: Iterable[Membership], namespaces: dict[str, int]) -> None:
+    def match(self, endpoints: Iterable[Endpoint], namespaces: dict[str, int]) -> None:
         """Make the rules and veth pairs match exactly these endpoints.
 
         A missing veth pair is recreated if the container's namespace is in `namespaces`.
 
         Raises: OSError.
         """
-        members = tuple(members)
-        self._rules.build(members)
-        wanted = {name_device(self._bridge, self.subnet, each.address) for each in members}
-        found = self._links.keep_only(wanted)
-        for member in members:
-            device = name_device(self._bridge, self.subnet, member.address)
-            namespace = namespaces.get(member.container)
+        endpoints = tuple(endpoints)
+        self._rules.build(endpoints)
+        wanted = {name_device(self._bridge, self.subnet, each.address) for each in endpoints}
+        found = self._devices.keep_only(wanted)
+        for endpoint in endpoints:
+            device = name_device(self._bridge, self.subnet, endpoint.address)
+            namespace = namespaces.get(endpoint.container)
             if device not in found and namespace is not None:
-                self._links.attach(member, namespace)
+                self._devices.attach(endpoint, namespace)
                 found.add(device)  # Containers that share the namespace share the device.
 
-    def is_whole(self) -> bool:
+    def check_rules(self) -> bool:
         """Repair IP forwarding and return whether the agent's nftables table still exists.
 
         A firewall that starts or reloads may flush all rules.
@@ -74,34 +74,34 @@ class Kernel:
         self._routes_for_us = begin_forwarding(is_ours=self._routes_for_us)
         return self._rules.exists()
 
-    def connect(self, member: Membership) -> int:
+    def connect(self, endpoint: Endpoint) -> int:
         """Create a namespace with the endpoint's address and ports, and return its descriptor.
 
         Raises: OSError.
         """
-        namespace = self._links.connect(member)
+        namespace = self._devices.connect(endpoint)
         try:
-            self.publish(member)
+            self.publish(endpoint)
         except BaseException:
             os.close(namespace)
             raise
         return namespace
 
-    def publish(self, member: Membership) -> None:
+    def publish(self, endpoint: Endpoint) -> None:
         """Forward the ports of an endpoint whose namespace is already connected.
 
         Raises: OSError.
         """
-        self._rules.publish(member)
-        forget_connections(member.published)
+        self._rules.publish(endpoint)
+        flush_conntrack(endpoint.published)
 
-    def disconnect(self, member: Membership) -> None:
+    def disconnect(self, endpoint: Endpoint) -> None:
         """Stop forwarding an endpoint's ports. The kernel removes its veth with its namespace.
 
         Raises: OSError.
         """
-        self._rules.withdraw(member)
-        forget_connections(member.published)
+        self._rules.withdraw(endpoint)
+        flush_conntrack(endpoint.published)
 
     def remove(self) -> None:
         """Remove all of this agent's devices and rules.
@@ -109,17 +109,17 @@ class Kernel:
         Raises: OSError.
         """
         self._rules.remove()
-        with one_at_a_time():
-            self._links.keep_only(())
-            self._links.remove(self._bridge)
+        with host_network_lock():
+            self._devices.keep_only(())
+            self._devices.remove(self._bridge)
             end_forwarding()
 
     def close(self) -> None:
         self._rules.close()
-        self._links.close()
+        self._devices.close()
 
 
-def _settle_subnet(
+def _select_subnet(
     wanted: str, kept: str, taken: Collection[IPv4Network], *, must_keep: bool
 ) -> IPv4Network:
     if must_keep and kept:

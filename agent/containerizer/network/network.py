@@ -23,39 +23,39 @@ import structlog
 
 from agent.containerizer.network.endpoints import (
     BRIDGE_PREFIX,
-    Membership,
-    Publication,
+    Endpoint,
+    PortMapping,
     choose_address,
     gateway_of,
 )
 from agent.containerizer.network.etc_files import Bind, write_files
 
 if TYPE_CHECKING:
-    from agent.containerizer.network.kernel import Kernel
+    from agent.containerizer.network.kernel import KernelNetwork
 
 MEMBER, SUBNET = "member.json", "subnet"
-TEND_S = 10.0
+REPAIR_INTERVAL_S = 10.0
 R = TypeVar("R")
 
 log = structlog.get_logger()
 
 
 @dataclass(frozen=True, slots=True)
-class Wish:
+class NetworkConfig:
     """A container's network configuration. Rate limits are in bits per second, 0 for none.
 
     Containers with the same non-empty `shared` name share one network namespace.
     """
 
     hostname: str
-    published: tuple[Publication, ...] = ()
+    published: tuple[PortMapping, ...] = ()
     receive_bits_max: int = 0
     send_bits_max: int = 0
     shared: str = ""
 
 
 @dataclass(frozen=True, slots=True)
-class Joined:
+class Attachment:
     """A container's namespace descriptor, which the caller closes, its address and /etc files."""
 
     namespace: int
@@ -81,11 +81,11 @@ class Network:
         self._tree = tree
         self._wanted = subnet
         self._nameservers = tuple(nameservers)
-        self._members: dict[str, Membership] = {}
+        self._endpoints: dict[str, Endpoint] = {}
         # Shared namespaces, open until their last container leaves.
         self._namespaces: dict[str, int] = {}
         self._last = ""  # The last allocated address.
-        self._kernel: Kernel | None = None
+        self._kernel: KernelNetwork | None = None
         self._thread = ThreadPoolExecutor(1, "network")
 
     async def recover(self, containers: Mapping[str, int]) -> None:
@@ -97,34 +97,34 @@ class Network:
         """
         for name in _list(self._directory):
             path = f"{self._directory}/{name}"
-            member = _read_member(path)
-            if member is not None and name in containers:
-                self._members[name] = member
+            endpoint = _read_endpoint(path)
+            if endpoint is not None and name in containers:
+                self._endpoints[name] = endpoint
             elif os.path.isdir(path):
                 shutil.rmtree(path, ignore_errors=True)
         bridge = f"{BRIDGE_PREFIX}{self._tree[:7]}"
-        if self._members or bridge in (name for _, name in socket.if_nameindex()):
-            await self._run(self._rebuild, {n: containers[n] for n in self._members})
+        if self._endpoints or bridge in (name for _, name in socket.if_nameindex()):
+            await self._run(self._rebuild, {n: containers[n] for n in self._endpoints})
 
-    async def join(self, container: str, wish: Wish) -> Joined:
+    async def join(self, container: str, config: NetworkConfig) -> Attachment:
         """Connect a container to the network as `config` specifies, and return its namespace.
 
         Raises: OSError.
         """
-        return await self._run(self._join, container, wish)
+        return await self._run(self._join, container, config)
 
     async def leave(self, container: str) -> None:
         """Free a container's address and ports, if it has any."""
-        if container in self._members:
+        if container in self._endpoints:
             await self._run(self._leave, container)
 
-    async def tend(self) -> None:
+    async def repair_periodically(self) -> None:
         """Periodically restore the rules if another program has flushed them."""
         while True:
-            await asyncio.sleep(TEND_S)
+            await asyncio.sleep(REPAIR_INTERVAL_S)
             if self._kernel is not None:
                 try:
-                    await self._run(self._mend)
+                    await self._run(self._repair)
                 except OSError as error:
                     log.error("cannot repair the container network", reason=str(error))
 
@@ -139,20 +139,20 @@ class Network:
 
     # The methods below run in the network thread.
 
-    def _open(self, namespaces: dict[str, int] | None = None) -> Kernel:
+    def _open(self, namespaces: dict[str, int] | None = None) -> KernelNetwork:
         """Return the kernel state. The first call creates it for the current endpoints."""
         if self._kernel is None:
-            from agent.containerizer.network.kernel import Kernel
+            from agent.containerizer.network.kernel import KernelNetwork
 
             os.makedirs(self._directory, 0o755, exist_ok=True)
             path = f"{self._directory}/{SUBNET}"
             kept = _read(path).strip()
-            kernel = Kernel(self._tree, self._wanted, kept, must_keep=bool(self._members))
+            kernel = KernelNetwork(self._tree, self._wanted, kept, must_keep=bool(self._endpoints))
             chosen = str(kernel.subnet)
             try:
                 if chosen != kept:
                     _write(path, f"{chosen}\n")
-                kernel.match(self._members.values(), namespaces or {})
+                kernel.match(self._endpoints.values(), namespaces or {})
             except BaseException:
                 kernel.close()
                 raise
@@ -160,9 +160,9 @@ class Network:
             log.info("container network ready", subnet=chosen)
         return self._kernel
 
-    def _mend(self) -> None:
-        if self._kernel is not None and not self._kernel.is_whole():
-            self._kernel.match(self._members.values(), {})
+    def _repair(self) -> None:
+        if self._kernel is not None and not self._kernel.check_rules():
+            self._kernel.match(self._endpoints.values(), {})
             log.warning("restored the container network's nftables rules, which were removed")
 
     def _rebuild(self, pids: Mapping[str, int]) -> None:
@@ -174,61 +174,61 @@ class Network:
                         namespaces[container] = os.open(f"/proc/{pid}/ns/net", os.O_RDONLY)
             self._open(namespaces)
             for container, namespace in namespaces.items():
-                self._keep(self._members[container].shared, namespace)
+                self._keep(self._endpoints[container].shared, namespace)
         finally:
             for namespace in namespaces.values():
                 os.close(namespace)
 
-    def _join(self, container: str, wish: Wish) -> Joined:
+    def _join(self, container: str, config: NetworkConfig) -> Attachment:
         kernel = self._open()
-        member = self._admit(kernel.subnet, container, wish)
+        endpoint = self._admit(kernel.subnet, container, config)
         directory = f"{self._directory}/{container}"
         names = (
-            (member.address, wish.hostname),
+            (endpoint.address, config.hostname),
             (gateway_of(kernel.subnet), socket.gethostname()),
         )
         files = write_files(directory, names, self._nameservers)
-        if wish.shared in self._namespaces:
-            kernel.publish(member)
-            namespace = os.dup(self._namespaces[wish.shared])
+        if config.shared in self._namespaces:
+            kernel.publish(endpoint)
+            namespace = os.dup(self._namespaces[config.shared])
         else:
-            namespace = kernel.connect(member)
-            self._keep(wish.shared, namespace)
-        return Joined(namespace, member.address, files)
+            namespace = kernel.connect(endpoint)
+            self._keep(config.shared, namespace)
+        return Attachment(namespace, endpoint.address, files)
 
     def _keep(self, shared: str, namespace: int) -> None:
         if shared and shared not in self._namespaces:
             self._namespaces[shared] = os.dup(namespace)
 
-    def _admit(self, subnet: IPv4Network, container: str, wish: Wish) -> Membership:
+    def _admit(self, subnet: IPv4Network, container: str, config: NetworkConfig) -> Endpoint:
         """Allocate an address, or reuse the container's or its group's, and store the endpoint."""
         address = None
-        for other in self._members.values():
-            if other.container == container or (wish.shared and other.shared == wish.shared):
+        for other in self._endpoints.values():
+            if other.container == container or (config.shared and other.shared == config.shared):
                 address = other.address
         if address is None:
-            taken = {member.address for member in self._members.values()}
+            taken = {endpoint.address for endpoint in self._endpoints.values()}
             address = choose_address(subnet, taken, self._last)
         if address is None:
             raise OSError(errno.EADDRNOTAVAIL, f"all addresses of {subnet} are taken")
-        limits = (wish.receive_bits_max, wish.send_bits_max)
-        member = Membership(container, address, wish.published, *limits, wish.shared)
+        limits = (config.receive_bits_max, config.send_bits_max)
+        endpoint = Endpoint(container, address, config.published, *limits, config.shared)
         directory = f"{self._directory}/{container}"
         os.makedirs(directory, 0o755, exist_ok=True)
-        _write(f"{directory}/{MEMBER}", json.dumps(member._asdict()))
-        self._members[container] = member
+        _write(f"{directory}/{MEMBER}", json.dumps(endpoint._asdict()))
+        self._endpoints[container] = endpoint
         self._last = address
-        return member
+        return endpoint
 
     def _leave(self, container: str) -> None:
-        member = self._members.get(container)
-        if member is None:
+        endpoint = self._endpoints.get(container)
+        if endpoint is None:
             return
-        self._open().disconnect(member)
+        self._open().disconnect(endpoint)
         shutil.rmtree(f"{self._directory}/{container}", ignore_errors=True)
-        del self._members[container]
-        if all(other.shared != member.shared for other in self._members.values()):
-            self._drop(member.shared)
+        del self._endpoints[container]
+        if all(other.shared != endpoint.shared for other in self._endpoints.values()):
+            self._drop(endpoint.shared)
 
     def _drop(self, shared: str) -> None:
         namespace = self._namespaces.pop(shared, None)
@@ -240,14 +240,14 @@ class Network:
         for shared in tuple(self._namespaces):
             self._drop(shared)
         try:
-            if not self._members:
+            if not self._endpoints:
                 self._kernel.remove()
         finally:
             self._kernel.close()
             self._kernel = None
 
 
-def _read_member(directory: str) -> Membership | None:
+def _read_endpoint(directory: str) -> Endpoint | None:
     """Read an endpoint. Return None if it is missing or torn by a power failure.
 
     No container survives a power failure, so a torn record is not needed.
@@ -256,8 +256,8 @@ def _read_member(directory: str) -> Membership | None:
         fields = json.loads(_read(f"{directory}/{MEMBER}"))
     except ValueError:
         return None
-    published = tuple(Publication(*each) for each in fields.pop("published"))
-    return Membership(**fields, published=published)
+    published = tuple(PortMapping(*each) for each in fields.pop("published"))
+    return Endpoint(**fields, published=published)
 
 
 def _read(path: str) -> str:

@@ -15,7 +15,7 @@ from pyroute2.netlink.nfnetlink import nfgen_msg
 from pyroute2.netlink.nfnetlink import nftsocket as nft
 from pyroute2.nftables.expressions import genex, masq, verdict
 
-from agent.containerizer.network.endpoints import BRIDGE_PREFIX, Membership
+from agent.containerizer.network.endpoints import BRIDGE_PREFIX, Endpoint
 
 PORTS = "ports"
 SUBSYSTEM = 10 << 8  # NFNL_SUBSYS_NFTABLES
@@ -144,7 +144,7 @@ class Rules(Table):
         self._bridge = bridge
         self._subnet = subnet
 
-    def build(self, members: Iterable[Membership]) -> None:
+    def build(self, endpoints: Iterable[Endpoint]) -> None:
         """Replace the table with the rules for exactly these endpoints.
 
         Raises: OSError.
@@ -164,24 +164,24 @@ class Rules(Table):
         messages = [*self._cleared(), ports]
         for chain in self._chains():
             messages += self._chain(chain)
-        messages += self._elements(nft.NFT_MSG_NEWSETELEM, members)
+        messages += self._elements(nft.NFT_MSG_NEWSETELEM, endpoints)
         self._transact(messages)
 
-    def publish(self, member: Membership) -> None:
+    def publish(self, endpoint: Endpoint) -> None:
         """Forward an endpoint's ports.
 
         Raises: OSError, including when a port is forwarded to another endpoint.
         """
-        self._transact(self._elements(nft.NFT_MSG_NEWSETELEM, [member]))
+        self._transact(self._elements(nft.NFT_MSG_NEWSETELEM, [endpoint]))
 
-    def withdraw(self, member: Membership) -> None:
+    def withdraw(self, endpoint: Endpoint) -> None:
         """Stop forwarding an endpoint's ports, if they are forwarded.
 
         Raises: OSError.
         """
         # Add them first, so that the delete succeeds.
-        added = self._elements(nft.NFT_MSG_NEWSETELEM, [member])
-        self._transact([*added, *self._elements(nft.NFT_MSG_DELSETELEM, [member])])
+        added = self._elements(nft.NFT_MSG_NEWSETELEM, [endpoint])
+        self._transact([*added, *self._elements(nft.NFT_MSG_DELSETELEM, [endpoint])])
 
     def _chains(self) -> tuple[Chain, ...]:
         ours, subnet, loopback = self._bridge, self._subnet, IPv4Network("127.0.0.0/8")
@@ -210,13 +210,13 @@ class Rules(Table):
             Chain("forward", "filter", 2, 0, forward),
         )
 
-    def _elements(self, kind: int, members: Iterable[Membership]) -> list[Message]:
+    def _elements(self, kind: int, endpoints: Iterable[Endpoint]) -> list[Message]:
         """Return the messages that add or delete all ports of the endpoints."""
         elements = []
-        for member in members:
-            for port in member.published:
+        for endpoint in endpoints:
+            for port in endpoint.published:
                 key = struct.pack(">B3xH2x", PROTOCOLS[port.protocol], port.host_port)
-                target = socket.inet_aton(member.address) + struct.pack(">H2x", port.number)
+                target = socket.inet_aton(endpoint.address) + struct.pack(">H2x", port.number)
                 pair = [("NFTA_SET_ELEM_KEY", _value(key)), ("NFTA_SET_ELEM_DATA", _value(target))]
                 elements.append({"attrs": pair})
         return [

@@ -1,4 +1,4 @@
-"""Control groups of containers that a runtime makes: ours, and it finds no others."""
+"""Make an OCI runtime use the cgroups that the launcher created, and no others."""
 
 import os
 
@@ -19,15 +19,17 @@ from agent.containerizer.runtime_dir import LaunchSpec, StepError
 
 
 def cgroups_path(spec: LaunchSpec) -> str:
-    """Return the path that the groups of a container have below each mount."""
+    """Return the container's cgroup path, relative to each cgroup mount."""
     path = find_directories(spec)[0].partition(f"/{OURS}/")[2]
     return f"/{OURS}/{path}/{spec.container}"
 
 
 def enter_port_group(spec: LaunchSpec) -> None:
-    """Be in the group that says which ports are bound, as all that we start; a runtime knows none.
+    """Join the v2 cgroup that restricts ports, so that the runtime and the container inherit it.
 
-    With version 2 alone it is the one that the runtime uses. Raises: StepError.
+    Only cgroup v1 hosts need this. With v2 the runtime uses that cgroup anyway.
+
+    Raises: StepError.
     """
     path = restore_hierarchy(spec.hierarchy).clone_target(spec.container)
     if path and spec.hierarchy["version"] == 1 and (problem := join_group(path)):
@@ -35,13 +37,13 @@ def enter_port_group(spec: LaunchSpec) -> None:
 
 
 def hide_unused_cgroups(spec: LaunchSpec) -> None:
-    """Have mounts of our own, where a runtime finds only the trees of groups that we use.
+    """Enter a private mount namespace that has only the cgroup hierarchies in use.
 
-    It would leave something behind in others, and crun refuses machines with both versions.
+    A runtime would leave cgroups behind in the others, and crun refuses hybrid v1 and v2 hosts.
     """
     unshare_namespaces(CLONE_NEWNS)
     mount("none", "/", "none", MS_REC | MS_PRIVATE)
-    if spec.hierarchy["version"] != 1:  # one tree for all
+    if spec.hierarchy["version"] != 1:  # v2 has a single hierarchy.
         return
     points = {directory.partition(f"/{OURS}/")[0] for directory in find_directories(spec)}
     trees = {point: open_tree(point) for point in points}
@@ -58,7 +60,7 @@ def hide_unused_cgroups(spec: LaunchSpec) -> None:
 
 
 def find_directories(spec: LaunchSpec) -> list[str]:
-    """Return the directories of all containers, one for each tree that is used."""
+    """Return the parent directory of the containers' cgroups in each hierarchy."""
     directories = spec.hierarchy.get("directories", {"": spec.hierarchy.get("directory")})
     assert isinstance(directories, dict)
     return list(directories.values())

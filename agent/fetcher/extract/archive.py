@@ -96,7 +96,7 @@ def unpack(
                     raise BadArchive(f"the archive unpacks to more than {RATIO_MAX} times its size")
                 bounds.check()
                 _take_room(member, bounds)
-                _place(root, member, owner, bounds.check)
+                _extract_member(root, member, owner, bounds.check)
     finally:
         os.close(root)
 
@@ -104,7 +104,7 @@ def unpack(
 def _take_room(member: _Member, bounds: Bounds) -> None:
     if member.kind is _Kind.FILE:
         try:
-            bounds.allowance.take(member.size_bytes)
+            bounds.budget.take(member.size_bytes)
         except ValueError as error:
             raise BadArchive(f"{member.name!r}: {error}") from None
 
@@ -158,7 +158,7 @@ def _zip_members(path: str | int) -> Iterator[_Member]:
                 yield _Member(entry.filename, _Kind.FILE, mode or 0o644, size, "", opened)
 
 
-def _place(root: int, member: _Member, owner: Owner, check: Callable[[], None]) -> None:
+def _extract_member(root: int, member: _Member, owner: Owner, check: Callable[[], None]) -> None:
     """Create one member below `root` without following symlinks."""
     if member.kind is _Kind.DIRECTORY and member.name.strip("/") in ("", "."):
         return
@@ -173,11 +173,11 @@ def _place(root: int, member: _Member, owner: Owner, check: Callable[[], None]) 
                 _write_file(parent, parts[-1], member, owner, check)
             elif member.kind is _Kind.DIRECTORY:
                 _make_directory(parent, parts[-1])
-                _give(parent, parts[-1], owner)
+                _chown(parent, parts[-1], owner)
             elif member.kind is _Kind.SYMBOLIC_LINK:
                 _clear(parent, parts[-1])
                 os.symlink(member.target, parts[-1], dir_fd=parent)
-                _give(parent, parts[-1], owner)
+                _chown(parent, parts[-1], owner)
             else:
                 _link(root, parent, parts, member)
         finally:
@@ -238,6 +238,6 @@ def _link(root: int, parent: int, parts: tuple[str, ...], member: _Member) -> No
         os.close(source)
 
 
-def _give(parent: int, name: str, owner: Owner) -> None:
+def _chown(parent: int, name: str, owner: Owner) -> None:
     if owner is not None:
         os.chown(name, *owner, dir_fd=parent, follow_symlinks=False)

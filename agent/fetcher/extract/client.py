@@ -15,7 +15,7 @@ from agent.fetcher.extract.tar import BadArchive
 from agent.fetcher.transfer import Transfer
 
 COMMAND = (sys.executable, "-P", "-m", "agent.fetcher.extract.worker")
-LOOK_MS = 50  # Interval between checks for cancellation and free disk space.
+POLL_MS = 50  # Interval between checks for cancellation and free disk space.
 ANSWER_BYTES_MAX = 4096
 
 
@@ -28,28 +28,28 @@ class Kind(StrEnum):
     LISTING = "listing"
 
 
-class Answer(msgspec.Struct, frozen=True):
+class WorkerResult(msgspec.Struct, frozen=True):
     """The worker's result."""
 
     found: str = ""
     taken_bytes: int = 0
-    fault: str = ""
+    error: str = ""
     errno: int = 0  # Nonzero for a system error, and 0 if the archive is invalid.
 
 
-def unpack_apart(
+def unpack_in_worker(
     kind: Kind, archive: str, directory: str, transfer: Transfer, owner: Owner = None
 ) -> str:
     """Extract an archive into a directory. For `Kind.LISTING`, return the index file's name.
 
     Raises: BadArchive, OSError, FetchCancelled, DiskFull.
     """
-    order = {
+    request = {
         "kind": kind,
         "archive": archive,
         "directory": directory,
         "bytes_max": transfer.bytes_max,
-        "allowance": (transfer.allowance.disk_bytes, transfer.allowance.taken_bytes),
+        "budget": (transfer.budget.disk_bytes, transfer.budget.taken_bytes),
         "owner": owner,
     }
     with (
@@ -57,30 +57,32 @@ def unpack_apart(
         subprocess.Popen(COMMAND, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process,
     ):
         try:
-            answer = _ask(process, json.dumps(order), transfer)
+            result = _call_worker(process, json.dumps(request), transfer)
         finally:
             process.kill()
-    if answer.errno in (errno.ENOSPC, errno.EDQUOT):
+    if result.errno in (errno.ENOSPC, errno.EDQUOT):
         transfer.check()  # Prefer DiskFull, which makes the provisioner free space and retry.
-    if answer.errno:
-        raise OSError(answer.errno, answer.fault)
-    if answer.fault:
-        raise BadArchive(answer.fault)
-    transfer.allowance.taken_bytes = answer.taken_bytes
-    return answer.found
+    if result.errno:
+        raise OSError(result.errno, result.error)
+    if result.error:
+        raise BadArchive(result.error)
+    transfer.budget.taken_bytes = result.taken_bytes
+    return result.found
 
 
-def _ask(process: subprocess.Popen[bytes], order: str, transfer: Transfer) -> Answer:
+def _call_worker(
+    process: subprocess.Popen[bytes], request: str, transfer: Transfer
+) -> WorkerResult:
     assert process.stdin is not None
     assert process.stdout is not None
     # Stdin stays open. The worker exits at EOF, so it does not outlive the agent.
-    os.write(process.stdin.fileno(), f"{order}\n".encode())
+    os.write(process.stdin.fileno(), f"{request}\n".encode())
     answered = select.poll()
     answered.register(process.stdout, select.POLLIN)
-    while not answered.poll(LOOK_MS):
+    while not answered.poll(POLL_MS):
         transfer.check()
-    said = os.read(process.stdout.fileno(), ANSWER_BYTES_MAX)
+    output = os.read(process.stdout.fileno(), ANSWER_BYTES_MAX)
     try:
-        return msgspec.json.decode(said, type=Answer)
+        return msgspec.json.decode(output, type=WorkerResult)
     except msgspec.DecodeError:
-        return Answer(fault=f"the extraction worker exited with status {process.wait()}")
+        return WorkerResult(error=f"the extraction worker exited with status {process.wait()}")

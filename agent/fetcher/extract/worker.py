@@ -14,7 +14,7 @@ import sys
 import threading
 from typing import Any
 
-from agent.fetcher.disk_budget import Allowance, FixedBounds
+from agent.fetcher.disk_budget import DiskBudget, FixedBounds
 from agent.fetcher.drop_privileges import confine_to, end_with_input
 from agent.fetcher.extract.archive import unpack
 from agent.fetcher.extract.tar import BadArchive
@@ -33,34 +33,34 @@ OF_FILES, OF_LAYERS = (0, 1, 3), (0, 1, 2, 3, 4, 21)
 
 def main() -> None:
     """Run the request on the first line of stdin."""
-    order = json.loads(sys.stdin.readline())
-    allowance = Allowance(*order["allowance"])
-    capabilities = OF_LAYERS if order["kind"] == "layer" else OF_FILES
-    answer: dict[str, Any]
+    request = json.loads(sys.stdin.readline())
+    budget = DiskBudget(*request["budget"])
+    capabilities = OF_LAYERS if request["kind"] == "layer" else OF_FILES
+    result: dict[str, Any]
     try:
-        packed = os.open(order["archive"], os.O_RDONLY | os.O_CLOEXEC)
-        confine_to(order["directory"], order["owner"] or (0, 0), capabilities, LIMITS)
+        packed = os.open(request["archive"], os.O_RDONLY | os.O_CLOEXEC)
+        confine_to(request["directory"], request["owner"] or (0, 0), capabilities, LIMITS)
         threading.Thread(target=end_with_input, daemon=True).start()
-        found = _unpack(packed, order, FixedBounds(order["bytes_max"], allowance))
-        answer = {"found": found, "taken_bytes": allowance.taken_bytes}
+        found = _unpack(packed, request, FixedBounds(request["bytes_max"], budget))
+        result = {"found": found, "taken_bytes": budget.taken_bytes}
     except BadArchive as error:
-        answer = {"fault": str(error)[:TEXT_CHARS_MAX]}
+        result = {"error": str(error)[:TEXT_CHARS_MAX]}
     except MemoryError:
-        answer = {"fault": "the archive needs too much memory to unpack"}
+        result = {"error": "the archive needs too much memory to unpack"}
     except OSError as error:
         text = error.strerror or str(error)
-        answer = {"fault": text[:TEXT_CHARS_MAX], "errno": error.errno or 0}
-    sys.stdout.write(json.dumps(answer))
+        result = {"error": text[:TEXT_CHARS_MAX], "errno": error.errno or 0}
+    sys.stdout.write(json.dumps(result))
 
 
-def _unpack(packed: int, order: dict[str, Any], bounds: FixedBounds) -> str:
+def _unpack(packed: int, request: dict[str, Any], bounds: FixedBounds) -> str:
     """Run the request. Return the index file's name for a listing, and otherwise ""."""
-    if order["kind"] in ("tar", "zip"):
-        owner = order["owner"] and tuple(order["owner"])
-        unpack(packed, ".", bounds, owner, is_zipped=order["kind"] == "zip")
+    if request["kind"] in ("tar", "zip"):
+        owner = request["owner"] and tuple(request["owner"])
+        unpack(packed, ".", bounds, owner, is_zipped=request["kind"] == "zip")
         return ""
     with open(packed, "rb") as archive:
-        if order["kind"] == "listing":
+        if request["kind"] == "listing":
             return find_listing(archive)
         unpack_layer(archive, ".", bounds)
     return ""

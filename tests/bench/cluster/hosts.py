@@ -11,7 +11,7 @@ from dataclasses import dataclass
 import structlog
 import uvloop
 
-from agent.metrics_hooks import SilentProbe
+from agent.metrics_hooks import NullAgentHooks
 from agent.rpc.master_session import Session
 from protocol.credentials import load_credentials
 from protocol.messages.agent import (
@@ -45,7 +45,7 @@ class Hosts:
     registered: Sequence[int]  # under which epoch, and how many
 
 
-class RegistrationProbe(SilentProbe):
+class RegistrationProbe(NullAgentHooks):
     """Counts one agent in what its process shows of all."""
 
     def __init__(self, registered: MutableSequence[int]) -> None:

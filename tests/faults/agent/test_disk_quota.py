@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from agent.disk.fs_quota import choose_fence
+from agent.disk.fs_quota import choose_quota
 from tests.faults.harness.disks import DISK_BYTES
 from tests.faults.harness.uml import KERNEL, ROOT, booted
 
@@ -41,13 +41,13 @@ def btrfs(tmp_path: Path) -> Iterator[Path]:
 
 
 def test_btrfs_holds_directories_once_its_quotas_are_on(btrfs: Path) -> None:
-    fence, reason = choose_fence(str(btrfs))
+    fence, reason = choose_quota(str(btrfs))
     assert fence is None
     assert "btrfs-quota: " in reason
     handle = os.open(btrfs, os.O_RDONLY)
     fcntl.ioctl(handle, QUOTA_CONTROL, struct.pack("2Q", ENABLE, 0))
     os.close(handle)
-    fence, _ = choose_fence(str(btrfs))
+    fence, _ = choose_quota(str(btrfs))
     assert fence is not None
     sandbox = btrfs / "sandbox"
     fence.make(str(sandbox))

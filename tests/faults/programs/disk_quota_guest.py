@@ -6,7 +6,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from agent.disk.enforcer import DiskKeeper
+from agent.disk.enforcer import DiskEnforcer
 from agent.paths import Paths
 from protocol.messages.values import Volume
 from tests.faults.harness.uml import ROOT
@@ -51,7 +51,7 @@ def main(kind: str) -> None:
         load_modules()
     subprocess.run(["mount", "-t", kind, "-o", "prjquota", "/dev/ubda", DISK], check=True)
     paths = Paths(DISK)
-    keeper = DiskKeeper(paths)
+    keeper = DiskEnforcer(paths)
     keeper.open()
     print("found", keeper.name)
     sandbox, root = f"{DISK}/sandbox", f"{DISK}/root"

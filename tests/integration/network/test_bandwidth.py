@@ -8,8 +8,8 @@ from dataclasses import replace
 from pathlib import Path
 
 from agent.containerizer.network.bridge_veth import BURST_BYTES_MIN
-from agent.containerizer.network.endpoints import Publication
-from agent.containerizer.network.network import Network, Wish
+from agent.containerizer.network.endpoints import PortMapping
+from agent.containerizer.network.network import Network, NetworkConfig
 from tests.support.containers import Containers, needs_root, python, run_containers
 from tests.support.netns import ANSWER_S_MAX, HERE, Outside, run_apart
 
@@ -60,8 +60,8 @@ def test_limits_are_kept_within_five_percent(tmp_path: Path) -> None:
     def body(outside: Outside) -> None:
         async def scene(containers: Containers) -> None:
             network = Network(f"{tmp_path}/network", "0123456789ab")
-            published = (Publication("tcp", PORT, 80),)
-            joined = await network.join("c", Wish("box", published, BITS_MAX, BITS_MAX))
+            published = (PortMapping("tcp", PORT, 80),)
+            joined = await network.join("c", NetworkConfig("box", published, BITS_MAX, BITS_MAX))
             spec = replace(containers.spec("c", *python(SERVER)), network=joined.namespace)
             await containers.launch_spec(spec)
             os.close(joined.namespace)

@@ -15,8 +15,8 @@ from pyroute2.netlink.nfnetlink.nftsocket import NFT_MSG_GETSETELEM, nft_set_ele
 from pyroute2.nftables.main import NFTables
 
 from agent.containerizer.network.bridge_veth import write_setting
-from agent.containerizer.network.endpoints import Publication
-from agent.containerizer.network.network import Network, Wish
+from agent.containerizer.network.endpoints import PortMapping
+from agent.containerizer.network.network import Network, NetworkConfig
 from agent.containerizer.runtime_dir import read_pid
 from tests.support.containers import Containers, needs_root, python, run_containers
 from tests.support.netns import CLOSED_S_MAX, HERE, OUTSIDE, Outside, fetch, in_thread, run_apart
@@ -50,14 +50,14 @@ except OSError as error:
 """
 
 
-def publish(*ports: int) -> Wish:
+def publish(*ports: int) -> NetworkConfig:
     """Return the wish for some ports of the machine, all of them 80 and on inside."""
-    published = (Publication("tcp", port, 80 + place) for place, port in enumerate(ports))
-    return Wish("box", tuple(published))
+    published = (PortMapping("tcp", port, 80 + place) for place, port in enumerate(ports))
+    return NetworkConfig("box", tuple(published))
 
 
 async def launch(
-    containers: Containers, network: Network, name: str, wish: Wish, *argv: str
+    containers: Containers, network: Network, name: str, wish: NetworkConfig, *argv: str
 ) -> str:
     """Run a command in a network of its own; return its address."""
     joined = await network.join(name, wish)
@@ -164,7 +164,7 @@ def test_rules_that_a_firewall_cleared_away_are_back(tmp_path: Path) -> None:
             before = in_thread(look)
             in_thread(clear_rules)
             assert outside.call(lambda: fetch(HERE, PORT, CLOSED_S_MAX)) != f"{OUTSIDE} {address}"
-            await network._run(network._mend)
+            await network._run(network._repair)
             assert in_thread(look) == before
             assert outside.call(lambda: fetch(HERE, PORT)) == f"{OUTSIDE} {address}"
             await network.leave("web")
@@ -197,7 +197,7 @@ def test_who_keeps_sending_reaches_each_new_owner_of_a_port(tmp_path: Path) -> N
                 client.connect((HERE, PORT))
                 assert echo(client) == ""
                 for name in ("first", "second"):
-                    wish = Wish(name, (Publication("udp", PORT, 53),))
+                    wish = NetworkConfig(name, (PortMapping("udp", PORT, 53),))
                     await launch(containers, network, name, wish, *python(ECHO), name)
                     await containers.wait_for_output(name, "ready")
                     answers = (echo(client) for _ in range(QUESTIONS_MAX))

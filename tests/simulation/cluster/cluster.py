@@ -16,12 +16,12 @@ import structlog
 
 from agent.agent import Agent
 from agent.config import AgentConfig
-from agent.metrics_hooks import SilentProbe
+from agent.metrics_hooks import NullAgentHooks
 from master.config import MasterConfig
 from master.master import Master
 from rlog.local_log import LocalLog, LocalLogConfig
 from rlog.storage.data_dir import DiskSpacePoller
-from rlog.storage.integrity.verify import examine
+from rlog.storage.integrity.verify import verify_directory
 from tests.simulation.cluster.machines import Machine, SimulatedContainerizer
 from tests.simulation.engine.loop import Process, VirtualLoop
 
@@ -128,7 +128,7 @@ class Cluster:
         clock = self.clock_of(host)
         agent = self._inside(
             host,
-            lambda: Agent(config, containers, log, clock, self.rng, probe=SilentProbe()),
+            lambda: Agent(config, containers, log, clock, self.rng, hooks=NullAgentHooks()),
         )
         agent.on_broken = lambda error: self._broke(host, error)
         host.daemon = agent
@@ -161,7 +161,7 @@ class Cluster:
             path, left = Path(store._tables.path), store._env.cut(self.rng, *writes)
             store.close()
             path.write_bytes(left)
-            examine(str(path.parent))  # as a daemon does before it opens it
+            verify_directory(str(path.parent))  # as a daemon does before it opens it
 
     def replace(self, host: Host) -> None:
         """Put another machine in the place of an agent's: nothing of the old one is left."""

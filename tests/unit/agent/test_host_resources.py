@@ -8,16 +8,16 @@ import pytest
 
 from agent.host_resources import (
     MIB,
-    contest_ports,
     cpu_limits_milli,
     detect_address,
     detect_resources,
+    ephemeral_overlap,
     find_port,
-    keep_port,
-    lend_memory,
     memory_limits_bytes,
     new_agent_id,
-    settle_disk,
+    offered_disk_bytes,
+    offered_memory_bytes,
+    save_port,
 )
 from protocol.model.ids import check_id
 
@@ -29,7 +29,7 @@ GIB = 1024 * MIB
     [(512 * MIB, 256 * MIB), (2 * GIB, 1536 * MIB), (100 * GIB, 90 * GIB)],
 )
 def test_memory_is_lent_but_for_what_the_machine_needs(total: int, lent: int) -> None:
-    assert lend_memory(total) == lent
+    assert offered_memory_bytes(total) == lent
 
 
 def test_cpu_quotas_of_every_cgroup_above_count(tmp_path: Path) -> None:
@@ -67,10 +67,10 @@ def test_resources_of_this_machine_are_what_it_has(tmp_path: Path) -> None:
 
 
 def test_disk_stays_what_it_was_at_the_first_start(tmp_path: Path) -> None:
-    first = settle_disk(tmp_path / "disk", tmp_path)
+    first = offered_disk_bytes(tmp_path / "disk", tmp_path)
     assert first > 0
     (tmp_path / "disk").write_text("12345\n")
-    assert settle_disk(tmp_path / "disk", tmp_path) == 12345
+    assert offered_disk_bytes(tmp_path / "disk", tmp_path) == 12345
 
 
 def test_port_is_taken_again_unless_another_has_it(tmp_path: Path) -> None:
@@ -78,7 +78,7 @@ def test_port_is_taken_again_unless_another_has_it(tmp_path: Path) -> None:
     assert find_port(kept, "127.0.0.1") == 0
     with socket.create_server(("127.0.0.1", 0)) as taken:
         port = taken.getsockname()[1]
-        keep_port(kept, port)
+        save_port(kept, port)
         assert find_port(kept, "127.0.0.1") == 0
     assert find_port(kept, "127.0.0.1") == port
     kept.write_text("70000")
@@ -97,7 +97,7 @@ def test_agent_id_is_fit_for_a_directory(hostname: str) -> None:
 
 def test_ports_are_contested_that_the_kernel_chooses_from() -> None:
     ports = ((31000, 33000), (40000, 40000))
-    assert contest_ports(ports, "32768\t60999\n", "\n") == ((32768, 33000), (40000, 40000))
-    assert contest_ports(ports, "32768\t60999\n", "80,32000-32999,40000\n") == ((33000, 33000),)
-    assert contest_ports(((31000, 32000),), "32768\t60999\n", "") == ()
-    assert contest_ports(ports, "", "") == ()
+    assert ephemeral_overlap(ports, "32768\t60999\n", "\n") == ((32768, 33000), (40000, 40000))
+    assert ephemeral_overlap(ports, "32768\t60999\n", "80,32000-32999,40000\n") == ((33000, 33000),)
+    assert ephemeral_overlap(((31000, 32000),), "32768\t60999\n", "") == ()
+    assert ephemeral_overlap(ports, "", "") == ()

@@ -8,7 +8,7 @@ import pytest
 from agent.cgroups.hierarchy import ExtraLimits, Limits
 from agent.cgroups.v1 import HierarchyV1
 from agent.cgroups.v2 import CONTROLLERS, HierarchyV2
-from tests.unit.agent.usage.cgroup_tree import V2_FILES, CgroupTree, create
+from tests.unit.agent.cgroups.cgroup_tree import V2_FILES, CgroupTree, create
 
 PLAIN = Limits(cpus_milli=1000, memory_bytes=64 << 20, pids_max=20)
 WISHES = ExtraLimits("1,3", 200, 5000, 0, "254:0", devices=((2, 10, 200),), huge_bytes=4 << 20)

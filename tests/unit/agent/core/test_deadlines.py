@@ -9,14 +9,14 @@ from agent.core.status_updates import Tick
 from agent.core.tasks import AcceptLaunch, ContainerEnded, ContainerStarted
 from protocol.messages.values import TaskReason, TaskState
 from protocol.support.decision import Refused
-from tests.unit.agent.core.lives import GRACE_NS, SECOND_NS, Life, launch_of
+from tests.unit.agent.core.harness import GRACE_NS, SECOND_NS, CoreHarness, launch_of
 
 TIME_NS = 60 * SECOND_NS
 
 
-def timed_life() -> Life:
+def timed_life() -> CoreHarness:
     """Return a life whose only task runs, has no news for the master, and must end in a minute."""
-    life = Life()
+    life = CoreHarness()
     launch = launch_of(1, "t1")
     description = replace(launch.description, completion_ns=TIME_NS)
     life.give(AcceptLaunch(replace(launch, description=description)))

@@ -3,15 +3,15 @@
 from dataclasses import replace
 
 from agent.core.deadlines import due
-from agent.core.effects import Effect, FitExecutor, KillContainer, TellExecutor
+from agent.core.effects import Effect, KillContainer, ResizeExecutor, SendToExecutor
 from agent.core.executors import (
     OVERDUE_NS,
-    SILENCE_NS_MAX,
-    ExecutorLinked,
-    ExecutorTold,
-    ExecutorUnlinked,
+    SUBSCRIBE_TIMEOUT_NS,
+    ExecutorConnected,
+    ExecutorDisconnected,
+    ExecutorReported,
 )
-from agent.core.kills import ShareFates
+from agent.core.kills import PropagateExits
 from agent.core.recovery import Recover
 from agent.core.status_updates import TakeOver, Tick
 from agent.core.tasks import AcceptLaunch, ContainerEnded, ContainerStarted
@@ -24,7 +24,7 @@ from protocol.messages.executor import (
 )
 from protocol.messages.values import Execution, TaskDescription, TaskReason, TaskState
 from protocol.support.decision import Refused
-from tests.unit.agent.core.lives import GRACE_NS, Life, launch_of
+from tests.unit.agent.core.harness import GRACE_NS, CoreHarness, launch_of
 
 
 def launch_in(number: int) -> Launch:
@@ -32,29 +32,29 @@ def launch_in(number: int) -> Launch:
     return Launch(number, "f1", "web", description)
 
 
-def life_with_executor(*, tasks: int = 1) -> Life:
+def life_with_executor(*, tasks: int = 1) -> CoreHarness:
     """Return a life in which an executor runs as launch 1, has subscribed, and has tasks."""
-    life = Life()
+    life = CoreHarness()
     launch = launch_of(1, "t1")
     execution = Execution(is_executor=True)
     description = replace(launch.description, execution=execution)
     life.give(AcceptLaunch(replace(launch, description=description)))
     life.give(ContainerStarted(1, 101, 7))
-    life.give(ExecutorLinked(1, ()))
+    life.give(ExecutorConnected(1, ()))
     for number in range(2, 2 + tasks):
         life.give(AcceptLaunch(launch_in(number)))
     return life
 
 
 def say(
-    life: Life, state: TaskState, sequence: int = 1, number: int = 2
+    life: CoreHarness, state: TaskState, sequence: int = 1, number: int = 2
 ) -> tuple[Effect, ...] | Refused:
-    return life.give(ExecutorTold(1, ExecutorStatus(number, sequence, state, "said")))
+    return life.give(ExecutorReported(1, ExecutorStatus(number, sequence, state, "said")))
 
 
 def told(effects: object) -> list[ExecutorMessage]:
     assert isinstance(effects, tuple)
-    return [each.message for each in effects if isinstance(each, TellExecutor)]
+    return [each.message for each in effects if isinstance(each, SendToExecutor)]
 
 
 def test_task_is_handed_to_its_executor_which_grows() -> None:
@@ -62,11 +62,11 @@ def test_task_is_handed_to_its_executor_which_grows() -> None:
     effects = life.give(AcceptLaunch(launch_in(2)))
     assert told(effects) == [LaunchInExecutor(2, launch_in(2).description)]
     assert isinstance(effects, tuple)
-    assert FitExecutor(1) in effects
+    assert ResizeExecutor(1) in effects
 
 
 def test_task_without_its_executor_is_turned_away() -> None:
-    life = Life()
+    life = CoreHarness()
     life.run()
     life.give(AcceptLaunch(launch_in(2)))
     assert 2 not in life.state.tasks
@@ -87,9 +87,9 @@ def test_status_is_noted_once_and_acknowledged_each_time() -> None:
 def test_executor_that_subscribes_again_is_given_what_it_lacks() -> None:
     life = life_with_executor(tasks=3)
     say(life, TaskState.RUNNING, number=3)
-    life.give(ExecutorUnlinked(1))
+    life.give(ExecutorDisconnected(1))
     life.kill(4, "t4")
-    effects = life.give(ExecutorLinked(1, (3,)))
+    effects = life.give(ExecutorConnected(1, (3,)))
     assert told(effects) == [LaunchInExecutor(2, launch_in(2).description)]
     assert life.newest(4).state is TaskState.KILLED
 
@@ -97,7 +97,7 @@ def test_executor_that_subscribes_again_is_given_what_it_lacks() -> None:
 def test_task_that_its_executor_forgot_has_failed() -> None:
     life = life_with_executor()
     say(life, TaskState.RUNNING)
-    life.give(ExecutorLinked(1, ()))
+    life.give(ExecutorConnected(1, ()))
     assert life.newest(2).state is TaskState.FAILED
 
 
@@ -115,7 +115,7 @@ def test_tasks_end_with_an_executor_whose_end_nobody_saw() -> None:
     say(life, TaskState.RUNNING)
     life.give(Recover("boot1", (ContainerEnded(1, signal=9),)))
     assert life.newest(2).state is TaskState.RUNNING
-    life.give(ShareFates())
+    life.give(PropagateExits())
     assert life.newest(2).reason is TaskReason.EXECUTOR_ENDED
 
 
@@ -140,7 +140,7 @@ def test_executor_that_stays_away_is_ended_also_by_the_next_agent() -> None:
     life.checkpoint.drop_soft(life.state)
     life.give(TakeOver())
     life.give(Tick())
-    assert due(life.state) == life.now_ns + SILENCE_NS_MAX
-    life.now_ns += SILENCE_NS_MAX
+    assert due(life.state) == life.now_ns + SUBSCRIBE_TIMEOUT_NS
+    life.now_ns += SUBSCRIBE_TIMEOUT_NS
     life.give(Tick())
     assert life.newest(1).reason is TaskReason.EXECUTOR_SILENT

@@ -5,13 +5,13 @@ from dataclasses import replace
 import pytest
 
 from agent.core.effects import DestroyContainer, KillContainer, StartContainer
-from agent.core.kills import ShareFates
+from agent.core.kills import PropagateExits
 from agent.core.recovery import Recover
 from agent.core.tasks import AcceptLaunch, ContainerEnded, ContainerStarted, LaunchFailed
 from protocol.messages.agent import Launch
 from protocol.messages.values import Group, TaskReason, TaskState
 from protocol.support.decision import Refused
-from tests.unit.agent.core.lives import Life, launch_of
+from tests.unit.agent.core.harness import CoreHarness, launch_of
 
 EXPENDABLE = Group(is_expendable=True)
 LEADING = Group(is_leading=True)
@@ -24,7 +24,7 @@ def member(number: int, size: int = 3, flags: Group = EXPENDABLE, **changes: boo
     return replace(launch, description=replace(launch.description, group=group))
 
 
-def begin(life: Life, *flags: Group) -> None:
+def begin(life: CoreHarness, *flags: Group) -> None:
     """Let a group run."""
     for number, each in enumerate(flags, start=1):
         life.give(AcceptLaunch(member(number, len(flags), each)))
@@ -43,7 +43,7 @@ def killed(effects: object) -> list[int]:
 
 
 def test_group_begins_with_its_last_task() -> None:
-    life = Life()
+    life = CoreHarness()
     assert started(life.give(AcceptLaunch(member(2)))) == []
     assert started(life.give(AcceptLaunch(member(1)))) == []
     assert started(life.give(Recover("boot1"))) == []
@@ -52,7 +52,7 @@ def test_group_begins_with_its_last_task() -> None:
 
 
 def test_group_is_over_before_it_began_when_one_is_killed() -> None:
-    life = Life()
+    life = CoreHarness()
     life.give(AcceptLaunch(member(1)))
     life.give(AcceptLaunch(member(2)))
     assert killed(life.kill(2, "t2")) == []
@@ -62,7 +62,7 @@ def test_group_is_over_before_it_began_when_one_is_killed() -> None:
 
 
 def test_group_is_over_before_it_began_when_one_is_turned_away() -> None:
-    life = Life()
+    life = CoreHarness()
     life.give(AcceptLaunch(member(1)))
     bad = member(2)
     life.give(AcceptLaunch(replace(bad, description=replace(bad.description, command=()))))
@@ -84,7 +84,7 @@ def test_group_is_over_before_it_began_when_one_is_turned_away() -> None:
 def test_end_of_one_is_that_of_all_as_it_is_bound(
     flags: Group, exit_code: int, also_ended: bool
 ) -> None:
-    life = Life()
+    life = CoreHarness()
     begin(life, flags, Group(), EXPENDABLE)
     effects = life.give(ContainerEnded(1, exit_code=exit_code))
     assert killed(effects) == ([2, 3] if also_ended else [])
@@ -93,7 +93,7 @@ def test_end_of_one_is_that_of_all_as_it_is_bound(
 
 
 def test_kill_of_one_is_that_of_all_unless_it_is_expendable() -> None:
-    life = Life()
+    life = CoreHarness()
     begin(life, Group(), Group(), EXPENDABLE)
     assert killed(life.kill(3, "t3")) == [3]
     assert killed(life.kill(1, "t1")) == [1, 2]
@@ -102,23 +102,23 @@ def test_kill_of_one_is_that_of_all_unless_it_is_expendable() -> None:
 
 
 def test_task_that_cannot_start_takes_the_others_along() -> None:
-    life = Life()
+    life = CoreHarness()
     for number in (1, 2, 3):
         life.give(AcceptLaunch(member(number, flags=Group())))
     assert killed(life.give(LaunchFailed(2, TaskReason.FETCH_FAILED, "gone"))) == [1, 3]
 
 
 def test_ends_that_nobody_saw_are_shared_by_the_next_agent() -> None:
-    life = Life()
+    life = CoreHarness()
     begin(life, Group(), Group(), Group())
     found = (ContainerEnded(1, exit_code=1), ContainerEnded(2, signal=9))
     life.give(Recover("boot1", (*found, ContainerStarted(3, 103, 7))))
-    assert killed(life.give(ShareFates())) == [3]
-    assert killed(life.give(ShareFates())) == []
+    assert killed(life.give(PropagateExits())) == [3]
+    assert killed(life.give(PropagateExits())) == []
 
 
 def test_repetition_of_an_ended_launch_leaves_the_others_alone() -> None:
-    life = Life()
+    life = CoreHarness()
     begin(life, EXPENDABLE, Group())
     life.give(ContainerEnded(1, exit_code=1))
     life.acknowledge(2)

@@ -6,22 +6,22 @@ from dataclasses import replace
 import pytest
 
 from agent.core.deadlines import due
-from agent.core.effects import AskTask, KillContainer
-from agent.core.health_checks import PENDING_MAX, CheckAnswered
-from agent.core.state import ANSWER_NS_MAX, INTERVAL_NS, TIMEOUT_NS
+from agent.core.effects import KillContainer, RunCheck
+from agent.core.health_checks import PENDING_MAX, CheckCompleted
+from agent.core.state import INTERVAL_NS, RESULT_SLACK_NS, TIMEOUT_NS
 from agent.core.status_updates import TakeOver, Tick
 from agent.core.tasks import AcceptLaunch, ContainerEnded, ContainerStarted
 from protocol.messages.values import Check, CheckKind, TaskReason, TaskState, Verdict
 from protocol.support.decision import Refused
-from tests.unit.agent.core.lives import GRACE_NS, SECOND_NS, Life, launch_of
+from tests.unit.agent.core.harness import GRACE_NS, SECOND_NS, CoreHarness, launch_of
 
 HEALTH = Check(CheckKind.TCP, port=80)
 READINESS = replace(HEALTH, is_readiness=True)
 
 
-def checked_life(*checks: Check) -> Life:
+def checked_life(*checks: Check) -> CoreHarness:
     """Return a life whose only task runs, is asked this, and has no news for the master."""
-    life = Life()
+    life = CoreHarness()
     launch = launch_of(1, "t1")
     description = replace(launch.description, checks=checks)
     life.give(AcceptLaunch(replace(launch, description=description)))
@@ -30,15 +30,15 @@ def checked_life(*checks: Check) -> Life:
     return life
 
 
-def asked(life: Life) -> list[int]:
+def asked(life: CoreHarness) -> list[int]:
     effects = life.give(Tick())
     assert not isinstance(effects, Refused)
-    return [each.place for each in effects if isinstance(each, AskTask)]
+    return [each.place for each in effects if isinstance(each, RunCheck)]
 
 
-def answer(life: Life, faults: Sequence[str], place: int = 0) -> None:
-    for fault in faults:
-        life.give(CheckAnswered(1, place, fault))
+def answer(life: CoreHarness, faults: Sequence[str], place: int = 0) -> None:
+    for error in faults:
+        life.give(CheckCompleted(1, place, error))
 
 
 def test_task_is_asked_after_its_delay_and_again_after_the_interval() -> None:
@@ -57,7 +57,7 @@ def test_task_is_asked_after_its_delay_and_again_after_the_interval() -> None:
 def test_question_without_an_answer_is_asked_again() -> None:
     life = checked_life(HEALTH)
     assert asked(life) == [0]
-    assert due(life.state) == life.now_ns + TIMEOUT_NS + ANSWER_NS_MAX
+    assert due(life.state) == life.now_ns + TIMEOUT_NS + RESULT_SLACK_NS
 
 
 def test_only_a_change_is_told() -> None:
@@ -89,7 +89,7 @@ def test_task_is_ended_after_failures_in_a_row(faults: Sequence[str], is_killed:
 
 def test_ill_task_has_failed_and_its_end_says_why() -> None:
     life = checked_life(replace(HEALTH, failures_max=1))
-    effects = life.give(CheckAnswered(1, 0, "refused"))
+    effects = life.give(CheckCompleted(1, 0, "refused"))
     assert isinstance(effects, tuple)
     assert KillContainer(1, GRACE_NS) in effects
     assert life.newest().health is Verdict.FAILING

@@ -6,9 +6,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from agent.core.effects import SendStatuses
-from agent.core.executors import ExecutorLinked, ExecutorTold, ExecutorUnlinked
-from agent.core.health_checks import CheckAnswered
-from agent.core.kills import AcceptKill, EndAll, ShareFates
+from agent.core.executors import ExecutorConnected, ExecutorDisconnected, ExecutorReported
+from agent.core.health_checks import CheckCompleted
+from agent.core.kills import AcceptKill, KillAll, PropagateExits
 from agent.core.machine import Command
 from agent.core.recovery import Recover
 from agent.core.resizes import AcceptResize, ContainerResized
@@ -33,7 +33,7 @@ from protocol.messages.values import (
 from protocol.model.task import is_ended
 from protocol.resources import parse_resources
 from protocol.support.decision import Refused
-from tests.unit.agent.core.lives import SECOND_NS, Life, launch_of
+from tests.unit.agent.core.harness import SECOND_NS, CoreHarness, launch_of
 
 NUMBERS = st.integers(1, 5)
 CHECKS = (Check(CheckKind.TCP, failures_max=2), Check(CheckKind.TCP, is_readiness=True))
@@ -75,12 +75,12 @@ COMMANDS: st.SearchStrategy[Command] = st.one_of(
     NUMBERS.map(lambda n: AcceptLaunch(timed(launch_of(n, task_of(n))))),
     NUMBERS.map(lambda n: AcceptLaunch(checked(launch_of(n, task_of(n))))),
     NUMBERS.map(lambda n: AcceptLaunch(grouped(launch_of(n, task_of(n))))),
-    st.just(ShareFates()),
+    st.just(PropagateExits()),
     NUMBERS.map(lambda n: AcceptLaunch(executing(launch_of(n, task_of(n))))),
-    st.builds(ExecutorLinked, NUMBERS, st.lists(NUMBERS, max_size=2).map(tuple)),
-    st.builds(ExecutorUnlinked, NUMBERS),
+    st.builds(ExecutorConnected, NUMBERS, st.lists(NUMBERS, max_size=2).map(tuple)),
+    st.builds(ExecutorDisconnected, NUMBERS),
     st.builds(
-        lambda executor, n, sequence, state: ExecutorTold(
+        lambda executor, n, sequence, state: ExecutorReported(
             executor, ExecutorStatus(n, sequence, state)
         ),
         NUMBERS,
@@ -88,7 +88,7 @@ COMMANDS: st.SearchStrategy[Command] = st.one_of(
         st.integers(1, 3),
         st.sampled_from((TaskState.RUNNING, TaskState.FINISHED, TaskState.KILLED)),
     ),
-    st.builds(CheckAnswered, NUMBERS, st.integers(0, 1), st.sampled_from(("", "no"))),
+    st.builds(CheckCompleted, NUMBERS, st.integers(0, 1), st.sampled_from(("", "no"))),
     FOUND,
     FOUND,
     st.builds(LaunchFailed, NUMBERS, st.just(TaskReason.FETCH_FAILED), st.just("no")),
@@ -105,14 +105,14 @@ COMMANDS: st.SearchStrategy[Command] = st.one_of(
         st.integers(0, 4),
     ),
     st.just(Tick()),
-    st.just(EndAll()),
+    st.just(KillAll()),
     st.builds(
         lambda n, number: AcceptResize(Resize("f1", task_of(n), n, number, AMOUNTS)),
         NUMBERS,
         st.integers(1, 4),
     ),
     st.builds(
-        lambda n, number, fault: ContainerResized(n, number, AMOUNTS, fault),
+        lambda n, number, error: ContainerResized(n, number, AMOUNTS, error),
         NUMBERS,
         st.integers(1, 4),
         st.sampled_from(("", "no")),
@@ -128,7 +128,7 @@ COMMANDS: st.SearchStrategy[Command] = st.one_of(
 @settings(max_examples=150, deadline=None)
 @given(st.lists(st.tuples(COMMANDS, st.integers(0, 7)), max_size=60))
 def test_statuses_of_a_launch_are_gapless_and_end_once(steps: list[tuple[Command, int]]) -> None:
-    life = Life()
+    life = CoreHarness()
     seen: dict[int, dict[int, TaskStatus]] = {}
     ended: dict[int, int] = {}
     acknowledged: dict[int, int] = {}
@@ -155,7 +155,7 @@ def test_statuses_of_a_launch_are_gapless_and_end_once(steps: list[tuple[Command
 @settings(max_examples=60, deadline=None)
 @given(st.lists(COMMANDS, max_size=40))
 def test_state_is_what_its_log_and_its_dump_say(commands: list[Command]) -> None:
-    life = Life()
+    life = CoreHarness()
     for command in commands:
         life.give(command)
     loaded = life.checkpoint.load(life.checkpoint.dump(life.state))

@@ -6,17 +6,17 @@ from agent.core.state import Reason
 from agent.core.tasks import ContainerEnded, ContainerStarted
 from protocol.messages.values import TaskReason, TaskState
 from protocol.support.decision import Refused
-from tests.unit.agent.core.lives import GRACE_NS, Life, launch_of
+from tests.unit.agent.core.harness import GRACE_NS, CoreHarness, launch_of
 
 
 def test_name_is_given_once() -> None:
-    refused = Life().give(NameAgent("a2"))
+    refused = CoreHarness().give(NameAgent("a2"))
     assert isinstance(refused, Refused)
     assert refused.reason is Reason.ALREADY_NAMED
 
 
 def test_recovery_leaves_a_running_task_as_it_is() -> None:
-    life = Life()
+    life = CoreHarness()
     life.run()
     before = life.newest()
     assert life.give(Recover("boot1", (ContainerStarted(1, 101, 7),))) == ()
@@ -24,14 +24,14 @@ def test_recovery_leaves_a_running_task_as_it_is() -> None:
 
 
 def test_recovery_records_a_container_that_started_unnoticed() -> None:
-    life = Life()
+    life = CoreHarness()
     life.launch()
     life.give(Recover("boot1", (ContainerStarted(1, 55, 7),)))
     assert (life.newest().state, life.newest().pid) == (TaskState.RUNNING, 55)
 
 
 def test_recovery_records_an_end_that_came_unnoticed() -> None:
-    life = Life()
+    life = CoreHarness()
     life.run()
     effects = life.give(Recover("boot1", (ContainerEnded(1, exit_code=4),)))
     assert effects == (DestroyContainer("f1", "t1", 1),)
@@ -39,13 +39,13 @@ def test_recovery_records_an_end_that_came_unnoticed() -> None:
 
 
 def test_recovery_starts_what_was_only_promised() -> None:
-    life = Life()
+    life = CoreHarness()
     life.launch()
     assert life.give(Recover("boot1")) == (StartContainer(launch_of()),)
 
 
 def test_recovery_does_not_start_what_was_to_be_killed() -> None:
-    life = Life()
+    life = CoreHarness()
     life.launch()
     life.kill()
     life.give(Recover("boot1"))
@@ -53,7 +53,7 @@ def test_recovery_does_not_start_what_was_to_be_killed() -> None:
 
 
 def test_recovery_kills_again_what_was_to_be_killed() -> None:
-    life = Life()
+    life = CoreHarness()
     life.run()
     life.kill()
     effects = life.give(Recover("boot1", (ContainerStarted(1, 101, 7),)))
@@ -61,7 +61,7 @@ def test_recovery_kills_again_what_was_to_be_killed() -> None:
 
 
 def test_recovery_without_a_container_fails_the_task() -> None:
-    life = Life()
+    life = CoreHarness()
     life.run()
     life.give(Recover("boot1"))
     assert (life.newest().state, life.newest().reason) == (
@@ -71,7 +71,7 @@ def test_recovery_without_a_container_fails_the_task() -> None:
 
 
 def test_recovery_on_another_boot_fails_every_task() -> None:
-    life = Life()
+    life = CoreHarness()
     life.run(1, "t1")
     life.launch(2, "t2")
     life.give(Recover("boot2", (ContainerStarted(1, 101, 7),)))
@@ -80,7 +80,7 @@ def test_recovery_on_another_boot_fails_every_task() -> None:
 
 
 def test_recovery_on_another_boot_tells_ends_that_were_seen() -> None:
-    life = Life()
+    life = CoreHarness()
     for number in (1, 2, 3):
         life.run(number, f"t{number}")
     ends = (ContainerEnded(1), ContainerEnded(2, exit_code=4), ContainerEnded(3, is_lost=True))
@@ -93,7 +93,7 @@ def test_recovery_on_another_boot_tells_ends_that_were_seen() -> None:
 
 
 def test_recovery_clears_away_what_had_ended() -> None:
-    life = Life()
+    life = CoreHarness()
     life.run()
     life.give(ContainerEnded(1))
     assert life.give(Recover("boot1")) == (DestroyContainer("f1", "t1", 1),)

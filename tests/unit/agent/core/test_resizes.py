@@ -7,17 +7,17 @@ from protocol.messages.agent import Resize
 from protocol.messages.values import TaskReason, TaskState
 from protocol.resources import parse_resources
 from protocol.support.decision import Refused
-from tests.unit.agent.core.lives import Life
+from tests.unit.agent.core.harness import CoreHarness
 
 LARGER = parse_resources("cpus:2;mem:1GiB")
 
 
-def ask(life: Life, number: int = 1, launch: int = 1) -> tuple[Effect, ...] | Refused:
+def ask(life: CoreHarness, number: int = 1, launch: int = 1) -> tuple[Effect, ...] | Refused:
     return life.give(AcceptResize(Resize("f1", "t1", launch, number, LARGER)))
 
 
 def test_resize_is_tried_and_told_in_the_stream_of_statuses() -> None:
-    life = Life()
+    life = CoreHarness()
     life.run()
     assert ask(life) == (ResizeContainer(1, 1, LARGER),)
     life.give(ContainerResized(1, 1, LARGER))
@@ -28,7 +28,7 @@ def test_resize_is_tried_and_told_in_the_stream_of_statuses() -> None:
 
 
 def test_resize_that_fails_is_told_with_the_reason() -> None:
-    life = Life()
+    life = CoreHarness()
     life.run()
     ask(life)
     life.give(ContainerResized(1, 1, LARGER, "it uses 2GiB"))
@@ -38,7 +38,7 @@ def test_resize_that_fails_is_told_with_the_reason() -> None:
 
 
 def test_settled_resize_is_told_again_and_not_done_again() -> None:
-    life = Life()
+    life = CoreHarness()
     life.run()
     life.give(ContainerResized(1, 1, LARGER))
     life.acknowledge(2)
@@ -48,7 +48,7 @@ def test_settled_resize_is_told_again_and_not_done_again() -> None:
 
 
 def test_later_statuses_still_say_what_became_of_it() -> None:
-    life = Life()
+    life = CoreHarness()
     life.run()
     life.give(ContainerResized(1, 1, LARGER))
     life.kill()
@@ -58,7 +58,7 @@ def test_later_statuses_still_say_what_became_of_it() -> None:
 
 
 def test_task_that_does_not_run_is_not_resized() -> None:
-    life = Life()
+    life = CoreHarness()
     assert isinstance(ask(life), Refused)
     life.launch()
     assert ask(life) == ()
@@ -68,14 +68,14 @@ def test_task_that_does_not_run_is_not_resized() -> None:
 
 
 def test_resize_without_all_amounts_is_refused() -> None:
-    life = Life()
+    life = CoreHarness()
     life.run()
     bad = Resize("f1", "t1", 1, 1, parse_resources("cpus:2"))
     assert isinstance(life.give(AcceptResize(bad)), Refused)
 
 
 def test_nothing_is_resized_while_no_master_takes_note() -> None:
-    life = Life()
+    life = CoreHarness()
     life.run()
     for number in range(1, 30):
         if ask(life, number):

@@ -6,11 +6,11 @@ from agent.core.status_updates import RETRY_NS, Tick, due
 from agent.core.tasks import ContainerEnded, LaunchFailed
 from protocol.messages.values import TaskReason, TaskState
 from protocol.support.decision import Refused
-from tests.unit.agent.core.lives import GRACE_NS, Life
+from tests.unit.agent.core.harness import GRACE_NS, CoreHarness
 
 
 def test_acknowledgement_is_cumulative() -> None:
-    life = Life()
+    life = CoreHarness()
     life.run()
     life.give(ContainerEnded(1))
     life.acknowledge(2)
@@ -19,7 +19,7 @@ def test_acknowledgement_is_cumulative() -> None:
 
 
 def test_acknowledgement_of_an_early_status_keeps_the_end() -> None:
-    life = Life()
+    life = CoreHarness()
     life.run()
     life.give(ContainerEnded(1))
     life.acknowledge(1)
@@ -27,7 +27,7 @@ def test_acknowledgement_of_an_early_status_keeps_the_end() -> None:
 
 
 def test_acknowledgement_of_a_running_task_keeps_the_task() -> None:
-    life = Life()
+    life = CoreHarness()
     life.run()
     life.acknowledge(1)
     assert life.newest().state is TaskState.RUNNING
@@ -35,7 +35,7 @@ def test_acknowledgement_of_a_running_task_keeps_the_task() -> None:
 
 
 def test_acknowledgement_of_what_was_never_sent_is_refused() -> None:
-    life = Life()
+    life = CoreHarness()
     life.run()
     refused = life.acknowledge(2)
     assert isinstance(refused, Refused)
@@ -43,14 +43,14 @@ def test_acknowledgement_of_what_was_never_sent_is_refused() -> None:
 
 
 def test_acknowledgement_repeated_changes_nothing() -> None:
-    life = Life()
+    life = CoreHarness()
     life.run()
     life.acknowledge(1)
     assert life.acknowledge(1) == ()
 
 
 def test_tick_repeats_what_has_no_answer() -> None:
-    life = Life()
+    life = CoreHarness()
     life.run()
     status = life.newest()
     assert due(life.state) == life.now_ns + RETRY_NS
@@ -59,14 +59,14 @@ def test_tick_repeats_what_has_no_answer() -> None:
 
 
 def test_tick_before_its_time_does_nothing() -> None:
-    life = Life()
+    life = CoreHarness()
     life.run()
     life.now_ns += RETRY_NS - 1
     assert life.give(Tick()) == ()
 
 
 def test_tick_forces_the_end_once_the_grace_is_over() -> None:
-    life = Life()
+    life = CoreHarness()
     life.run()
     life.kill()
     life.acknowledge(2)
@@ -75,7 +75,7 @@ def test_tick_forces_the_end_once_the_grace_is_over() -> None:
 
 
 def test_message_steers_no_terminal() -> None:
-    life = Life()
+    life = CoreHarness()
     life.launch()
     life.give(LaunchFailed(1, TaskReason.FETCH_FAILED, "HTTP 404 \x1b[2J\n"))
     assert life.newest().message == r"HTTP 404 \x1b[2J\n"

@@ -3,12 +3,12 @@
 import pytest
 
 from agent.core.effects import DestroyContainer, KillContainer, SendStatuses, StartContainer
-from agent.core.kills import GRACE_NS_MAX, EndAll
+from agent.core.kills import GRACE_NS_MAX, KillAll
 from agent.core.state import Reason
 from agent.core.tasks import AcceptLaunch, ContainerEnded, LaunchFailed
 from protocol.messages.values import TaskReason, TaskState, TaskStatus
 from protocol.support.decision import Refused
-from tests.unit.agent.core.lives import GRACE_NS, SECOND_NS, Life, launch_of
+from tests.unit.agent.core.harness import GRACE_NS, SECOND_NS, CoreHarness, launch_of
 
 
 def sent(effects: object) -> list[TaskStatus]:
@@ -22,26 +22,26 @@ def sent(effects: object) -> list[TaskStatus]:
 
 
 def test_launch_is_remembered_before_its_container_starts() -> None:
-    life = Life()
+    life = CoreHarness()
     assert life.launch() == (StartContainer(launch_of()),)
     assert life.newest().state is TaskState.STAGING
     assert life.newest().sequence == 0
 
 
 def test_launch_repeated_starts_nothing() -> None:
-    life = Life()
+    life = CoreHarness()
     life.launch()
     assert life.launch() == ()
 
 
 def test_launch_repeated_is_answered_with_what_is_not_acknowledged() -> None:
-    life = Life()
+    life = CoreHarness()
     life.run()
     assert [s.state for s in sent(life.launch())] == [TaskState.RUNNING]
 
 
 def test_launch_of_a_task_that_runs_is_turned_away() -> None:
-    life = Life()
+    life = CoreHarness()
     life.run()
     (status,) = sent(life.launch(2))
     assert (status.launch, status.sequence, status.state) == (2, 1, TaskState.DROPPED)
@@ -49,7 +49,7 @@ def test_launch_of_a_task_that_runs_is_turned_away() -> None:
 
 
 def test_launch_turned_away_is_not_started_by_its_repetition() -> None:
-    life = Life()
+    life = CoreHarness()
     life.run()
     first = sent(life.launch(2))
     life.give(ContainerEnded(1))
@@ -61,7 +61,7 @@ def test_launch_turned_away_is_not_started_by_its_repetition() -> None:
 
 
 def test_launch_turned_away_is_noted_once() -> None:
-    life = Life()
+    life = CoreHarness()
     bad = AcceptLaunch(launch_of(1, argv=()))
     assert [s.state for s in sent(life.give(bad))] == [TaskState.ERROR]
     noted = len(life.log)
@@ -70,14 +70,14 @@ def test_launch_turned_away_is_noted_once() -> None:
 
 
 def test_launch_after_the_same_task_ended_is_accepted() -> None:
-    life = Life()
+    life = CoreHarness()
     life.run()
     life.give(ContainerEnded(1))
     assert life.launch(2) == (StartContainer(launch_of(2)),)
 
 
 def test_launch_forgotten_never_starts_again() -> None:
-    life = Life()
+    life = CoreHarness()
     life.run()
     life.give(ContainerEnded(1))
     life.acknowledge(2)
@@ -92,7 +92,7 @@ def test_launch_forgotten_never_starts_again() -> None:
     [("../up", ("sleep",)), ("", ("sleep",)), ("t1", ()), ("t1", ("",)), ("t1", ("a\0b",))],
 )
 def test_launch_that_can_never_run_is_an_error(task: str, argv: tuple[str, ...]) -> None:
-    life = Life()
+    life = CoreHarness()
     (status,) = sent(life.give(AcceptLaunch(launch_of(1, task, argv=argv))))
     assert (status.state, status.reason) == (TaskState.ERROR, TaskReason.INVALID_TASK)
     assert status.message
@@ -100,14 +100,14 @@ def test_launch_that_can_never_run_is_an_error(task: str, argv: tuple[str, ...])
 
 
 def test_started_container_makes_the_task_running() -> None:
-    life = Life()
+    life = CoreHarness()
     (status,) = sent(life.run())
     assert (status.state, status.sequence, status.pid) == (TaskState.RUNNING, 1, 101)
     assert life.state.tasks[1].start_ticks == 7
 
 
 def test_started_container_of_an_unknown_launch_is_refused() -> None:
-    life = Life()
+    life = CoreHarness()
     refused = life.give(LaunchFailed(9, TaskReason.LAUNCH_FAILED, ""))
     assert isinstance(refused, Refused)
     assert refused.reason is Reason.UNKNOWN_LAUNCH
@@ -128,7 +128,7 @@ def test_started_container_of_an_unknown_launch_is_refused() -> None:
     ],
 )
 def test_end_says_how_it_came(ended: ContainerEnded, state: TaskState, reason: TaskReason) -> None:
-    life = Life()
+    life = CoreHarness()
     life.run()
     effects = life.give(ended)
     (status,) = sent(effects)
@@ -139,14 +139,14 @@ def test_end_says_how_it_came(ended: ContainerEnded, state: TaskState, reason: T
 
 
 def test_end_before_the_start_was_told_is_the_end() -> None:
-    life = Life()
+    life = CoreHarness()
     life.launch()
     (status,) = sent(life.give(ContainerEnded(1)))
     assert (status.state, status.sequence) == (TaskState.FINISHED, 1)
 
 
 def test_end_after_a_kill_is_killed_with_the_killers_reason() -> None:
-    life = Life()
+    life = CoreHarness()
     life.run()
     life.kill()
     (status,) = sent(life.give(ContainerEnded(1, signal=15)))
@@ -154,7 +154,7 @@ def test_end_after_a_kill_is_killed_with_the_killers_reason() -> None:
 
 
 def test_end_is_told_once() -> None:
-    life = Life()
+    life = CoreHarness()
     life.run()
     life.give(ContainerEnded(1))
     assert isinstance(life.give(ContainerEnded(1, exit_code=1)), Refused)
@@ -162,7 +162,7 @@ def test_end_is_told_once() -> None:
 
 
 def test_kill_tells_the_container_and_the_master() -> None:
-    life = Life()
+    life = CoreHarness()
     life.run()
     effects = life.kill()
     assert isinstance(effects, tuple)
@@ -171,7 +171,7 @@ def test_kill_tells_the_container_and_the_master() -> None:
 
 
 def test_kill_before_the_start_ends_the_task_without_a_container() -> None:
-    life = Life()
+    life = CoreHarness()
     life.launch()
     life.kill()
     (status,) = sent(life.give(LaunchFailed(1, TaskReason.LAUNCH_FAILED, "cancelled")))
@@ -179,7 +179,7 @@ def test_kill_before_the_start_ends_the_task_without_a_container() -> None:
 
 
 def test_kill_that_met_a_starting_container_is_repeated_when_it_runs() -> None:
-    life = Life()
+    life = CoreHarness()
     life.launch()
     life.kill()
     effects = life.run()
@@ -189,7 +189,7 @@ def test_kill_that_met_a_starting_container_is_repeated_when_it_runs() -> None:
 
 
 def test_kill_repeated_changes_nothing() -> None:
-    life = Life()
+    life = CoreHarness()
     life.run()
     life.kill()
     life.now_ns += SECOND_NS
@@ -197,7 +197,7 @@ def test_kill_repeated_changes_nothing() -> None:
 
 
 def test_kill_with_a_shorter_grace_escalates() -> None:
-    life = Life()
+    life = CoreHarness()
     life.run()
     life.kill()
     effects = life.kill(grace_ns=SECOND_NS)
@@ -205,7 +205,7 @@ def test_kill_with_a_shorter_grace_escalates() -> None:
 
 
 def test_kill_grace_is_bounded() -> None:
-    life = Life()
+    life = CoreHarness()
     life.run()
     life.kill(grace_ns=10 * GRACE_NS_MAX)
     kill = life.state.tasks[1].kill
@@ -214,7 +214,7 @@ def test_kill_grace_is_bounded() -> None:
 
 
 def test_kill_of_another_tasks_launch_is_refused() -> None:
-    life = Life()
+    life = CoreHarness()
     life.run()
     refused = life.kill(1, "t2")
     assert isinstance(refused, Refused)
@@ -223,24 +223,24 @@ def test_kill_of_another_tasks_launch_is_refused() -> None:
 
 
 def test_kill_of_an_ended_task_is_answered_with_its_end() -> None:
-    life = Life()
+    life = CoreHarness()
     life.run()
     life.give(ContainerEnded(1))
     assert [s.state for s in sent(life.kill())] == [TaskState.RUNNING, TaskState.FINISHED]
 
 
 def test_agent_that_is_given_up_ends_all_that_runs() -> None:
-    life = Life()
+    life = CoreHarness()
     life.run(1, "t1")
     life.launch(2, "t2")
     life.run(3, "t3")
     life.give(ContainerEnded(3))
-    effects = life.give(EndAll())
+    effects = life.give(KillAll())
     assert isinstance(effects, tuple)
     assert [each for each in effects if isinstance(each, KillContainer)] == [
         KillContainer(1, GRACE_NS),
         KillContainer(2, GRACE_NS),
     ]
-    assert life.give(EndAll()) == ()
+    assert life.give(KillAll()) == ()
     life.give(ContainerEnded(1))
     assert (life.newest().state, life.newest().reason) == (TaskState.KILLED, TaskReason.AGENT_GONE)

@@ -9,7 +9,7 @@ from agent.core.effects import MakeVolume, SendReports, StartContainer, WipeVolu
 from agent.core.machine import Command
 from agent.core.recovery import Recover
 from agent.core.state import Reason
-from agent.core.status_updates import TellTasks, decide_tell
+from agent.core.status_updates import GetInventory, decide_inventory
 from agent.core.tasks import AcceptLaunch, ContainerEnded
 from agent.core.volumes import (
     KeepVolume,
@@ -21,7 +21,7 @@ from agent.core.volumes import (
 from protocol.messages.agent import VolumeReport
 from protocol.messages.values import Mount, TaskState, Volume, VolumeState
 from protocol.support.decision import Decision, Refused
-from tests.unit.agent.core.lives import Life, launch_of
+from tests.unit.agent.core.harness import CoreHarness, launch_of
 
 DATA = Volume("data", 1, "r1", "db", 1 << 30)
 
@@ -34,8 +34,8 @@ def reports(effects: object) -> list[VolumeReport]:
     ]
 
 
-def kept() -> Life:
-    life = Life()
+def kept() -> CoreHarness:
+    life = CoreHarness()
     life.give(KeepVolume(DATA))
     life.give(VolumeMade(DATA))
     return life
@@ -48,7 +48,7 @@ def mounting(number: int, name: str = "data") -> AcceptLaunch:
 
 
 def test_volume_is_in_the_log_before_it_is_made_and_told_after() -> None:
-    life = Life()
+    life = CoreHarness()
     effects = life.give(KeepVolume(DATA))
     assert effects == (MakeVolume(replace(DATA, state=VolumeState.CREATING)),)
     assert life.replayed().volumes["data"].state is VolumeState.CREATING
@@ -65,7 +65,7 @@ def test_repeated_order_is_answered_again() -> None:
 
 
 def test_restart_begins_again_what_was_not_done() -> None:
-    life = Life()
+    life = CoreHarness()
     life.give(KeepVolume(DATA))
     life.give(KeepVolume(replace(DATA, id="other", number=2)))
     life.give(VolumeMade(replace(DATA, id="other", number=2)))
@@ -78,7 +78,7 @@ def test_restart_begins_again_what_was_not_done() -> None:
 
 
 def test_volume_that_cannot_be_made_is_told_and_forgotten() -> None:
-    life = Life()
+    life = CoreHarness()
     life.give(KeepVolume(DATA))
     (report,) = reports(life.give(VolumeNotMade(DATA, "no space left")))
     assert (report.volume.state, report.message) == (VolumeState.FAILED, "no space left")
@@ -86,7 +86,7 @@ def test_volume_that_cannot_be_made_is_told_and_forgotten() -> None:
 
 
 def test_volume_that_cannot_be_made_keeps_its_name_while_a_task_was_launched_on_it() -> None:
-    life = Life()
+    life = CoreHarness()
     life.give(KeepVolume(DATA))
     life.give(mounting(1))
     (report,) = reports(life.give(VolumeNotMade(DATA, "no space left")))
@@ -136,7 +136,7 @@ def test_task_has_its_volumes_alone_unless_they_are_shared() -> None:
 
 
 def test_task_without_its_volume_is_dropped() -> None:
-    life = Life()
+    life = CoreHarness()
     (sent,) = life.give(mounting(1, "nothing"))  # type: ignore[misc]
     (status,) = sent.statuses  # type: ignore[union-attr]
     assert (status.state, status.message) == (
@@ -147,8 +147,8 @@ def test_task_without_its_volume_is_dropped() -> None:
 
 def test_registration_tells_the_volumes() -> None:
     life = kept()
-    life.give(TellTasks())
-    told = decide_tell(life.state)
+    life.give(GetInventory())
+    told = decide_inventory(life.state)
     assert isinstance(told, Decision)
     assert told.reply is not None
     assert [each.id for each in told.reply.volumes] == ["data"]
@@ -177,7 +177,7 @@ COMMANDS: st.SearchStrategy[Command] = st.one_of(
 def test_no_volume_of_a_task_is_deleted_and_state_is_what_its_log_says(
     commands: list[Command],
 ) -> None:
-    life = Life()
+    life = CoreHarness()
     for command in commands:
         effects = life.give(command)
         for effect in () if isinstance(effects, Refused) else effects:

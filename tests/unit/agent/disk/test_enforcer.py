@@ -10,13 +10,13 @@ import pytest
 
 from agent.core.tasks import AcceptLaunch, ContainerStarted
 from agent.core.volumes import KeepVolume
-from agent.disk.enforcer import DiskKeeper
-from agent.disk.fs_quota import choose_fence
-from agent.disk.usage import FILES_MIN, Taken
+from agent.disk.enforcer import DiskEnforcer
+from agent.disk.fs_quota import choose_quota
+from agent.disk.usage import FILES_MIN, DiskUsage
 from agent.paths import Paths
 from protocol.messages.values import Mount, Volume
 from protocol.resources import parse_resources
-from tests.unit.agent.core.lives import Life, launch_of
+from tests.unit.agent.core.harness import CoreHarness, launch_of
 
 MIB = 1 << 20
 
@@ -33,8 +33,8 @@ def paths(tmp_path: Path) -> Paths:
 
 def life_with(
     disk: str, volume_bytes: int, *, is_read_only: bool = False, pid: int = 1 << 30
-) -> Life:
-    life = Life()
+) -> CoreHarness:
+    life = CoreHarness()
     life.give(KeepVolume(Volume("data", 1, size_bytes=volume_bytes)))
     launch = launch_of()
     description = replace(
@@ -60,13 +60,13 @@ def test_who_has_too_much_is_found(
     paths: Paths, disk: str, volume_mib: int, texts: list[str]
 ) -> None:
     state = life_with(disk, volume_mib * MIB).state
-    found = [excess.text for excess in DiskKeeper(paths).find_excess(state, (1, 2))]
+    found = [excess.text for excess in DiskEnforcer(paths).find_excess(state, (1, 2))]
     assert found == texts
 
 
 def test_who_only_reads_a_volume_does_not_answer_for_it(paths: Paths) -> None:
     state = life_with("disk:4MiB", MIB, is_read_only=True).state
-    assert list(DiskKeeper(paths).find_excess(state, (1,))) == []
+    assert list(DiskEnforcer(paths).find_excess(state, (1,))) == []
 
 
 @pytest.mark.parametrize(
@@ -84,7 +84,7 @@ def test_who_only_reads_a_volume_does_not_answer_for_it(paths: Paths) -> None:
 )
 def test_who_filled_the_disk_is_found(paths: Paths, disk: str, least_mib: int, text: str) -> None:
     state = life_with(disk, 3 * MIB).state
-    found = DiskKeeper(paths).find_greediest(state, (1, 2), Taken(least_mib * MIB, 1), {})
+    found = DiskEnforcer(paths).find_largest_user(state, (1, 2), DiskUsage(least_mib * MIB, 1), {})
     assert (found.text if found else "") == text
 
 
@@ -96,13 +96,13 @@ def test_file_without_a_name_counts_while_it_is_open(paths: Paths, place: str) -
         file.write(os.urandom(2 * MIB))
         file.flush()
         (directory / "gone").unlink()
-        (excess,) = DiskKeeper(paths).find_excess(state, (1,))
+        (excess,) = DiskEnforcer(paths).find_excess(state, (1,))
     expected = {
         "sandbox": "it had 5 MiB on disk, more than its 4 MiB",
         "volume": "volume data had 4 MiB on disk, more than its 3 MiB",
     }
     assert excess.text == expected[place]
-    assert list(DiskKeeper(paths).find_excess(state, (1,))) == []
+    assert list(DiskEnforcer(paths).find_excess(state, (1,))) == []
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root may look at what others have mapped")
@@ -116,24 +116,26 @@ def test_file_without_a_name_counts_while_it_is_memory(paths: Paths) -> None:
         libc.mmap.restype = c_void_p
         place = c_void_p(libc.mmap(*arguments))
     path.unlink()
-    (excess,) = DiskKeeper(paths).find_excess(state, (1,))
+    (excess,) = DiskEnforcer(paths).find_excess(state, (1,))
     assert excess.text == "it had 5 MiB on disk, more than its 4 MiB"
     assert libc.munmap(place, c_size_t(2 * MIB)) == 0
-    assert list(DiskKeeper(paths).find_excess(state, (1,))) == []
+    assert list(DiskEnforcer(paths).find_excess(state, (1,))) == []
 
 
 def test_empty_files_count_too(paths: Paths) -> None:
     for number in range(FILES_MIN + 100):
         (paths.sandbox("f1", "t1", 1) / str(number)).symlink_to("nowhere")
     files = FILES_MIN + 101
-    (excess,) = DiskKeeper(paths).find_excess(life_with("disk:4MiB", 3 * MIB).state, (1,))
+    (excess,) = DiskEnforcer(paths).find_excess(life_with("disk:4MiB", 3 * MIB).state, (1,))
     assert excess.text == f"it had {files} files on disk, more than the 1024 of its 4 MiB"
-    greediest = DiskKeeper(paths).find_greediest(life_with("", MIB).state, (1,), Taken(0, 100), {})
+    greediest = DiskEnforcer(paths).find_largest_user(
+        life_with("", MIB).state, (1,), DiskUsage(0, 100), {}
+    )
     assert greediest is not None
     assert greediest.text.endswith(f"it had most there: {files} files without a limit")
 
 
 def test_trial_leaves_nothing_and_says_why_nothing_holds(tmp_path: Path) -> None:
-    fence, reason = choose_fence(str(tmp_path))
+    fence, reason = choose_quota(str(tmp_path))
     assert (fence is None) == bool(reason)
     assert os.listdir(tmp_path) == []

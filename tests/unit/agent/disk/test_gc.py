@@ -10,16 +10,16 @@ import pytest
 from agent.config import AgentConfig
 from agent.core.state import State
 from agent.core.tasks import AcceptLaunch, ContainerStarted
-from agent.disk.enforcer import DiskKeeper, Excess
-from agent.disk.gc import RELIEVE_S, YOUNG_NS, Housekeeper, Removed, choose_pause_s
-from agent.fetcher.cache import Page
+from agent.disk.enforcer import DiskEnforcer, Excess
+from agent.disk.gc import FULL_DISK_CHECK_S, YOUNG_NS, GarbageCollector, Removed, choose_pause_s
+from agent.fetcher.cache import CacheEntry
 from agent.images.store import Image
-from agent.metrics_hooks import SilentProbe
+from agent.metrics_hooks import NullAgentHooks
 from agent.paths import Paths, Sandbox
 from agent.tasks.provisioner import Provisioner
 from agent.tasks.sandbox import empty_sandboxes, make_sandbox, mark_ended
 from tests.faults.harness.disks import small_disk
-from tests.unit.agent.core.lives import Life, launch_of
+from tests.unit.agent.core.harness import CoreHarness, launch_of
 
 MIB = 1 << 20
 DAY_NS = 86_400 * 1_000_000_000
@@ -33,14 +33,14 @@ class House:
     provisioner: Provisioner = field(init=False)
 
     def __post_init__(self) -> None:
-        disk = DiskKeeper(self.paths)
+        disk = DiskEnforcer(self.paths)
         config = AgentConfig(work_dir=str(self.paths.work_dir), insecure=True)
-        self.provisioner = Provisioner(config, self.paths, disk, SilentProbe())
+        self.provisioner = Provisioner(config, self.paths, disk, NullAgentHooks())
         self.provisioner.open()
         cache, images = self.provisioner.cache, self.provisioner.images
         received = cache.receive()
         received.write(b"content")
-        cache.keep("http://host/file", received, Page("0" * 64))
+        cache.keep("http://host/file", received, CacheEntry("0" * 64))
         cache.drop(received)
         (images.layers / "l1").mkdir()
         images.remember("sha256:1", Image(("l1",)))
@@ -51,20 +51,20 @@ class House:
 
     def collect(self, headroom: float, later_ns: int) -> Removed:
         config = AgentConfig(insecure=True, disk_headroom=headroom)
-        disk = DiskKeeper(self.paths)
+        disk = DiskEnforcer(self.paths)
         now_ns = time.time_ns() + later_ns
-        keeper = Housekeeper(config, self.paths, self.provisioner, disk, lambda: now_ns)
+        keeper = GarbageCollector(config, self.paths, self.provisioner, disk, lambda: now_ns)
         return keeper.collect_once({2})
 
-    def relieve(self, state: State) -> Excess | None:
-        config, disk = AgentConfig(insecure=True), DiskKeeper(self.paths)
-        keeper = Housekeeper(config, self.paths, self.provisioner, disk, time.time_ns)
-        return keeper.relieve_once(state, tuple(state.live.values()), 0)
+    def watch_full_disk(self, state: State) -> Excess | None:
+        config, disk = AgentConfig(insecure=True), DiskEnforcer(self.paths)
+        keeper = GarbageCollector(config, self.paths, self.provisioner, disk, time.time_ns)
+        return keeper.free_full_disk(state, tuple(state.live.values()), 0)
 
 
 def state_of(*tasks: tuple[str, str, int]) -> State:
     """What an agent knows that runs these: framework, task, launch."""
-    life = Life()
+    life = CoreHarness()
     for framework, task, launch in tasks:
         life.give(AcceptLaunch(replace(launch_of(launch, task), framework_id=framework)))
         life.give(ContainerStarted(launch, 1 << 30, 7))
@@ -117,7 +117,7 @@ def test_full_disk_costs_ended_tasks_all_but_their_outputs(house: House) -> None
 
 
 def test_room_that_an_ended_task_leaves_is_made_at_once_however_long_the_look_took() -> None:
-    assert choose_pause_s(30.0, has_ended=True) == RELIEVE_S
+    assert choose_pause_s(30.0, has_ended=True) == FULL_DISK_CHECK_S
     assert choose_pause_s(30.0, has_ended=False) > 30.0
 
 
@@ -127,7 +127,7 @@ def test_image_that_filled_the_disk_goes_before_any_task(tmp_path: Path) -> None
         house, state = House(paths), state_of(("f1", "t1", 1), ("f2", "t2", 2))
         (paths.sandbox("f1", "t1", 1) / "big").write_bytes(bytes(24 * MIB))  # without a limit
         (house.provisioner.images.layers / "l1" / "big").write_bytes(bytes(37 * MIB))
-        assert house.relieve(state) is None
+        assert house.watch_full_disk(state) is None
         assert not (house.provisioner.images.layers / "l1").exists()
 
 
@@ -139,10 +139,10 @@ def test_who_alone_needs_a_big_image_answers_for_it(tmp_path: Path) -> None:
         images = house.provisioner.images
         (images.layers / "l1" / "big").write_bytes(bytes(37 * MIB))
         images.make_root(2, Image(("l1",)), os.mkdir)
-        excess = house.relieve(state)
+        excess = house.watch_full_disk(state)
         assert excess is not None
         assert excess.launch == 2
         images.make_root(1, Image(("l1",)), os.mkdir)  # now it is there for both
-        excess = house.relieve(state)
+        excess = house.watch_full_disk(state)
         assert excess is not None
         assert excess.launch == 1

@@ -6,9 +6,9 @@ from pathlib import Path
 import pytest
 
 from agent.containerizer.linux.bind_mounts import link_binds
-from agent.disk.enforcer import DiskKeeper
+from agent.disk.enforcer import DiskEnforcer
 from agent.disk.usage import measure
-from agent.disk.volumes import TooMuchInside, group_of, is_open_to_group, make_volume, wipe_volume
+from agent.disk.volumes import VolumeTooSmall, group_of, is_open_to_group, make_volume, wipe_volume
 from agent.host_resources import add_disks
 from agent.paths import Paths
 from protocol.messages.values import Volume
@@ -23,27 +23,27 @@ def paths(tmp_path: Path) -> Paths:
 
 
 def test_making_twice_keeps_what_is_inside(paths: Paths) -> None:
-    make_volume(paths, DATA, DiskKeeper(paths))
+    make_volume(paths, DATA, DiskEnforcer(paths))
     (paths.volume("data", 3) / "file").write_text("kept")
-    make_volume(paths, DATA, DiskKeeper(paths))
+    make_volume(paths, DATA, DiskEnforcer(paths))
     assert (paths.volume("data", 3) / "file").read_text() == "kept"
     assert os.stat(paths.volumes).st_mode & 0o777 == 0o700
 
 
 def test_volume_is_not_made_smaller_than_what_is_inside(paths: Paths) -> None:
-    make_volume(paths, DATA, DiskKeeper(paths))
+    make_volume(paths, DATA, DiskEnforcer(paths))
     inner = paths.volume("data", 3) / "sub"
     inner.mkdir()
     (inner / "file").write_bytes(b"x" * 100_000)
     used_bytes = measure(str(paths.volume("data", 3))).size_bytes
     assert used_bytes >= 100_000
-    make_volume(paths, Volume("data", 3, size_bytes=used_bytes), DiskKeeper(paths))
-    with pytest.raises(TooMuchInside):
-        make_volume(paths, Volume("data", 3, size_bytes=used_bytes - 1), DiskKeeper(paths))
+    make_volume(paths, Volume("data", 3, size_bytes=used_bytes), DiskEnforcer(paths))
+    with pytest.raises(VolumeTooSmall):
+        make_volume(paths, Volume("data", 3, size_bytes=used_bytes - 1), DiskEnforcer(paths))
 
 
 def test_wiping_leaves_nothing_and_may_be_repeated(paths: Paths) -> None:
-    make_volume(paths, DATA, DiskKeeper(paths))
+    make_volume(paths, DATA, DiskEnforcer(paths))
     (paths.volume("data", 3) / "file").write_text("secret")
     outside = paths.work_dir / "outside"
     outside.write_text("not ours")
@@ -55,14 +55,14 @@ def test_wiping_leaves_nothing_and_may_be_repeated(paths: Paths) -> None:
 
 
 def test_wiping_goes_on_where_it_was_cut_short(paths: Paths) -> None:
-    make_volume(paths, DATA, DiskKeeper(paths))
+    make_volume(paths, DATA, DiskEnforcer(paths))
     os.rename(paths.volume("data", 3), paths.volumes / ".wiped.3")
     wipe_volume(paths, "data", 3)
     assert os.listdir(paths.volumes) == []
 
 
 def test_shared_volume_belongs_to_its_group_where_root_can_give_it(paths: Paths) -> None:
-    make_volume(paths, Volume("logs", 4, size_bytes=1, is_shared=True), DiskKeeper(paths))
+    make_volume(paths, Volume("logs", 4, size_bytes=1, is_shared=True), DiskEnforcer(paths))
     found = os.stat(paths.volume("logs", 4))
     if os.geteuid() == 0:
         assert (found.st_mode & 0o7777, found.st_gid) == (0o2770, group_of(4))
@@ -101,12 +101,12 @@ def test_volume_of_a_disk_that_is_away_is_neither_made_nor_believed_gone(tmp_pat
     disk.mkdir()
     paths = Paths(str(tmp_path / "work"), {"disk.a": str(disk)})
     assert add_disks("cpus:1", paths).startswith("cpus:1;disk.a:")
-    make_volume(paths, there, DiskKeeper(paths))
+    make_volume(paths, there, DiskEnforcer(paths))
     (disk / "quorate" / "data.3" / "file").write_text("kept")
     disk.rename(tmp_path / "away")
     disk.mkdir()
     with pytest.raises(FileNotFoundError, match="the disk is not there"):
-        make_volume(paths, there, DiskKeeper(paths))
+        make_volume(paths, there, DiskEnforcer(paths))
     with pytest.raises(FileNotFoundError, match="the disk is not there"):
         wipe_volume(paths, "data", 3, "disk.a")
     disk.rmdir()

@@ -8,13 +8,13 @@ from pathlib import Path
 
 import pytest
 
-from agent.disk.enforcer import DiskKeeper
+from agent.disk.enforcer import DiskEnforcer
 from agent.disk.usage import measure
 from agent.disk.volumes import make_volume, wipe_volume
 from agent.disk.walk import HELD_MAX, remove_tree, walk
 from agent.paths import Paths
 from agent.tasks.group_barrier import clear_directories
-from agent.tasks.mounts import find_memory
+from agent.tasks.mounts import find_tmpfs
 from protocol.messages.values import Volume
 
 NOBODY = 65534
@@ -24,7 +24,7 @@ DEPTH = 3000  # beyond what Python calls within itself, and what a path can name
 @pytest.fixture
 def place() -> Iterator[Path]:
     """A directory in memory: some disks need milliseconds for each removal."""
-    with tempfile.TemporaryDirectory(dir=find_memory() or None) as directory:
+    with tempfile.TemporaryDirectory(dir=find_tmpfs() or None) as directory:
         yield Path(directory)
 
 
@@ -122,7 +122,7 @@ def test_what_moves_elsewhere_leads_nowhere_else(place: Path) -> None:
 
 def test_volume_is_wiped_however_deep_it_is(place: Path) -> None:
     paths = Paths(str(place))
-    make_volume(paths, Volume("data", 3, size_bytes=1 << 20), DiskKeeper(paths))
+    make_volume(paths, Volume("data", 3, size_bytes=1 << 20), DiskEnforcer(paths))
     dig(paths.volume("data", 3))
     wipe_volume(paths, "data", 3)
     assert os.listdir(paths.volumes) == []

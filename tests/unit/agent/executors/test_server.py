@@ -12,21 +12,21 @@ from typing import Any, cast
 import pytest
 
 from agent.core.tasks import AcceptLaunch, ContainerStarted
-from agent.executors.server import STRANGERS_MAX, Switchboard
+from agent.executors.server import UNAUTHENTICATED_MAX, ExecutorServer
 from agent.executors.socket_auth import SOCKET
 from agent.paths import Paths
 from protocol.codecs.executor import encode_executor_message
 from protocol.messages.agent import PassedNote
 from protocol.messages.executor import ExecutorNote
 from protocol.messages.values import Execution
-from tests.unit.agent.core.lives import Life, launch_of
+from tests.unit.agent.core.harness import CoreHarness, launch_of
 
 HUGE = struct.pack("<II", 0, (1 << 20) // 8)  # the head of a message of 1 MiB
 
 
-def life_of(paths: Paths, *numbers: int) -> Life:
+def life_of(paths: Paths, *numbers: int) -> CoreHarness:
     """A life with these executors, whose sandboxes are there."""
-    life = Life()
+    life = CoreHarness()
     for number in numbers:
         launch = launch_of(number, f"t{number}")
         description = replace(launch.description, execution=Execution(is_executor=True))
@@ -56,10 +56,10 @@ def test_executor_that_made_its_socket_impossible_harms_no_other(tmp_path: Path)
     (paths.sandbox("f1", "t1", 1) / SOCKET).mkdir()
 
     async def recover() -> None:
-        switchboard = Switchboard(paths)
-        switchboard.recover(life.state)
+        executor_server = ExecutorServer(paths)
+        executor_server.recover(life.state)
         call(paths, 2).close()
-        await switchboard.stop()
+        await executor_server.stop()
 
     asyncio.run(recover())
 
@@ -70,8 +70,8 @@ def test_callers_that_say_nothing_take_few_descriptors(tmp_path: Path) -> None:
     callers: list[socket.socket] = []
 
     async def flood() -> int:
-        switchboard = Switchboard(paths)
-        switchboard.recover(life.state)
+        executor_server = ExecutorServer(paths)
+        executor_server.recover(life.state)
         before = len(os.listdir("/proc/self/fd"))
         for _ in range(100):
             try:
@@ -80,13 +80,13 @@ def test_callers_that_say_nothing_take_few_descriptors(tmp_path: Path) -> None:
                 break
             await asyncio.sleep(0.001)
         held = len(os.listdir("/proc/self/fd")) - before - len(callers)
-        await switchboard.stop()
+        await executor_server.stop()
         return held
 
     held = asyncio.run(flood())
     for caller in callers:
         caller.close()
-    assert held <= STRANGERS_MAX
+    assert held <= UNAUTHENTICATED_MAX
 
 
 def test_stranger_cannot_have_much_kept_for_it(tmp_path: Path) -> None:
@@ -94,14 +94,14 @@ def test_stranger_cannot_have_much_kept_for_it(tmp_path: Path) -> None:
     life = life_of(paths, 1)
 
     async def greet() -> bytes:
-        switchboard = Switchboard(paths)
-        switchboard.recover(life.state)
+        executor_server = ExecutorServer(paths)
+        executor_server.recover(life.state)
         reader, writer = await asyncio.open_unix_connection(sock=call(paths, 1))
         writer.write(HUGE)
         async with asyncio.timeout(5):
             said = await reader.read()
         writer.close()
-        await switchboard.stop()
+        await executor_server.stop()
         return said
 
     assert asyncio.run(greet()) == b""
@@ -110,17 +110,17 @@ def test_stranger_cannot_have_much_kept_for_it(tmp_path: Path) -> None:
 def test_executor_that_says_much_leaves_time_for_others(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("agent.executors.server.NOTE_S", 3600.0)
+    monkeypatch.setattr("agent.executors.server.MESSAGE_INTERVAL_S", 3600.0)
     paths = Paths(str(tmp_path))
     heard: list[PassedNote] = []
 
     async def listen() -> None:
-        switchboard = Switchboard(paths)
-        switchboard.loop = cast(Any, SimpleNamespace(state=life_of(paths, 1).state))
-        switchboard.on_note = heard.append
+        executor_server = ExecutorServer(paths)
+        executor_server.loop = cast(Any, SimpleNamespace(state=life_of(paths, 1).state))
+        executor_server.on_framework_message = heard.append
         reader = asyncio.StreamReader()
         reader.feed_data(2 * encode_executor_message(ExecutorNote(b"news")))
-        listening = asyncio.create_task(switchboard._listen(1, reader))
+        listening = asyncio.create_task(executor_server._listen(1, reader))
         await asyncio.wait({listening}, timeout=0.05)
         listening.cancel()
 

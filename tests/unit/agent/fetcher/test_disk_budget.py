@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from agent.fetcher.disk_budget import Allowance
+from agent.fetcher.disk_budget import DiskBudget
 from agent.fetcher.fetcher import Fetcher, FetchFailed
 from agent.fetcher.transfer import Transfer
 from protocol.messages.values import Uri
@@ -29,7 +29,7 @@ def shelf(tmp_path: Path) -> Path:
 
 
 def fetch(sandbox: Path, disk_bytes: int, *uris: Uri) -> None:
-    transfer = Transfer(16 * GIB, allowance=Allowance(disk_bytes))
+    transfer = Transfer(16 * GIB, budget=DiskBudget(disk_bytes))
     Fetcher(str(sandbox), None, rules_of(sandbox), transfer, None).fetch(uris)
 
 
@@ -47,12 +47,12 @@ def test_page_larger_than_the_tasks_disk_is_refused_unread(sandbox: Path) -> Non
 def test_page_of_unknown_size_is_refused_when_it_has_become_too_large(
     sandbox: Path, shelf: Path
 ) -> None:
-    def pour(handler: QuietHandler) -> None:
+    def copy(handler: QuietHandler) -> None:
         handler.send_response(200)
         handler.end_headers()
         handler.wfile.write(bytes(40 * KIB))
 
-    with web(shelf, answering(pour)) as address:
+    with web(shelf, answering(copy)) as address:
         fetch(sandbox, 40 * KIB, Uri(f"{address}/page"))
         with pytest.raises(FetchFailed, match=r"page: .* MiB, but the task has disk:36KiB"):
             fetch(sandbox, 36 * KIB, Uri(f"{address}/page"))

@@ -9,10 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from agent.disk.headroom import explain_lack
-from agent.fetcher.cancellation import Unwanted
-from agent.fetcher.extract.client import Kind, unpack_apart
-from agent.fetcher.transfer import NoRoom, Transfer
+from agent.disk.headroom import check_headroom
+from agent.fetcher.cancellation import FetchCancelled
+from agent.fetcher.extract.client import Kind, unpack_in_worker
+from agent.fetcher.transfer import DiskFull, Transfer
 from tests.faults.harness.disks import small_disk
 from tests.unit.agent.fetcher.test_archive import member, packed
 
@@ -48,7 +48,7 @@ def test_directories_that_an_archive_leaves_out_are_the_tasks_too(tmp_path: Path
     target = tmp_path / "target"
     target.mkdir()
     archive = packed(tmp_path, member("a/b/tool"))
-    unpack_apart(Kind.TAR, archive, str(target), Transfer(1 << 20), (1234, 2345))
+    unpack_in_worker(Kind.TAR, archive, str(target), Transfer(1 << 20), (1234, 2345))
     found = [(target / name).stat() for name in ("a", "a/b", "a/b/tool")]
     assert [(each.st_uid, each.st_gid) for each in found] == [(1234, 2345)] * 3
 
@@ -68,15 +68,15 @@ def test_limits_of_the_agent_hold_where_they_are_lower(shelf: Path) -> None:
 
 def test_trouble_that_is_none_of_the_archive_is_named(tmp_path: Path) -> None:
     with pytest.raises(FileNotFoundError, match="No such file or directory"):
-        unpack_apart(Kind.TAR, packed(tmp_path), str(tmp_path / "gone"), Transfer(1 << 20))
+        unpack_in_worker(Kind.TAR, packed(tmp_path), str(tmp_path / "gone"), Transfer(1 << 20))
 
 
 def test_unpacking_ends_when_nobody_wants_it(tmp_path: Path) -> None:
     os.mkfifo(tmp_path / "silent.tar")
     transfer = Transfer(1 << 20)
     transfer.cancellation.cancel()
-    with pytest.raises(Unwanted):
-        unpack_apart(Kind.TAR, str(tmp_path / "silent.tar"), str(tmp_path), transfer)
+    with pytest.raises(FetchCancelled):
+        unpack_in_worker(Kind.TAR, str(tmp_path / "silent.tar"), str(tmp_path), transfer)
 
 
 @needs_root
@@ -86,9 +86,11 @@ def test_unpacking_leaves_a_disk_that_is_nearly_full(tmp_path: Path) -> None:
     with tarfile.open(tmp_path / "a.tar", "w") as archive:
         archive.add(tmp_path / "big", "big")
     with small_disk(tmp_path / "disk", 32) as disk:
-        transfer = Transfer(1 << 30, explain_lack=lambda size: explain_lack(disk, 1 << 30, size))
-        with pytest.raises(NoRoom, match="are for what tasks write"):
-            unpack_apart(Kind.TAR, str(tmp_path / "a.tar"), str(disk), transfer)
+        transfer = Transfer(
+            1 << 30, check_headroom=lambda size: check_headroom(disk, 1 << 30, size)
+        )
+        with pytest.raises(DiskFull, match="are for what tasks write"):
+            unpack_in_worker(Kind.TAR, str(tmp_path / "a.tar"), str(disk), transfer)
 
 
 def test_packed_otherwise_is_unpacked_apart_too(tmp_path: Path) -> None:
@@ -96,5 +98,5 @@ def test_packed_otherwise_is_unpacked_apart_too(tmp_path: Path) -> None:
     for kind in ("gz", "bz2", "xz"):
         with tarfile.open(tmp_path / "a.tar", f"w:{kind}") as archive:  # type: ignore[call-overload]
             archive.add(__file__, f"dir/{kind}-ä")
-        unpack_apart(Kind.TAR, str(tmp_path / "a.tar"), str(tmp_path), Transfer(1 << 20))
+        unpack_in_worker(Kind.TAR, str(tmp_path / "a.tar"), str(tmp_path), Transfer(1 << 20))
         assert (tmp_path / f"dir/{kind}-ä").read_bytes() == Path(__file__).read_bytes()

@@ -2,10 +2,10 @@
 
 import asyncio
 
-from agent.fetcher.fair_semaphore import Places
+from agent.fetcher.fair_semaphore import FairSemaphore
 
 
-async def take_all(places: Places, *owner: str) -> int:
+async def take_all(places: FairSemaphore, *owner: str) -> int:
     """Take places for an owner until it has to wait, and gives up; return how many that were."""
     count = 0
     while True:
@@ -19,7 +19,7 @@ async def take_all(places: Places, *owner: str) -> int:
 
 def test_each_may_have_what_is_left_to_others() -> None:
     async def scene() -> None:
-        places = Places(64)
+        places = FairSemaphore(64)
         assert await take_all(places, "p1", "f1", "s1") == 8
         assert await take_all(places, "p1", "f1", "s2") == 4
         assert await take_all(places, "p1", "f2", "s1") > 0
@@ -33,14 +33,14 @@ def test_each_may_have_what_is_left_to_others() -> None:
 def test_place_that_is_given_back_goes_to_who_waits() -> None:
     order = []
 
-    async def work(places: Places, name: str) -> None:
+    async def work(places: FairSemaphore, name: str) -> None:
         await places.take((name[0],))
         order.append(name)
         await asyncio.sleep(0)
-        places.give_back((name[0],))
+        places.release((name[0],))
 
     async def scene() -> None:
-        places = Places(2)
+        places = FairSemaphore(2)
         await asyncio.gather(*(work(places, name) for name in ("a1", "a2", "a3", "b1")))
 
     asyncio.run(scene())

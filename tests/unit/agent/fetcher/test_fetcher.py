@@ -11,7 +11,7 @@ import pytest
 
 from agent.fetcher.cache import Cache
 from agent.fetcher.fetcher import Fetcher, FetchFailed, FetchRules, file_name
-from agent.fetcher.http import WebPolicy
+from agent.fetcher.http import HttpPolicy
 from agent.fetcher.transfer import Transfer
 from protocol.messages.values import Uri
 from tests.support.http_servers import QuietHandler, answering, redirecting, web
@@ -36,7 +36,7 @@ def rules_of(
     """The rules of an agent that allows everything, with a cache beside the sandbox."""
     cache = Cache(sandbox.parent / "cache", cache_bytes)
     cache.open()
-    return FetchRules(cache, WebPolicy(), schemes)
+    return FetchRules(cache, HttpPolicy(), schemes)
 
 
 def fetch(

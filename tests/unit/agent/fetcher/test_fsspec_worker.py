@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from agent.fetcher.cancellation import Cancellation
-from agent.fetcher.fsspec_source import LibraryFile
+from agent.fetcher.fsspec_source import FsspecFile
 from tests.support.hostile_fs import SPECIFICATION
 
 
@@ -28,5 +28,5 @@ def test_library_that_is_taken_over_can_do_nothing_but_read(
     for path in (place, place / "old"):
         path.chmod(0o777)
     value = f"hostile://{os.getpid()}:{secret}:{place}"
-    with LibraryFile(value, Cancellation()) as content:
+    with FsspecFile(value, Cancellation()) as content:
         assert json.loads(content.read()) == []

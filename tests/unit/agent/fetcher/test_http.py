@@ -10,14 +10,14 @@ import pytest
 from pyroute2 import IPRoute
 
 from agent.config import AgentConfig
-from agent.fetcher.cancellation import Cancellation, Unwanted
-from agent.fetcher.http import PageError, Web, WebPolicy, open_page
-from agent.tasks.provisioner import web_policy_of
+from agent.fetcher.cancellation import Cancellation, FetchCancelled
+from agent.fetcher.http import HttpContext, HttpPolicy, HttpStatusError, open_url
+from agent.tasks.provisioner import http_policy_of
 from tests.support.http_servers import QuietHandler, answering, redirecting, web
 from tests.support.netns import HERE, OUTSIDE, Outside, run_apart
 
 QUICK_S = 20.0  # only ever spent by a test that fails
-HOST_ONLY = web_policy_of(AgentConfig(insecure=True))
+HOST_ONLY = http_policy_of(AgentConfig(insecure=True))
 
 
 @pytest.mark.parametrize(
@@ -53,7 +53,7 @@ def test_addresses_of_the_machine_are_blocked_as_soon_as_it_has_them() -> None:
         with IPRoute() as route:
             route.addr("add", index=1, address=later, prefixlen=24)
         with pytest.raises(ValueError, match="is this machine"):
-            open_page(f"http://{later}:1/", Web(HOST_ONLY))
+            open_url(f"http://{later}:1/", HttpContext(HOST_ONLY))
 
     run_apart(body)
 
@@ -66,7 +66,7 @@ def test_other_addresses_are_not(address: str) -> None:
 @pytest.mark.parametrize("host", ["127.0.0.1", "localhost", "127.1", "2130706433", "0x7f.1"])
 def test_no_name_of_an_address_gets_around_the_policy(host: str) -> None:
     with pytest.raises(ValueError, match="fetch_blocked"):
-        open_page(f"http://{host}:1/", Web(HOST_ONLY))
+        open_url(f"http://{host}:1/", HttpContext(HOST_ONLY))
 
 
 @pytest.fixture
@@ -90,22 +90,22 @@ def count_down(handler: QuietHandler) -> None:
 def test_redirects_are_followed_as_often_as_the_operator_says(
     tmp_path: Path, cancellation: Cancellation
 ) -> None:
-    web_here = Web(WebPolicy(redirects_max=3), cancellation)
+    web_here = HttpContext(HttpPolicy(redirects_max=3), cancellation)
     with web(tmp_path, answering(count_down)) as address:
-        open_page(f"{address}/3", web_here).close()
-        with pytest.raises(PageError, match="redirected too often"):
-            open_page(f"{address}/4", web_here)
+        open_url(f"{address}/3", web_here).close()
+        with pytest.raises(HttpStatusError, match="redirected too often"):
+            open_url(f"{address}/4", web_here)
         with pytest.raises(ValueError, match="no redirect is followed"):
-            open_page(f"{address}/1", Web(WebPolicy(redirects_max=0), cancellation))
+            open_url(f"{address}/1", HttpContext(HttpPolicy(redirects_max=0), cancellation))
 
 
 def test_redirect_to_a_blocked_address_is_not_followed(
     tmp_path: Path, cancellation: Cancellation
 ) -> None:
     inward = redirecting("http://169.254.169.254/latest/meta-data")
-    web_here = Web(WebPolicy((ipaddress.ip_network("169.254.0.0/16"),)), cancellation)
+    web_here = HttpContext(HttpPolicy((ipaddress.ip_network("169.254.0.0/16"),)), cancellation)
     with web(tmp_path, inward) as address, pytest.raises(ValueError, match="fetch_blocked"):
-        open_page(address, web_here)
+        open_url(address, web_here)
 
 
 def test_proxy_is_asked_for_the_page(tmp_path: Path, cancellation: Cancellation) -> None:
@@ -117,8 +117,8 @@ def test_proxy_is_asked_for_the_page(tmp_path: Path, cancellation: Cancellation)
         handler.end_headers()
 
     with web(tmp_path, answering(answer)) as address:
-        open_page(
-            "http://nowhere.invalid/file", Web(WebPolicy(proxy=address), cancellation)
+        open_url(
+            "http://nowhere.invalid/file", HttpContext(HttpPolicy(proxy=address), cancellation)
         ).close()
     assert asked == ["http://nowhere.invalid/file"]
 
@@ -128,17 +128,20 @@ def test_name_that_nobody_resolves_holds_up_only_who_waits_for_it() -> None:
     resolver = next((line[1] for line in lines if line[:1] == ["nameserver"]), "127.0.0.1")
 
     def body(_: Outside) -> None:
-        page, family = Web(WebPolicy()), socket.AF_INET6 if ":" in resolver else socket.AF_INET
+        page, family = (
+            HttpContext(HttpPolicy()),
+            socket.AF_INET6 if ":" in resolver else socket.AF_INET,
+        )
         if not resolver.startswith("127."):
             with IPRoute() as route:
                 route.addr("add", index=1, address=resolver)
         with socket.socket(family, socket.SOCK_DGRAM) as silent, ThreadPoolExecutor(1) as threads:
             silent.bind((resolver, 53))
             silent.settimeout(QUICK_S)
-            opening = threads.submit(open_page, "http://nobody.example.", page)
+            opening = threads.submit(open_url, "http://nobody.example.", page)
             asked = silent.recv(512)
             page.cancellation.cancel()
-            assert isinstance(opening.exception(), Unwanted)
+            assert isinstance(opening.exception(), FetchCancelled)
             silent.setblocking(False)
             with pytest.raises(BlockingIOError):  # the system has not even tried again
                 while silent.recv(512) != asked:

@@ -14,9 +14,9 @@ from backports import zstd
 
 from agent.containerizer.linux.passwd import Account, find_image_account
 from agent.containerizer.runtime_dir import StepError
-from agent.disk.headroom import explain_lack
+from agent.disk.headroom import check_headroom
 from agent.fetcher.extract.tar import BadArchive
-from agent.fetcher.transfer import NoRoom, Transfer
+from agent.fetcher.transfer import DiskFull, Transfer
 from agent.images.layers import unpack_layer
 from agent.images.runtime_config import read_in
 from tests.faults.harness.disks import small_disk
@@ -145,9 +145,13 @@ def test_layer_that_can_only_be_meant_to_fill_disks_is_refused(
 
 def test_layer_is_refused_before_the_disk_is_full(tmp_path: Path) -> None:
     with small_disk(tmp_path / "disk", 32) as disk:
-        transfer = Transfer(1 << 30, explain_lack=lambda size: explain_lack(disk, 1 << 30, size))
+        transfer = Transfer(
+            1 << 30, check_headroom=lambda size: check_headroom(disk, 1 << 30, size)
+        )
         content = io.BytesIO(pack({"big": b"x" * (40 * MIB)}))
-        with pytest.raises(NoRoom, match=r"disk has only .* MiB left, and the last 4 MiB are for"):
+        with pytest.raises(
+            DiskFull, match=r"disk has only .* MiB left, and the last 4 MiB are for"
+        ):
             unpack_layer(io.BufferedReader(content), str(disk), transfer)
         assert shutil.disk_usage(disk).free >= 2 * MIB
 

@@ -37,7 +37,7 @@ def test_name_says_where_an_image_is(text: str, expected: Reference) -> None:
 
 
 def test_names_without_a_host_are_of_the_operators_registry() -> None:
-    assert parse_reference("app:1", "r.de:5000").place == "r.de:5000/app"
+    assert parse_reference("app:1", "r.de:5000").location == "r.de:5000/app"
     assert parse_reference("app:1", "oci:/srv/images") == Reference(
         Kind.LAYOUT, "/srv/images/app", "1"
     )

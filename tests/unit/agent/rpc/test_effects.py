@@ -16,10 +16,10 @@ from agent.containerizer.native import NativeContainerizer
 from agent.containerizer.network.network import Network
 from agent.core.effects import DestroyContainer
 from agent.core.state import State
-from agent.metrics_hooks import SilentProbe
+from agent.metrics_hooks import NullAgentHooks
 from agent.paths import Paths
-from agent.rpc.effects import Performer
-from agent.tasks.launch import Starter
+from agent.rpc.effects import EffectRunner
+from agent.tasks.launch import TaskStarter
 from tests.unit.agent.descriptors import no_descriptors
 
 THREADS_MAX = 32  # that asyncio has for what may wait
@@ -33,18 +33,18 @@ class Stage:
     paths: Paths
 
     def __post_init__(self) -> None:
-        work_dir, probe = str(self.paths.work_dir), SilentProbe()
+        work_dir, hooks = str(self.paths.work_dir), NullAgentHooks()
         self.containerizer = NativeContainerizer(work_dir, time.time_ns, "process")
         self.network = Network(work_dir, "a")
         config = AgentConfig(work_dir=work_dir, insecure=True)
-        self.starter = Starter(config, self.paths, self.containerizer, self.network, probe)
+        self.starter = TaskStarter(config, self.paths, self.containerizer, self.network, hooks)
         self.left = self.paths.container(1)
         self.left.mkdir(parents=True)
         (self.left / "exit.json").write_text("{}")
 
-    def performer(self) -> Performer:
-        parts = (self.starter, self.containerizer, self.network, self.paths, SilentProbe())
-        performer = Performer(*parts)
+    def performer(self) -> EffectRunner:
+        parts = (self.starter, self.containerizer, self.network, self.paths, NullAgentHooks())
+        performer = EffectRunner(*parts)
         performer.loop = cast(Any, SimpleNamespace(state=State(agent_id="a1")))
         return performer
 

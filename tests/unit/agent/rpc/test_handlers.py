@@ -9,7 +9,7 @@ from agent.checkpoint import Checkpoint, CheckpointLoop
 from agent.core.recovery import NameAgent
 from agent.core.status_updates import decide_tell
 from agent.core.tasks import ContainerEnded
-from agent.metrics_hooks import SilentProbe
+from agent.metrics_hooks import NullAgentHooks
 from agent.rpc.handlers import Handlers, pending_statuses
 from agent.rpc.master_session import Session, without_texts
 from protocol.codecs.agent import encode_agent_message
@@ -20,8 +20,8 @@ from protocol.messages.values import TaskReason, TaskState, TaskStatus
 from protocol.security.handshake import LinkIdentity
 from protocol.support.decision import Decision
 from protocol.transport.reconnecting_client import ConnectionTimeouts
-from rlog.apply.loop import Loop
-from tests.unit.agent.core.lives import SECOND_NS, Life, launch_of
+from rlog.apply.loop import ApplyLoop
+from tests.unit.agent.core.harness import SECOND_NS, CoreHarness, launch_of
 from tests.unit.rlog.apply.memory_log import MemoryLog
 from tests.unit.rlog.virtual_loop import VirtualLoop
 
@@ -31,7 +31,9 @@ class Ear(Session):
 
     def __init__(self) -> None:
         identity = LinkIdentity(LinkRole.AGENT, "a1", "p", Credentials.insecure(), "c")
-        super().__init__(("m1:1",), identity, random.Random(1), ConnectionTimeouts(), SilentProbe())
+        super().__init__(
+            ("m1:1",), identity, random.Random(1), ConnectionTimeouts(), NullAgentHooks()
+        )
         self.registrations: list[list[int]] = []
 
     def register(self, registration: RegisterAgent) -> None:
@@ -45,7 +47,7 @@ class Desk:
         self.io = VirtualLoop()
         self.log = MemoryLog()
         self.ear = Ear()
-        self.loop: CheckpointLoop = Loop(
+        self.loop: CheckpointLoop = ApplyLoop(
             Checkpoint(), self.log, lambda effect: None, lambda: 1000 * SECOND_NS
         )
         self.handlers = Handlers(self.loop, self.ear, RegisterAgent(agent_id="a1"))
@@ -69,7 +71,7 @@ def desk() -> Iterator[Desk]:
     desk.io.close()
 
 
-def told(life: Life) -> tuple[TaskStatus, ...]:
+def told(life: CoreHarness) -> tuple[TaskStatus, ...]:
     decision = decide_tell(life.state)
     assert isinstance(decision, Decision)
     assert decision.reply is not None
@@ -100,7 +102,7 @@ def test_registration_overtaken_by_another_is_not_sent(desk: Desk) -> None:
 
 
 def test_registration_tells_the_newest_of_every_launch() -> None:
-    life = Life()
+    life = CoreHarness()
     life.run(1, "t1")
     life.give(ContainerEnded(1))
     life.launch(2, "t2")
@@ -111,7 +113,7 @@ def test_registration_tells_the_newest_of_every_launch() -> None:
 
 
 def test_resend_tells_what_is_not_acknowledged_in_order() -> None:
-    life = Life()
+    life = CoreHarness()
     life.run(1, "t1")
     life.give(ContainerEnded(1))
     life.run(2, "t2")
@@ -120,7 +122,7 @@ def test_resend_tells_what_is_not_acknowledged_in_order() -> None:
 
 
 def test_registration_that_is_too_long_goes_without_texts() -> None:
-    life = Life()
+    life = CoreHarness()
     life.run()
     life.give(ContainerEnded(1, message="long"))
     short = without_texts(RegisterAgent(agent_id="a1", tasks=told(life)))

@@ -10,11 +10,11 @@ import pytest
 from agent.core.tasks import AcceptLaunch
 from agent.core.volumes import KeepVolume
 from agent.paths import Paths
-from agent.rpc.sandbox_files import LENGTH_MAX, Unreadable, find_volumes, list_files, read_chunk
+from agent.rpc.sandbox_files import LENGTH_MAX, UnreadableFile, find_volumes, list_files, read_chunk
 from protocol.messages.operator import ListFiles, ReadFile
 from protocol.messages.values import Mount, Volume
 from tests.support.containers import needs_root
-from tests.unit.agent.core.lives import Life, launch_of
+from tests.unit.agent.core.harness import CoreHarness, launch_of
 
 
 @pytest.fixture
@@ -77,7 +77,7 @@ def test_read_of_what_is_not_a_file_inside_is_refused(
     os.mkfifo(sandbox / "pipe")
     (sandbox / "link").symlink_to("/etc/passwd")
     (sandbox / "up").symlink_to("..")
-    with pytest.raises(Unreadable) as caught:
+    with pytest.raises(UnreadableFile) as caught:
         read_chunk(paths, request_, live)
     assert caught.value.reason == reason
 
@@ -96,7 +96,7 @@ def test_directories_are_listed_by_name_without_following_links(paths: Paths) ->
     ]
     assert list_files(paths, ListFiles(7, "f1", "t1", "", "logs")).files[0].name == "stdout"
     for path in ("link", "..", "logs/../..", "/etc", "stdout"):
-        with pytest.raises(Unreadable):
+        with pytest.raises(UnreadableFile):
             list_files(paths, ListFiles(7, "f1", "t1", path))
 
 
@@ -108,7 +108,7 @@ def test_file_of_another_user_linked_into_the_sandbox_is_not_read(
     os.chown(sandbox, 65534, 65534)
     (tmp_path / "secret").write_text("secret")
     os.link(tmp_path / "secret", sandbox / "mine")
-    with pytest.raises(Unreadable, match="another user's"):
+    with pytest.raises(UnreadableFile, match="another user's"):
         read_chunk(paths, ask("mine"), 3)
 
 
@@ -123,7 +123,7 @@ def test_output_of_an_earlier_launch_is_not_that_of_the_live_one(paths: Paths) -
 
 
 def test_volumes_are_seen_where_the_task_has_them(paths: Paths) -> None:
-    life = Life()
+    life = CoreHarness()
     life.give(KeepVolume(Volume("v", 1, "r1", "web", 1 << 20)))
     mount = Mount("v", "in/data")
     launch = launch_of(3, "t1")

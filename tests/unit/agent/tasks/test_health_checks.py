@@ -14,10 +14,10 @@ import pytest
 from agent.containerizer.native import NativeContainerizer
 from agent.core.state import TaskRecord
 from agent.core.tasks import AcceptLaunch, ContainerStarted
-from agent.metrics_hooks import SilentProbe
-from agent.tasks.health_checks import Prober
+from agent.metrics_hooks import NullAgentHooks
+from agent.tasks.health_checks import CheckRunner
 from protocol.messages.values import Check, CheckKind
-from tests.unit.agent.core.lives import Life, launch_of
+from tests.unit.agent.core.harness import CoreHarness, launch_of
 from tests.unit.agent.descriptors import no_descriptors
 
 END_S_MAX = 10.0  # only ever spent by a test that fails
@@ -43,27 +43,29 @@ WRONG_S = 0.05  # in which a question that does not wait is answered
 
 def record_of(*checks: Check) -> TaskRecord:
     """A task that is this process."""
-    life, launch = Life(), launch_of(1, "t1")
+    life, launch = CoreHarness(), launch_of(1, "t1")
     description = replace(launch.description, checks=checks)
     life.give(AcceptLaunch(replace(launch, description=description)))
     life.give(ContainerStarted(1, os.getpid(), 7))
     return life.state.tasks[1]
 
 
-def make_prober(work_dir: Path) -> Prober:
-    return Prober(NativeContainerizer(str(work_dir), time.time_ns, "process"), SilentProbe())
+def make_check_runner(work_dir: Path) -> CheckRunner:
+    return CheckRunner(
+        NativeContainerizer(str(work_dir), time.time_ns, "process"), NullAgentHooks()
+    )
 
 
 def test_questions_wait_until_containers_are_taken_back(tmp_path: Path) -> None:
     record = record_of(Check(CheckKind.COMMAND, command=("true",)))
 
     async def ask_early() -> str | None:
-        prober = make_prober(tmp_path)
-        early = asyncio.create_task(prober.ask(record, 0))
+        check_runner = make_check_runner(tmp_path)
+        early = asyncio.create_task(check_runner.run(record, 0))
         await asyncio.wait({early}, timeout=WRONG_S)
         assert not early.done(), "it was asked too early"
-        assert await prober.ask(record, 0) is None, "it was asked twice at once"
-        prober.open()
+        assert await check_runner.run(record, 0) is None, "it was asked twice at once"
+        check_runner.open()
         return await early
 
     assert asyncio.run(ask_early()) == "the task does not run"
@@ -77,10 +79,10 @@ def test_many_questions_are_asked_one_after_the_other(
     record = record_of(check, check)
 
     async def ask_both() -> None:
-        prober = make_prober(tmp_path)
-        prober.open()
-        second = asyncio.create_task(prober.ask(record, 1))
-        first = asyncio.create_task(prober.ask(record, 0))
+        check_runner = make_check_runner(tmp_path)
+        check_runner.open()
+        second = asyncio.create_task(check_runner.run(record, 1))
+        first = asyncio.create_task(check_runner.run(record, 0))
         done, waiting = await asyncio.wait({first, second}, timeout=WRONG_S)
         assert (done, waiting) == ({second}, {first})
         first.cancel()
@@ -93,11 +95,11 @@ def test_task_is_not_blamed_for_what_its_agent_lacks(tmp_path: Path) -> None:
         record = record_of(Check(CheckKind.TCP, port=service.getsockname()[1]))
 
         async def ask_twice() -> list[str | None]:
-            prober = make_prober(tmp_path)
-            prober.open()
+            check_runner = make_check_runner(tmp_path)
+            check_runner.open()
             with no_descriptors():
-                answers = [await prober.ask(record, 0)]
-            return [*answers, await prober.ask(record, 0)]
+                answers = [await check_runner.run(record, 0)]
+            return [*answers, await check_runner.run(record, 0)]
 
         assert asyncio.run(ask_twice()) == [None, ""]
 
@@ -118,14 +120,14 @@ def test_server_that_keeps_its_connections_costs_nothing(tmp_path: Path) -> None
                 while plain.recv(4096):
                     continue
 
-    async def ask(service: socket.socket) -> str | None:
+    async def run(service: socket.socket) -> str | None:
         record = record_of(Check(CheckKind.HTTPS, port=service.getsockname()[1]))
-        prober = make_prober(tmp_path)
-        prober.open()
+        check_runner = make_check_runner(tmp_path)
+        check_runner.open()
         serving = asyncio.create_task(asyncio.to_thread(serve, service))
-        answer = await prober.ask(record, 0)
+        answer = await check_runner.run(record, 0)
         await serving
         return answer
 
     with socket.create_server(("127.0.0.1", 0)) as service:
-        assert asyncio.run(ask(service)) == ""
+        assert asyncio.run(run(service)) == ""

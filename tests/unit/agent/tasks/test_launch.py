@@ -7,15 +7,15 @@ from typing import Any, cast
 
 from agent.config import AgentConfig
 from agent.containerizer.interface import LaunchFailed as NotLaunched
-from agent.containerizer.network.network import Network, Wish
+from agent.containerizer.network.network import Network, NetworkConfig
 from agent.core.events import TaskAccepted
 from agent.core.state import State
 from agent.core.tasks import ContainerEnded, LaunchFailed, apply_accepted
-from agent.metrics_hooks import SilentProbe
+from agent.metrics_hooks import NullAgentHooks
 from agent.paths import Paths
-from agent.tasks.group_barrier import Gathering
-from agent.tasks.launch import Starter, outcome_of, wish_of
-from agent.tasks.provisioner import Start
+from agent.tasks.group_barrier import GroupBarrier
+from agent.tasks.launch import TaskStarter, network_config_of, outcome_of
+from agent.tasks.provisioner import PendingLaunch
 from protocol.messages.agent import Launch
 from protocol.messages.values import Container, Group, Isolation, TaskDescription, TaskReason, Uri
 from protocol.messages.values import Network as Wanted
@@ -27,11 +27,11 @@ def test_start_whose_server_never_answers_fails_in_time(tmp_path: Path) -> None:
         work_dir=str(tmp_path), insecure=True, fetch_timeout_s=0.2, fetch_blocked=()
     )
     network = Network(str(tmp_path), "a")
-    starter = Starter(config, Paths(str(tmp_path)), no_containers, network, SilentProbe())
+    starter = TaskStarter(config, Paths(str(tmp_path)), no_containers, network, NullAgentHooks())
     with socket.create_server(("127.0.0.1", 0)) as mute:
         uri = Uri(f"http://127.0.0.1:{mute.getsockname()[1]}/file")
         task = TaskDescription(task_id="t1", command=("true",), uris=(uri,))
-        outcome = asyncio.run(_run(starter, Start(Launch(1, "fw-1", "web", task))))
+        outcome = asyncio.run(_run(starter, PendingLaunch(Launch(1, "fw-1", "web", task))))
     text = "not there within 0.2 s; fetching file"
     assert outcome == LaunchFailed(1, TaskReason.FETCH_FAILED, text)
 
@@ -41,15 +41,15 @@ def test_agent_itself_refuses_what_its_operator_does_not_allow(tmp_path: Path) -
     no_containers = cast(Any, None)
     config = AgentConfig(work_dir=str(tmp_path), insecure=True, allow=("capability:SYS_NICE",))
     network = Network(str(tmp_path), "a")
-    starter = Starter(config, Paths(str(tmp_path)), no_containers, network, SilentProbe())
+    starter = TaskStarter(config, Paths(str(tmp_path)), no_containers, network, NullAgentHooks())
     wanted = Container(isolation=Isolation(capabilities=("SYS_NICE", "SYS_ADMIN")))
     task = TaskDescription(task_id="t1", command=("true",), container=wanted)
-    outcome = asyncio.run(_run(starter, Start(Launch(1, "fw-1", "web", task))))
+    outcome = asyncio.run(_run(starter, PendingLaunch(Launch(1, "fw-1", "web", task))))
     text = "it asks for capability:SYS_ADMIN, which this agent does not allow (its setting `allow`)"
     assert outcome == LaunchFailed(1, TaskReason.LAUNCH_FAILED, text)
 
 
-async def _run(starter: Starter, start: Start) -> object:
+async def _run(starter: TaskStarter, start: PendingLaunch) -> object:
     try:
         return await starter.run(start, State(agent_id="a1"))
     finally:
@@ -76,8 +76,8 @@ def test_tasks_of_a_group_have_one_network_as_fast_as_any_of_them_wants() -> Non
         apply_accepted(state, TaskAccepted(5 + place, "fw-1", "web", task))
     for place in range(2):
         description = state.tasks[5 + place].description
-        wishes.append(wish_of(Launch(5 + place, "fw-1", "web", description), state))
-    assert wishes == [Wish(f"t{place}", (), 16_000, 0, shared="5") for place in range(2)]
+        wishes.append(network_config_of(Launch(5 + place, "fw-1", "web", description), state))
+    assert wishes == [NetworkConfig(f"t{place}", (), 16_000, 0, shared="5") for place in range(2)]
 
 
 def test_group_goes_on_without_a_task_that_it_can_do_without() -> None:
@@ -85,12 +85,12 @@ def test_group_goes_on_without_a_task_that_it_can_do_without() -> None:
 
 
 async def _begin_without_the_first() -> None:
-    state, gathering, starts = State(agent_id="a1"), Gathering(), []
+    state, gathering, starts = State(agent_id="a1"), GroupBarrier(), []
     for place in range(3):
         group = Group("trio", size=3, place=place, is_expendable=place == 0)
         task = TaskDescription(task_id=f"t{place}", group=group)
         apply_accepted(state, TaskAccepted(5 + place, "fw-1", "web", task))
-        starts.append(Start(Launch(5 + place, "fw-1", "web", task)))
+        starts.append(PendingLaunch(Launch(5 + place, "fw-1", "web", task)))
     failing, early, late = starts
     waiting = asyncio.create_task(gathering.wait(early, state))
     await asyncio.sleep(0)

@@ -17,28 +17,28 @@ from queue import Queue
 import pytest
 
 from agent.config import AgentConfig
-from agent.disk.enforcer import DiskKeeper
+from agent.disk.enforcer import DiskEnforcer
 from agent.fetcher.fetcher import FetchFailed
-from agent.fetcher.transfer import NoRoom
+from agent.fetcher.transfer import DiskFull
 from agent.images.references import name_in_full
-from agent.metrics_hooks import SilentProbe
+from agent.metrics_hooks import NullAgentHooks
 from agent.paths import Paths, Sandbox
-from agent.tasks.provisioner import FETCHING_MAX, Provisioner, Start, is_here
+from agent.tasks.provisioner import FETCHING_MAX, PendingLaunch, Provisioner, is_local
 from agent.tasks.sandbox import Account
 from protocol.messages.values import Container, Image, Uri
 from protocol.resources import parse_resources
 from tests.support.http_servers import QuietHandler, answering, web
 from tests.support.images import build
-from tests.unit.agent.core.lives import launch_of
+from tests.unit.agent.core.harness import launch_of
 
 END_S_MAX = 60.0
 QUICK_S = 20.0  # only ever spent by a test that fails
 READ = """
 import sys
 from agent.fetcher.cancellation import Cancellation
-from agent.fetcher.fsspec_source import LibraryFile
+from agent.fetcher.fsspec_source import FsspecFile
 
-LibraryFile(sys.argv[1], Cancellation())
+FsspecFile(sys.argv[1], Cancellation())
 """
 
 
@@ -56,16 +56,16 @@ def provisioner_of(tmp_path: Path, timeout_s: float = END_S_MAX) -> Provisioner:
         fetch_timeout_s=timeout_s,
         fetch_schemes=("ftp",),
     )
-    provisioner = Provisioner(config, paths, DiskKeeper(paths), SilentProbe())
+    provisioner = Provisioner(config, paths, DiskEnforcer(paths), NullAgentHooks())
     provisioner.open()
     return provisioner
 
 
-def start_of(uri: str = "", image: str = "") -> Start:
+def start_of(uri: str = "", image: str = "") -> PendingLaunch:
     launch = launch_of()
     container = Container(image=Image(image))
     uris = (Uri(uri),) if uri else ()
-    return Start(
+    return PendingLaunch(
         replace(launch, description=replace(launch.description, uris=uris, container=container))
     )
 
@@ -97,12 +97,12 @@ def dripping(beginning: bytes) -> Iterator[tuple[int, Queue[bool]]]:
             thread.join()
 
 
-async def fetch(provisioner: Provisioner, start: Start, directory: Path) -> None:
+async def fetch(provisioner: Provisioner, start: PendingLaunch, directory: Path) -> None:
     sandbox = Sandbox(start.launch.framework_id, "t1", 1, directory)
     await provisioner.fetch(start, sandbox, None, None)
 
 
-def start_for(principal: str, uri: str, framework_id: str = "") -> Start:
+def start_for(principal: str, uri: str, framework_id: str = "") -> PendingLaunch:
     start = start_of(uri)
     launch = replace(start.launch, principal=principal)
     start.launch = replace(launch, framework_id=framework_id or launch.framework_id)
@@ -111,14 +111,14 @@ def start_for(principal: str, uri: str, framework_id: str = "") -> Start:
 
 @contextlib.asynccontextmanager
 async def hanging(
-    provisioner: Provisioner, starts: list[Start], directory: Path
+    provisioner: Provisioner, starts: list[PendingLaunch], directory: Path
 ) -> AsyncIterator[None]:
     """Fetch what never comes, until others have got theirs."""
     fetching = [asyncio.create_task(fetch(provisioner, start, directory)) for start in starts]
     yield
     assert not any(each.done() for each in fetching)
     for start in starts:
-        start.unwanted.set()
+        start.cancelled.set()
     await asyncio.gather(*fetching, return_exceptions=True)
 
 
@@ -146,7 +146,7 @@ def test_server_that_never_ends_is_left_when_nobody_waits_for_it(
         fetching = asyncio.create_task(fetch(provisioner, start, tmp_path))
         assert await hear(seen)
         if not is_late:
-            start.unwanted.set()
+            start.cancelled.set()
         with pytest.raises(FetchFailed, match="not there within" if is_late else "unwanted"):
             await fetching
         assert not await hear(seen)
@@ -165,7 +165,7 @@ def test_fetch_that_nobody_waits_for_ends_without_a_word(tmp_path: Path) -> None
         start = start_of(f"http://127.0.0.1:{port}/file")
         fetching = asyncio.create_task(fetch(provisioner, start, tmp_path))
         assert await hear(seen)
-        start.unwanted.set()
+        start.cancelled.set()
         with pytest.raises(FetchFailed, match="unwanted"):
             await fetching
         await asyncio.to_thread(provisioner._fetching._threads.shutdown)
@@ -250,13 +250,13 @@ def test_image_is_not_lost_again_and_again_to_others_that_need_room(tmp_path: Pa
 
     def need_room(handler: QuietHandler) -> None:
         """Another launch finds the disk too full, whenever anything is asked for."""
-        lacks = iter([NoRoom("full")])
+        lacks = iter([DiskFull("full")])
 
         def bring() -> None:
             for lack in lacks:
                 raise lack
 
-        provisioner._find_room(bring)
+        provisioner._retry_with_eviction(bring)
         SimpleHTTPRequestHandler.do_GET(handler)
 
     with web(tmp_path, answering(need_room)) as address:
@@ -274,12 +274,12 @@ def test_who_waited_for_a_place_in_vain_leaves_nothing_behind(tmp_path: Path) ->
         assert await hear(seen)
         before = len(asyncio.all_tasks())
         for start in starts[FETCHING_MAX // 2 :]:
-            start.unwanted.set()
+            start.cancelled.set()
         await asyncio.gather(*fetching[FETCHING_MAX // 2 :], return_exceptions=True)
         await asyncio.sleep(0)
         assert len(asyncio.all_tasks()) <= before // 2 + 1
         for start in starts:
-            start.unwanted.set()
+            start.cancelled.set()
         await asyncio.gather(*fetching, return_exceptions=True)
 
     with dripping(b"HTTP/1.1 ") as (port, seen):
@@ -298,5 +298,5 @@ def test_who_waited_for_a_place_in_vain_leaves_nothing_behind(tmp_path: Path) ->
         ("https://host/srv/app.tar", "docker.io", False),
     ],
 )
-def test_images_on_the_machine_wait_for_no_server(name: str, registry: str, is_local: bool) -> None:
-    assert is_here(name_in_full(name, registry)) == is_local
+def test_images_on_the_machine_wait_for_no_server(name: str, registry: str, expected: bool) -> None:
+    assert is_local(name_in_full(name, registry)) == expected

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from agent.containerizer.runtime_dir import LaunchSpec, write_spec
-from agent.disk.enforcer import DiskKeeper
+from agent.disk.enforcer import DiskEnforcer
 from agent.paths import Paths, Sandbox
 from agent.tasks.sandbox import (
     KEPT_MAX,
@@ -17,11 +17,11 @@ from agent.tasks.sandbox import (
     choose_expired,
     collect_sandboxes,
     free_sandboxes,
-    guard_sandboxes,
+    image_account_of,
     list_permissions,
     make_sandbox,
     mark_ended,
-    stranger_of,
+    restrict_sandboxes,
 )
 
 DAY_NS = 86_400 * 1_000_000_000
@@ -34,9 +34,9 @@ def ended(count: int) -> list[tuple[int, Sandbox]]:
 def test_sandbox_is_made_empty(tmp_path: Path) -> None:
     paths = Paths(str(tmp_path))
     sandbox = Sandbox("f1", "t1", 1, paths.sandbox("f1", "t1", 1))
-    make_sandbox(sandbox, None, DiskKeeper(paths), 0)
+    make_sandbox(sandbox, None, DiskEnforcer(paths), 0)
     (sandbox.path / "left").touch()
-    make_sandbox(sandbox, None, DiskKeeper(paths), 0)
+    make_sandbox(sandbox, None, DiskEnforcer(paths), 0)
     assert os.listdir(sandbox.path) == []
 
 
@@ -44,7 +44,7 @@ def test_way_to_sandboxes_is_open_only_for_tasks_that_have_no_other(tmp_path: Pa
     paths = Paths(str(tmp_path))
 
     def guard(*live: int, has_mounts: bool = True) -> list[str]:
-        guard_sandboxes(paths, live, has_mounts=has_mounts)
+        restrict_sandboxes(paths, live, has_mounts=has_mounts)
         return [oct(path.stat().st_mode & 0o777) for path in (paths.sandboxes, paths.groups)]
 
     for launch, has_namespaces, runtime in ((1, True, ""), (2, False, ""), (4, False, "runc")):
@@ -78,7 +78,7 @@ def test_collection_leaves_live_sandboxes_and_clears_empty_frameworks(tmp_path: 
     for n in range(1, KEPT_MIN + 4):
         framework = "old" if n == 1 else "f1"
         sandbox = Sandbox(framework, "t1", n, paths.sandbox(framework, "t1", n))
-        make_sandbox(sandbox, None, DiskKeeper(paths), 0)
+        make_sandbox(sandbox, None, DiskEnforcer(paths), 0)
         mark_ended(sandbox, n)
     removed = collect_sandboxes(paths, frozenset({2}), 100 * DAY_NS, DAY_NS)
     assert [sandbox.launch for sandbox in removed] == [1, 3]
@@ -90,7 +90,7 @@ def test_full_disk_costs_the_oldest_sandboxes_until_there_is_room(tmp_path: Path
     paths = Paths(str(tmp_path))
     for n in range(1, 6):
         sandbox = Sandbox("f1", "t1", n, paths.sandbox("f1", "t1", n))
-        make_sandbox(sandbox, None, DiskKeeper(paths), 0)
+        make_sandbox(sandbox, None, DiskEnforcer(paths), 0)
         mark_ended(sandbox, n)
     removed = free_sandboxes(paths, {1}, 4, lambda: len(paths.all_sandboxes()) > 3)
     assert [sandbox.launch for sandbox in removed] == [2, 3]
@@ -115,9 +115,9 @@ def test_user_of_an_image_reads_what_its_namesake_does_only_if_it_may() -> None:
     allowed = list_permissions(("user:games",), "")
     assert allowed == ("user:games", "user:root")
     owner = account_of("games", "", "").owner
-    assert stranger_of("games", "", "", allowed).reader == owner
-    assert stranger_of("daemon", "", "", allowed).reader == NOBODY
-    assert stranger_of("", "", "games", allowed).reader == owner
+    assert image_account_of("games", "", "", allowed).reader == owner
+    assert image_account_of("daemon", "", "", allowed).reader == NOBODY
+    assert image_account_of("", "", "games", allowed).reader == owner
 
 
 def test_account_that_does_not_exist_is_refused() -> None:

@@ -1,7 +1,7 @@
 """Slack: what tasks hold above what they use, found with care."""
 
 from agent.core.state import TaskRecord
-from agent.usage.estimator import SAMPLES_MIN, ByUsage, Fixed
+from agent.usage.estimator import SAMPLES_MIN, FixedEstimator, UsageEstimator
 from agent.usage.series import Series
 from protocol.messages.values import ContainerUsage, TaskDescription, TaskStatus
 from protocol.resources import EMPTY, Resources, parse_resources
@@ -20,7 +20,7 @@ class House:
 
     def __init__(self, margin_milli: int = 250) -> None:
         self.series = Series()
-        self.estimator = ByUsage(margin_milli)
+        self.estimator = UsageEstimator(margin_milli)
         self.now_ns = 0
         self.cpu_ns = 0
 
@@ -32,7 +32,7 @@ class House:
             usage = ContainerUsage(
                 cpu_ns=self.cpu_ns, memory_bytes=memory_bytes, stamp_ns=self.now_ns
             )
-            self.series.note(1, usage)
+            self.series.add(1, usage)
             found = self.estimator.estimate([task()], self.series)
         return found
 
@@ -68,6 +68,6 @@ def test_task_that_has_just_begun_has_none() -> None:
 
 
 def test_fixed_slack_is_no_more_than_tasks_hold() -> None:
-    estimator = Fixed(parse_resources("cpus:6;mem:1GiB"))
+    estimator = FixedEstimator(parse_resources("cpus:6;mem:1GiB"))
     assert estimator.estimate([task()], Series()) == Resources({"cpus": 4000, "mem": GIB})
     assert estimator.estimate([], Series()) == EMPTY

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 from typing import Any
 
 from agent.core.state import State, TaskRecord
-from agent.metrics_hooks import SilentProbe
+from agent.metrics_hooks import NullAgentHooks
 from agent.paths import Paths
 from agent.usage.series import SECOND_NS, Series
 from agent.usage.statistics import USAGES_MAX, Statistics, answer_usage, sum_usages
@@ -51,13 +51,15 @@ def test_short_tasks_are_counted_whole() -> None:
         return True
 
     others: Any = SimpleNamespace(state=state, usage=running.get, send_usage=tell)
-    statistics = Statistics(others, others, others, SilentProbe(), 1.0, Paths("/"), series=series)
+    statistics = Statistics(
+        others, others, others, NullAgentHooks(), 1.0, Paths("/"), series=series
+    )
     for launch, seen_bytes, used_bytes in ((1, 0, 10), (2, 7, 9), (3, 0, 10), (4, 8, 0)):
         if seen_bytes:
             running[str(launch)] = ContainerUsage(sent_bytes=seen_bytes, memory_bytes=5)
             asyncio.run(statistics.sample())
             running.clear()
-        statistics.note_exit(launch, ContainerUsage(sent_bytes=used_bytes, memory_bytes=5))
+        statistics.on_container_exit(launch, ContainerUsage(sent_bytes=used_bytes, memory_bytes=5))
         for _ in range(launch % 3 + 1):
             asyncio.run(statistics.sample())
     ledger = UsageLedger()
@@ -81,8 +83,10 @@ def test_end_without_a_master_is_told_to_the_next() -> None:
         return told[-1] is not None
 
     others: Any = SimpleNamespace(state=state, usage=lambda name: None, send_usage=tell)
-    statistics = Statistics(others, others, others, SilentProbe(), 1.0, Paths("/"), series=series)
-    statistics.note_exit(1, ContainerUsage(sent_bytes=10))
+    statistics = Statistics(
+        others, others, others, NullAgentHooks(), 1.0, Paths("/"), series=series
+    )
+    statistics.on_container_exit(1, ContainerUsage(sent_bytes=10))
     for _ in range(5):
         asyncio.run(statistics.sample())
     assert [each and len(each.frameworks) for each in told] == [None, None, None, 1, None]
@@ -98,7 +102,7 @@ def house(tasks: int) -> tuple[State, Series]:
         state.tasks[launch] = record
         state.live[record.key] = launch
         for stamp_ns in (0, SECOND_NS):
-            series.note(launch, ContainerUsage(cpu_ns=stamp_ns // 2, stamp_ns=stamp_ns))
+            series.add(launch, ContainerUsage(cpu_ns=stamp_ns // 2, stamp_ns=stamp_ns))
     return state, series
 
 

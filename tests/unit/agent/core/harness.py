@@ -17,7 +17,7 @@ SECOND_NS = 1_000_000_000
 GRACE_NS = 5 * SECOND_NS
 
 
-class Life:
+class CoreHarness:
     """A state, the log it is folded from, and the time."""
 
     def __init__(self) -> None:

@@ -2,22 +2,22 @@
 
 from dataclasses import replace
 
-from agent.core.deadlines import NoteMasters, due
+from agent.core.deadlines import SetMasterConnected, due
 from agent.core.effects import KillContainer
 from agent.core.status_updates import Tick
 from agent.core.tasks import AcceptLaunch, ContainerEnded, ContainerStarted
 from protocol.messages.values import TaskReason, TaskState
-from tests.unit.agent.core.lives import GRACE_NS, SECOND_NS, Life, launch_of
+from tests.unit.agent.core.harness import GRACE_NS, SECOND_NS, CoreHarness, launch_of
 
 ALONE_NS = 30 * SECOND_NS
 
 
-def fenced_life() -> Life:
+def fenced_life() -> CoreHarness:
     """Return a life whose only task runs, and must not do so for long without masters."""
-    life = Life()
+    life = CoreHarness()
     launch = launch_of(1, "t1")
     description = replace(launch.description, cut_off_ns=ALONE_NS)
-    life.give(NoteMasters(is_led=True))
+    life.give(SetMasterConnected(is_led=True))
     life.give(AcceptLaunch(replace(launch, description=description)))
     life.give(ContainerStarted(1, 101, 7))
     life.acknowledge(1)
@@ -27,7 +27,7 @@ def fenced_life() -> Life:
 def test_task_ends_when_no_master_was_heard_for_too_long() -> None:
     life = fenced_life()
     assert due(life.state) is None
-    life.give(NoteMasters(is_led=False))
+    life.give(SetMasterConnected(is_led=False))
     assert due(life.state) == life.now_ns + ALONE_NS
     life.now_ns += ALONE_NS
     assert life.give(Tick())[0] == KillContainer(1, GRACE_NS)  # type: ignore[index]
@@ -38,17 +38,17 @@ def test_task_ends_when_no_master_was_heard_for_too_long() -> None:
 
 def test_task_runs_on_when_a_master_is_heard_in_time() -> None:
     life = fenced_life()
-    life.give(NoteMasters(is_led=False))
+    life.give(SetMasterConnected(is_led=False))
     life.now_ns += ALONE_NS - 1
-    life.give(NoteMasters(is_led=True))
+    life.give(SetMasterConnected(is_led=True))
     life.now_ns += ALONE_NS
     assert due(life.state) is None
 
 
 def test_time_counts_from_the_first_loss() -> None:
     life = fenced_life()
-    life.give(NoteMasters(is_led=False))
+    life.give(SetMasterConnected(is_led=False))
     first_ns = life.now_ns
     life.now_ns += SECOND_NS
-    life.give(NoteMasters(is_led=False))
+    life.give(SetMasterConnected(is_led=False))
     assert due(life.state) == first_ns + ALONE_NS

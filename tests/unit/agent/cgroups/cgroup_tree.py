@@ -3,7 +3,7 @@
 import errno
 import os
 
-from agent.cgroups.files import Files, Kept
+from agent.cgroups.files import Files, OpenFile
 from agent.cgroups.hierarchy import Hierarchy, Limits
 
 V1_FILES = {
@@ -37,7 +37,7 @@ V2_FILES = {
 }
 
 
-class KeptInTree(Kept):
+class FakeOpenFile(OpenFile):
     """Reads the tree instead of a descriptor."""
 
     def __init__(self, tree: "CgroupTree", path: str) -> None:
@@ -94,8 +94,8 @@ class CgroupTree(Files):
             return "".join(f"{pid}\n" for pid in self.members.get(directory, []))
         return self.groups.get(directory, {}).get(name, "")
 
-    def keep(self, path: str) -> Kept | None:
-        return KeptInTree(self, path) if self.exists(path) or "procs" in path else None
+    def keep_open(self, path: str) -> OpenFile | None:
+        return FakeOpenFile(self, path) if self.exists(path) or "procs" in path else None
 
     def exists(self, path: str) -> bool:
         directory, name = os.path.split(path)

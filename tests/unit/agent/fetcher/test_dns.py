@@ -18,7 +18,7 @@ def test_machine_without_threads_finds_addresses_however_often_it_is_asked(
 
     with monkeypatch.context() as patched:
         patched.setattr(threading.Thread, "start", refuse)
-        for _ in range(dns.ASKING_MAX + 1):
+        for _ in range(dns.RESOLVER_THREADS_MAX + 1):
             assert dns.find_addresses(HERE, Cancellation())[0][4] == HERE
     begun: list[threading.Thread] = []
     start = threading.Thread.start

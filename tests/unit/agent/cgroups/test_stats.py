@@ -4,7 +4,7 @@ import pytest
 
 from agent.cgroups.stats import _network, number_after
 from protocol.messages.values import ContainerUsage
-from tests.unit.agent.usage.test_cgroups import v1_tree, v2_tree
+from tests.unit.agent.cgroups.test_hierarchy import v1_tree, v2_tree
 
 V1 = {
     "cpu/quorate/t/c1": {"cpu.stat": "nr_periods 9\nnr_throttled 4\nthrottled_time 700\n"},

@@ -13,7 +13,7 @@ from agent.cgroups.hierarchy import MEMORY_BYTES_MIN, Counters, Limits
 from agent.cgroups.mounts import Mounts, find_hierarchy, parse_mounts, restore_hierarchy
 from agent.cgroups.v1 import HierarchyV1
 from agent.cgroups.v2 import HierarchyV2
-from tests.unit.agent.usage.cgroup_tree import V1_FILES, V2_FILES, CgroupTree, create
+from tests.unit.agent.cgroups.cgroup_tree import V1_FILES, V2_FILES, CgroupTree, create
 
 LIMITS = Limits(cpus_milli=1500, memory_bytes=64 << 20, pids_max=20)
 COUNTED = Counters(
@@ -134,11 +134,11 @@ def test_v1_comounted_controllers_share_one_entrance() -> None:
     hierarchy = HierarchyV1({"cpu": directory, "cpuacct": directory}, tree)
     hierarchy.prepare()
     create(hierarchy, "c1", LIMITS)
-    assert hierarchy.entrances("c1") == [f"{directory}/c1/tasks"]
+    assert hierarchy.join_files("c1") == [f"{directory}/c1/tasks"]
 
 
 def test_v1_processor_time_is_bounded_last() -> None:
-    assert v1_tree()[1].entrances("c1")[-1] == "/cg/cpu/quorate/t/c1/tasks"
+    assert v1_tree()[1].join_files("c1")[-1] == "/cg/cpu/quorate/t/c1/tasks"
 
 
 @pytest.mark.parametrize("version", [1, 2])
