@@ -1,23 +1,27 @@
-# The two commands a newcomer needs: `make demo` and `make test`. Each installs what it lacks.
+# `make demo` and `make test` install everything that they need.
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 PYTHON ?= python3.11
 VENV := .venv
 BIN := $(VENV)/bin
 CODE := quorate protocol rlog master agent schedulers observability tests
-# Each of our programs starts a quarter sooner when Python may keep what it compiled.
+# Cached bytecode shortens the start of each process by a quarter.
 export PYTHONDONTWRITEBYTECODE :=
-# Three files of tests at a time keep two processors busy; the long ones come first. A test that hangs ends the run.
-BESIDE := -n 3 --dist loadfile --no-loadscope-reorder --max-worker-restart 0
+# Three workers keep two cores busy. Slow test files run first, and a hanging test ends the run.
+PARALLEL := -n 3 --dist loadfile --no-loadscope-reorder --max-worker-restart 0
 SUDO := $(shell [ "$$(id -u)" = 0 ] || { command -v sudo >/dev/null && echo sudo -n; })
 
-.PHONY: demo test check bench generate install clean
+.PHONY: demo test test-all check bench generate install clean
 
 demo: $(VENV)/installed
 	@$(BIN)/quorate demo $(ARGS)
 
 test: $(VENV)/installed-dev $(VENV)/debian/usr/bin/promtool $(VENV)/debian/usr/bin/linux.uml $(addprefix $(VENV)/debian/usr/,sbin/runc bin/crun) $(addprefix $(VENV)/debian/sbin/mkfs.,btrfs xfs) check
-	$(BIN)/python -m pytest $(BESIDE) $(ARGS)
+	$(BIN)/python -m pytest $(PARALLEL) $(ARGS)
+
+# The same tests with many more seeds and longer faults. It takes more than an hour.
+test-all:
+	$(MAKE) test ARGS='--long $(ARGS)'
 
 check: $(VENV)/installed-dev
 	$(BIN)/ruff format --check $(CODE)
@@ -25,13 +29,14 @@ check: $(VENV)/installed-dev
 	$(BIN)/mypy
 	$(BIN)/lint-imports --no-cache
 	$(BIN)/python -m protocol.codegen.generate --check
-	$(BIN)/python -m pytest -q tests/test_tidy.py
+	$(BIN)/python -m quorate.reference --check
 
 bench: $(VENV)/installed-dev $(addprefix $(VENV)/debian/usr/,bin/etcd bin/clientv3 sbin/runc bin/crun bin/bwrap)
 	$(BIN)/python -m tests.bench $(ARGS)
 
 generate: $(VENV)/installed-dev
 	$(BIN)/python -m protocol.codegen.generate
+	$(BIN)/python -m quorate.reference
 
 install: $(VENV)/installed
 
@@ -57,8 +62,8 @@ $(VENV)/installed-dev: pyproject.toml | $(VENV)/installed
 	@$(BIN)/python -m pip -q --disable-pip-version-check install -e '.[dev]'
 	@touch $@
 
-# promtool checks the alert rules; linux.uml is a machine with control groups and quotas that this one may lack; mkfs.btrfs and mkfs.xfs make disks
-# with quotas; runc and crun make containers; the others are measured beside us. Debian's packages are unpacked beside the tools, so that no service starts.
+# promtool checks the alert rules; linux.uml is a guest kernel with cgroup v2 and quotas; mkfs.btrfs and mkfs.xfs make disks
+# with quotas; runc and crun make containers; the others are benchmark baselines. Debian's packages are only unpacked, so that no service starts.
 $(VENV)/debian/usr/bin/promtool: PACKAGE := prometheus
 $(VENV)/debian/usr/bin/linux.uml: PACKAGE := user-mode-linux
 $(VENV)/debian/usr/bin/etcd: PACKAGE := etcd-server
@@ -74,13 +79,13 @@ $(addprefix $(VENV)/debian/,sbin/mkfs.btrfs sbin/mkfs.xfs usr/bin/promtool usr/b
 	@cd $(VENV)/debian && { apt-get -qq download $(PACKAGE) 2>/dev/null || { \
 	  $(SUDO) apt-get -qq update && apt-get -qq download $(PACKAGE); }; } 2>/dev/null \
 	  && for each in $(PACKAGE); do dpkg -x $${each}_*.deb . && rm -f $${each}_*.deb; done \
-	  || echo "$(@F) is missing and could not be fetched (Debian package $(PACKAGE), needs root once for 'apt-get update'); what needs it will say so"
+	  || echo "$(@F) is missing and could not be fetched (Debian package $(PACKAGE), needs root once for 'apt-get update'); the tests that need it will be skipped"
 
-# etcd's own client, by which its users reach it; built from Debian's sources alone.
+# A benchmark client that uses etcd's Go library, built from Debian's source packages.
 $(VENV)/debian/usr/bin/clientv3: tests/bench/etcd/clientv3.go | $(VENV)/debian/usr/lib/go-1.19/bin/go
 	@echo "building etcd's own client (a minute)"
 	@debian=$(abspath $(VENV))/debian; GOROOT=$$debian/usr/lib/go-1.19 GOPATH=$$debian/usr/share/gocode GOCACHE=$$debian/var/cache/go GO111MODULE=off GOFLAGS= CGO_ENABLED=0 \
-	  $$debian/usr/lib/go-1.19/bin/go build -o $@ $< || echo "$(@F) could not be built; what needs it will say so"
+	  $$debian/usr/lib/go-1.19/bin/go build -o $@ $< || echo "$(@F) could not be built; the tests that need it will be skipped"
 
 clean:
 	rm -rf $(VENV) .mypy_cache .ruff_cache .pytest_cache .hypothesis

@@ -1,5 +1,6 @@
-"""How all tests run: alike every time, with no timing asserted and no logging left changed."""
+"""Options and fixtures for all tests. Property-based tests are seeded."""
 
+import os
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
@@ -9,6 +10,7 @@ import structlog
 from hypothesis import HealthCheck, settings
 
 from quorate.cli.dev import processes
+from tests.support import effort
 
 settings.register_profile(
     "quorate", deadline=None, derandomize=True, suppress_health_check=[HealthCheck.too_slow]
@@ -20,12 +22,14 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption(
         "--long",
         action="store_true",
-        help="let faults last, and be repeated, as long as in the field: 45 minutes more",
+        help="Run the long campaigns: more seeds, more repetitions and longer faults.",
     )
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Who runs tests beside others finds free ports that none of them looks at."""
+    """Apply `--long`, and give each parallel worker its own range of ports."""
+    if config.getoption("--long"):
+        os.environ[effort.VARIABLE] = "1"
     if beside := getattr(config, "workerinput", None):
         place = int(beside["workerid"].removeprefix("gw"))
         processes.PORTS = processes.PORTS[place :: beside["workercount"]]

@@ -11,7 +11,11 @@ from master.config import MasterConfig
 from quorate.reference.markdown import field_comments, table
 from rlog.standalone.config import StandaloneConfig
 
-DAEMONS = {"master": MasterConfig, "agent": AgentConfig, "rlog": StandaloneConfig}
+DAEMONS: dict[str, type[msgspec.Struct]] = {
+    "master": MasterConfig,
+    "agent": AgentConfig,
+    "rlog": StandaloneConfig,
+}
 
 
 def render() -> Iterator[str]:

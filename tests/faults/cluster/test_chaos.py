@@ -17,8 +17,9 @@ from quorate.cli.dev.cluster import EmbeddedCluster
 from quorate.cli.dev.processes import Child
 from tests.faults.harness.cluster import identify_processes, staged, until_whole
 from tests.faults.programs.crowd import Crowd, Stream, driving, introduce
+from tests.support.effort import effort
 
-ROUNDS = 3
+ROUNDS = effort(2, 10)
 PAUSE_S_MAX = 1.5
 SLEEPERS = {f"sleeper-{number}": "exec sleep 100000" for number in range(6)}
 

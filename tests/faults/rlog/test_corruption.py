@@ -21,9 +21,10 @@ from rlog.storage.integrity.verify import verify_directory
 from rlog.storage.lmdb_store import Store
 from rlog.storage.rows import MemberState
 from tests.faults.programs.storing import finish, snapshot_of
+from tests.support.effort import effort
 
-FLIPS = 1_000
-CUTS = 150
+FLIPS = effort(200, 1_000)
+CUTS = effort(60, 150)
 VOTERS = ("a:1", "b:1", "c:1")
 SNAPSHOT = bytes(range(256)) * 1200
 ENTRIES = 300

@@ -1,4 +1,4 @@
-"""A log of many events folded at a start; of very many: `python -m tests.faults.programs.long_replay`."""
+"""Replay of a long log at start-up. `tests.faults.programs.long_replay` runs a longer one."""
 
 import asyncio
 from pathlib import Path

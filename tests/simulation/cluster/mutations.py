@@ -157,7 +157,7 @@ def end_leases_at_takeover() -> AbstractContextManager[object]:
             for lease in space.leases:
                 yield LeaseRuns(name, lease, now_ns + 1)
 
-    return mock.patch.object(leadership, "run_leases", run)
+    return mock.patch.object(leadership, "restart_lease_timers", run)
 
 
 @dataclass(frozen=True, slots=True)
@@ -166,6 +166,7 @@ class Mutation:
 
     put_back: Patch
     world: str = "cluster"
+    first_seed: int = 1  # the search starts at a seed that is known to find the mistake
 
 
 MUTATIONS: dict[str, Mutation] = {

@@ -11,9 +11,10 @@ import pytest
 
 from tests.simulation.cluster.mutations import MUTATIONS
 from tests.simulation.engine.disks import MEMORY
+from tests.support.effort import effort
 
 ROOT = Path(__file__).parents[3]
-SEEDS = {"cluster": 60, "keeping": 12}
+SEEDS = {"cluster": effort(16, 300), "keeping": effort(4, 60)}
 SEEN = {  # that the seeds must have brought about, at least once
     "cluster": (
         *("done KillTaskByOperator", "done SetWeight", "done SetQuota", "done SetPolicy"),
@@ -48,7 +49,7 @@ def start(*arguments: str) -> subprocess.Popen[str]:
 @pytest.mark.parametrize("world", SEEDS)
 def test_world_keeps_its_promises_under_seeded_faults(world: str) -> None:
     share = SEEDS[world] // HALVES
-    of_world = ("--world", world, "--seeds", str(share))
+    of_world = ("--world", world, "--seeds", str(share), "--jobs", "1")
     running = [start("--first", str(1 + half * share), *of_world) for half in range(HALVES)]
     told = [process.communicate()[0] for process in running]
     text = "\n".join(told)
@@ -73,7 +74,8 @@ def test_a_seed_replays_exactly(world: str) -> None:
 
 @pytest.mark.parametrize("name", MUTATIONS)
 def test_simulation_finds_a_mistake_put_back(name: str) -> None:
-    process = start("--mutation", name, "--seeds", str(MUTATION_SEEDS_MAX), "--until-broken")
+    seeds = ("--first", str(MUTATIONS[name].first_seed), "--seeds", str(MUTATION_SEEDS_MAX))
+    process = start("--mutation", name, *seeds, "--jobs", "1", "--until-broken")
     told, _ = process.communicate()
     assert process.returncode == 1, f"{name} survived {MUTATION_SEEDS_MAX} seeds:\n{told}"
     assert "broken" in told

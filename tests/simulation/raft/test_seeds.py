@@ -7,12 +7,13 @@ import sys
 import pytest
 
 from tests.simulation.raft.faults.mutants import Mutant, mutants
-from tests.simulation.raft.hunt import first_noticing
+from tests.simulation.raft.mutant_search import first_noticing
 from tests.simulation.raft.plan import LOAD_S, Plan
 from tests.simulation.raft.world import World
+from tests.support.effort import effort
 
 RUN = (sys.executable, "-m", "tests.simulation.raft")
-SEEDS = 300
+SEEDS = effort(60, 3000)
 PROCESSES = 2
 WITHIN = 100  # seeds; the first of each mutant is one that notices, as long as the code is this
 
@@ -38,7 +39,7 @@ def test_every_seed_keeps_every_promise() -> None:
 def test_simulation_notices(mutant: Mutant) -> None:
     """Of the code as it is, the seed that notices has nothing to say."""
     found = first_noticing(mutant, range(mutant.seed, mutant.seed + WITHIN))
-    assert found is not None, "python -m tests.simulation.raft.hunt may find another seed"
+    assert found is not None, "python -m tests.simulation.raft.mutant_search may find another seed"
     World(Plan.of(found[0], theme=mutant.theme)).run()
 
 

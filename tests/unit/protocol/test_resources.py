@@ -20,9 +20,10 @@ from protocol.resources import (
     sum_resources,
     validate,
 )
+from tests.support.effort import effort
 from tests.unit.protocol.codecs.strategies import resources
 
-OPERATIONS = 1_000_000
+OPERATIONS = effort(50_000, 1_000_000)
 
 
 def normal(value: Resources) -> bool:
@@ -252,7 +253,7 @@ def test_meet_with_what_contains_it_is_itself(a: Resources, b: Resources) -> Non
     assert (a + b) & a == a
 
 
-def test_nothing_drifts_over_a_million_operations() -> None:
+def test_nothing_drifts_over_many_operations() -> None:
     """Parts go round between accounts, a thousandth and a port at a time, and all are there."""
     rng = random.Random(1)
     whole = parse_resources("cpus:64.001;mem:999999999999B;gpus:7;ports:[1-500];zones:{a,b,c,d}")

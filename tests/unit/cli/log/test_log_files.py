@@ -14,7 +14,7 @@ from master.core.snapshot import dump
 from master.core.state import State
 from protocol.errors import Broken
 from quorate.cli.commands.log.replay import Replay, open_masters_log, replay
-from quorate.cli.commands.log.sources import past_of_archive
+from quorate.cli.commands.log.sources import load_archive
 from quorate.cli.commands.log.verify_export import export, verify
 from quorate.cli.target import CommandError, MisuseError
 from rlog.messages import Entry
@@ -23,10 +23,11 @@ from rlog.snapshots.dump import InMemoryDump
 from rlog.storage.lmdb_store import Store
 from rlog.storage.readonly import open_readonly
 from rlog.storage.rows import Snapshot
+from tests.support.effort import effort
 from tests.unit.master.core.test_machine import busy_leader
 from tests.unit.master.leader import Leader
 
-FLIPS = 150
+FLIPS = effort(40, 150)
 SNAPSHOT_AT = 6
 
 
@@ -77,7 +78,7 @@ def exported(directory: Path, capsys: pytest.CaptureFixture[str], **how: Any) ->
 def replayed(directory: Path, capsys: pytest.CaptureFixture[str], until: str = "") -> Any:
     capsys.readouterr()
     with open_masters_log(str(directory)) as archive:
-        replay(past_of_archive(archive), until, 0, "json")
+        replay(load_archive(archive), until, 0, "json")
     return json.loads(capsys.readouterr().out)
 
 
@@ -135,7 +136,7 @@ def test_replay_until_an_entry_or_its_time_is_the_same(
     ("until", "trouble", "text"),
     [
         ("99", MisuseError, "the log ends at entry"),
-        ("yesterday", MisuseError, "no time such as 2026"),
+        ("yesterday", MisuseError, "not a valid time; use a form such as 2026"),
         ("3", CommandError, "begins with the snapshot of entry 6"),
         ("1970-01-01T00:00:01Z", CommandError, "begins with the snapshot of entry 6"),
     ],
@@ -160,7 +161,7 @@ def test_file_that_is_no_environment_is_a_finding(
     tmp_path: Path, capfd: pytest.CaptureFixture[str]
 ) -> None:
     (tmp_path / "data.mdb").write_bytes(random.Random(1).randbytes(1 << 16))
-    with pytest.raises(CommandError, match="this copy must not serve"):
+    with pytest.raises(CommandError, match="do not use this replica"):
         verify(str(tmp_path))
     assert str(tmp_path) in capfd.readouterr().out
 

@@ -13,11 +13,12 @@ from protocol.codecs.values import (
     encode_task_description,
     encode_task_status,
 )
-from protocol.codegen.reflection import Noun, snake
+from protocol.codegen.reflection import Declaration, snake
 from protocol.errors import BadFrame, Malformed, UnknownMessage
 from protocol.messages.agent import StatusUpdates
 from protocol.messages.values import TaskDescription, TaskReason, TaskState, TaskStatus
 from protocol.resources import Resources
+from tests.support.effort import effort
 from tests.unit.protocol.codecs.strategies import (
     ROOTS,
     STRUCTS,
@@ -30,32 +31,32 @@ from tests.unit.protocol.codecs.strategies import (
 VALUES = loader.load("protocol/values.capnp")
 
 
-@pytest.mark.parametrize("noun", STRUCTS, ids=lambda noun: f"{noun.schema}:{noun.name}")
-@settings(max_examples=15, deadline=None)
+@pytest.mark.parametrize("node", STRUCTS, ids=lambda node: f"{node.schema}:{node.name}")
+@settings(max_examples=effort(5, 50), deadline=None)
 @given(data=st.data())
-def test_struct_survives_its_codec(noun: Noun, data: st.DataObject) -> None:
-    message, codec = data.draw(messages(noun)), codec_of(noun)
-    write, read = (getattr(codec, f"{verb}_{snake(noun.name)}") for verb in ("write", "read"))
-    content = loader.encode_root(root_of(noun), write, message)
-    assert loader.decode_root(root_of(noun), read, content) == message
+def test_struct_survives_its_codec(node: Declaration, data: st.DataObject) -> None:
+    message, codec = data.draw(messages(node)), codec_of(node)
+    write, read = (getattr(codec, f"{verb}_{snake(node.name)}") for verb in ("write", "read"))
+    content = loader.encode_root(root_of(node), write, message)
+    assert loader.decode_root(root_of(node), read, content) == message
 
 
-@pytest.mark.parametrize("noun", ROOTS, ids=lambda noun: noun.name)
-@settings(max_examples=15, deadline=None)
+@pytest.mark.parametrize("node", ROOTS, ids=lambda node: node.name)
+@settings(max_examples=effort(5, 50), deadline=None)
 @given(data=st.data())
-def test_root_survives_its_codec(noun: Noun, data: st.DataObject) -> None:
-    message, codec = data.draw(messages(noun)), codec_of(noun)
-    content = getattr(codec, f"encode_{snake(noun.name)}")(message)
-    assert getattr(codec, f"decode_{snake(noun.name)}")(content) == message
+def test_root_survives_its_codec(node: Declaration, data: st.DataObject) -> None:
+    message, codec = data.draw(messages(node)), codec_of(node)
+    content = getattr(codec, f"encode_{snake(node.name)}")(message)
+    assert getattr(codec, f"decode_{snake(node.name)}")(content) == message
 
 
 @pytest.mark.parametrize(
-    "noun", [n for n in STRUCTS if not n.is_sum], ids=lambda noun: f"{noun.schema}:{noun.name}"
+    "node", [n for n in STRUCTS if not n.is_sum], ids=lambda node: f"{node.schema}:{node.name}"
 )
-def test_defaults_are_what_absent_fields_read_as(noun: Noun) -> None:
-    read = getattr(codec_of(noun), f"read_{snake(noun.name)}")
-    empty = root_of(noun).new_message().to_bytes()
-    assert loader.decode_root(root_of(noun), read, empty) == getattr(messages_of(noun), noun.name)()
+def test_defaults_are_what_absent_fields_read_as(node: Declaration) -> None:
+    read = getattr(codec_of(node), f"read_{snake(node.name)}")
+    empty = root_of(node).new_message().to_bytes()
+    assert loader.decode_root(root_of(node), read, empty) == getattr(messages_of(node), node.name)()
 
 
 def test_message_of_several_segments_survives() -> None:
@@ -79,17 +80,17 @@ def test_unknown_member_reads_as_unset_on_a_link() -> None:
     assert status == TaskStatus(task_id="t", state=TaskState.UNKNOWN, reason=TaskReason.NONE)
 
 
-@pytest.mark.parametrize("noun", [n for n in ROOTS if n.is_sum], ids=lambda noun: noun.name)
-def test_message_without_an_arm_is_unknown(noun: Noun) -> None:
-    content = root_of(noun).new_message().to_bytes()
+@pytest.mark.parametrize("node", [n for n in ROOTS if n.is_sum], ids=lambda node: node.name)
+def test_message_without_an_arm_is_unknown(node: Declaration) -> None:
+    content = root_of(node).new_message().to_bytes()
     with pytest.raises(UnknownMessage):
-        getattr(codec_of(noun), f"decode_{snake(noun.name)}")(content)
+        getattr(codec_of(node), f"decode_{snake(node.name)}")(content)
 
 
-@pytest.mark.parametrize("noun", [n for n in ROOTS if n.is_sum], ids=lambda noun: noun.name)
-def test_arm_of_a_newer_schema_is_unknown(noun: Noun) -> None:
+@pytest.mark.parametrize("node", [n for n in ROOTS if n.is_sum], ids=lambda node: node.name)
+def test_arm_of_a_newer_schema_is_unknown(node: Declaration) -> None:
     with pytest.raises(UnknownMessage):
-        getattr(codec_of(noun), f"decode_{snake(noun.name)}")(with_arm(999))
+        getattr(codec_of(node), f"decode_{snake(node.name)}")(with_arm(999))
 
 
 def with_arm(number: int) -> bytes:

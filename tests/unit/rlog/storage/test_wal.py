@@ -25,6 +25,7 @@ from rlog.storage.wal import (
     WriteAheadLog,
 )
 from tests.simulation.engine.power import SECTOR_BYTES, Disk
+from tests.support.effort import effort
 from tests.unit.rlog.storage.harness import fill, open_store, put, write
 
 STEPS = 20
@@ -81,7 +82,7 @@ def live(store: Store, step: int, rng: random.Random) -> None:
     fill(store, store.last + 1, store.last + 3, size=rng.choice((10, 300, 3000)))
 
 
-@pytest.mark.parametrize("seed", range(2))
+@pytest.mark.parametrize("seed", range(effort(1, 8)))
 def test_power_cut_takes_nothing_that_was_on_disk(seed: int, tmp_path: Path) -> None:
     rng, store = random.Random(seed), open_store(tmp_path)
     store.set_term(1, "a:1")
@@ -224,7 +225,7 @@ def test_who_looks_while_notes_are_taken_up_and_written_over_misses_none(tmp_pat
     write(store)
     fill(store, 1, 4)
     write(store)
-    tables, take = store._tables, WriteAheadLog.take
+    tables, take = store._tables, WriteAheadLog.read_area
 
     def take_late(self: WriteAheadLog, transaction: int) -> bytes:
         if store.last == 3:
@@ -234,7 +235,7 @@ def test_who_looks_while_notes_are_taken_up_and_written_over_misses_none(tmp_pat
             write(store)
         return take(self, transaction)
 
-    with mock.patch.object(WriteAheadLog, "take", take_late):
+    with mock.patch.object(WriteAheadLog, "read_area", take_late):
         txn, is_whole = tables.look()
     with txn:
         assert is_whole
