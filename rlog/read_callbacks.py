@@ -8,7 +8,7 @@ import structlog
 
 from rlog.raft.read_index import ReadCallback
 
-READS_PER_TURN = 8  # Per event-loop iteration. The most expensive reads take 3 ms each.
+CALLBACKS_PER_ITERATION = 8  # Per event-loop iteration. The most expensive reads take 3 ms each.
 
 log = structlog.get_logger()
 
@@ -23,7 +23,7 @@ class ReadCallbackQueue:
     def run(self, more: Iterable[tuple[ReadCallback, bool]] = ()) -> None:
         """Queue more callbacks, run the first few, and schedule the rest for later iterations."""
         self._due += more
-        for _ in range(min(READS_PER_TURN, len(self._due))):
+        for _ in range(min(CALLBACKS_PER_ITERATION, len(self._due))):
             callback, is_confirmed = self._due.popleft()
             try:
                 callback(is_confirmed)

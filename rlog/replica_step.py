@@ -7,7 +7,7 @@ from collections.abc import Callable
 import structlog
 
 from protocol.errors import Broken, Diverged, StorageLost
-from rlog.admin.membership_log import Notices
+from rlog.admin.membership_log import MembershipLogger
 from rlog.admin.replica_view import MemberView
 from rlog.metrics_hooks import LogHooks
 from rlog.raft.syncobj_adapter import Role
@@ -15,7 +15,7 @@ from rlog.read_callbacks import ReadCallbackQueue
 from rlog.storage.log_buffer import WriteJob
 from rlog.storage.writer import LogWriter
 
-SPARE_S = 0.005  # Background work is delayed by this much and then done in one batch.
+BACKGROUND_DELAY_S = 0.005  # Background work is delayed by this much and then done in one batch.
 
 log = structlog.get_logger()
 
@@ -27,9 +27,11 @@ class SteppingReplica(MemberView):
     running. The completion of that write requests the next step.
     """
 
-    def __init__(self, notices: Notices, hooks: LogHooks, writer: LogWriter) -> None:
+    def __init__(
+        self, membership_logger: MembershipLogger, hooks: LogHooks, writer: LogWriter
+    ) -> None:
         super().__init__()
-        self.notices = notices
+        self.membership_logger = membership_logger
         self._hooks = hooks
         self._writer = writer
         self._read_callbacks = ReadCallbackQueue()
@@ -83,9 +85,9 @@ class SteppingReplica(MemberView):
             log.exception("a Raft step failed")
             self._break(Diverged(f"a Raft step failed: {error!r}"))
         else:
-            if self._background_timer is None and self._raft.committed != self._told_committed:
+            if self._background_timer is None and self._raft.committed != self._reported_commit:
                 self._background_timer = asyncio.get_running_loop().call_later(
-                    SPARE_S, self._do_background_work
+                    BACKGROUND_DELAY_S, self._do_background_work
                 )
         self._read_callbacks.run(self._raft.take_read_results())
         self.on_turn()
@@ -103,8 +105,8 @@ class SteppingReplica(MemberView):
         writes, self._unreported_writes = self._unreported_writes, []
         for took_s, entries in writes:
             self._hooks.fsynced(took_s, entries)
-        self.notices.look(self._raft)
-        self._tell_committed()
+        self.membership_logger.log_changes(self._raft)
+        self._report_commit()
         leader = (self._raft.leader, self._raft.term)
         if leader != self._reported_leader:
             self._reported_leader = leader

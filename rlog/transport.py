@@ -14,7 +14,7 @@ from protocol.security.handshake import LinkIdentity
 from protocol.transport.connection import Peer
 from protocol.transport.reconnecting_client import ConnectionTimeouts, ReconnectingClient
 from rlog.config import LogConfig
-from rlog.core.versions import FIRST, Slowest, nobody
+from rlog.core.versions import FIRST, OldestMember, no_other_members
 from rlog.fast_codec import decode_message, encode_message
 from rlog.messages import AppendEntries, InstallSnapshot, RaftMessage, RequestVote
 from rlog.raft.cluster_id import is_other
@@ -216,11 +216,11 @@ class Incoming:
             _remember(self._versions, hello.name, max(FIRST, hello.log_version))
         return refusal
 
-    def slowest(self) -> Slowest:
+    def slowest(self) -> OldestMember:
         """Return the other member that supports the lowest log version."""
         others = self._discovery.others
-        known = [Slowest(name, self._versions.get(name, 0)) for name in others]
-        return min(known, key=lambda one: one.version, default=nobody())
+        known = [OldestMember(name, self._versions.get(name, 0)) for name in others]
+        return min(known, key=lambda one: one.version, default=no_other_members())
 
     def connected(self, peer: Peer) -> None:
         return
@@ -270,7 +270,7 @@ class Incoming:
         return LinkRefused(NO_MEMBER, known.explain_refusal(name))
 
     def _refresh_members(self, name: str) -> None:
-        """Connect to the trusted peers to get their member lists before the refused peer retries."""
+        """Fetch the member lists of the trusted peers before the refused peer retries."""
         for known in self._discovery.trusted:
             self._connect_back(known)
         self._log_once(

@@ -105,7 +105,7 @@ class RaftFollower(RaftElection):
         self._acknowledge(name, message, verified)
 
     def _find_conflict(self, index: int, term: int) -> int | None:
-        """Return the index that the leader should try next, or None if the logs match at `index`."""
+        """Return the index for the leader to try next, or None if the logs match at `index`."""
         storage = self.storage
         if index > storage.last:
             return storage.last + 1

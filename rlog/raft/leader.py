@@ -248,7 +248,7 @@ class RaftLeader(RaftFollower):
             self._reads.confirm(self.configuration.agreed(rounds), self.committed)
 
     def _log_initial_voters(self) -> None:
-        """Log the initial voters, since a member may lose its disk and restart with another list."""
+        """Log the initial voters, since a member may lose its disk and get another list."""
         if not self.configuration.index and self._is_commit_known:
             self._append(configuration_command(self.configuration.voters))
 
@@ -298,7 +298,7 @@ class RaftLeader(RaftFollower):
     # Leadership transfer
 
     def transfer_leadership(self, successor: str = "") -> bool:
-        """Ask a caught-up voter, or only `successor`, to take over. Return whether one was asked."""
+        """Ask a caught-up voter, or only `successor`, to take over. Return False if none can."""
         if self.role != Role.LEADER:
             return False
         for name in self.configuration.voters:

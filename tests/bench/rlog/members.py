@@ -24,7 +24,7 @@ from quorate.cli.dev.processes import end_with_parent, free_ports
 from rlog.config import LogConfig
 from rlog.replicated_log import ReplicatedLog
 from rlog.snapshots.fork import ForkingDumper
-from rlog.storage.integrity.verify import examine
+from rlog.storage.integrity.verify import verify_directory
 from rlog.storage.writer import INLINE_WRITE_S_MAX, LogWriter
 from tests.bench.rlog.appending import Account, Appender, Load, Shape, Taken
 
@@ -51,7 +51,7 @@ async def serve(
     )
     appender = Appender(shape)
     appender.milestones.imported_s = time.perf_counter()
-    examine(directory)
+    verify_directory(directory)
     appender.milestones.examined_s = time.perf_counter()
     log = ReplicatedLog(
         config, identity, random.Random(), appender, ForkingDumper(), LogWriter(INLINE_WRITE_S_MAX)

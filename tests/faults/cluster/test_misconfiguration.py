@@ -109,14 +109,16 @@ def test_master_with_a_wrong_peer_list_is_refused(cluster: EmbeddedCluster) -> N
         peers = ",".join((address, *cluster.addresses))
         words = master_arguments(cluster, cluster.directory / "m5", listen=address, peers=peers)
         async with unharmed(cluster), guest(cluster, "m5", "master", *words) as master:
-            await master.says("is not among the voters here")
-            told = "a replica that is no voter was refused"
+            await master.says("is not a member of this cluster")
+            told = "refused a replica that is not a member"
             await until(lambda: count_lines(cluster.masters, told) > 0, "they say so too")
             await run_canary(cluster)
             # it tries on all the while, and that is said once
             assert count_lines(cluster.masters, told) <= len(cluster.masters)
             said = master.child.tail(10_000).splitlines()
-            assert sum("is not among the voters" in line for line in said) <= len(cluster.masters)
+            assert sum("is not a member of this cluster" in line for line in said) <= len(
+                cluster.masters
+            )
 
     play(scene())
 
@@ -221,6 +223,6 @@ def test_over_claim_is_refused_by_saying_what_is_offered(cluster: EmbeddedCluste
             code, said = run_quorate(cluster, *words)
             print(said)
             assert code == 1
-            assert "no agent offers cpus:64 (the most is 4)" in said.splitlines()[-1]
+            assert "no agent offers cpus:64 (the largest offer has 4)" in said.splitlines()[-1]
 
     play(scene())

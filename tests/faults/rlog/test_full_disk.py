@@ -24,8 +24,8 @@ from tests.support.clusters import wait_for
 from tests.support.standalone_log import LoneLog
 
 LEADER_TRIES_MAX = 12
-ASIDE = "the disk is full, this member takes no part"
-RETURNED = "the disk has room, this member takes part again"
+ASIDE = "the disk is full; this member is suspended"
+RETURNED = "the disk has free space; this member resumes"
 
 
 @pytest.fixture(scope="module")
@@ -109,7 +109,7 @@ def test_operators_are_told_whose_disk_is_full(tmp_path: Path) -> None:
                 ran = log.quorate(*command)
                 (row,) = [line for line in ran.stdout.splitlines() if line.startswith(full)]
                 assert row.split()[1] == "aside"
-                assert f"{full}: its disk is full, it takes no part until there" in ran.stderr
+                assert f"{full}: its disk is full; it is suspended until space" in ran.stderr
                 assert ran.returncode == 0  # the others are enough
             (view,) = [each for each in log.ask("log", "status") if each["address"] == full]
             assert view["last"] > 0

@@ -17,7 +17,7 @@ from protocol.messages.operator import (
     SetWeight,
     TransferLeadership,
 )
-from quorate.cli.client import ask, ask_for_list, quieten
+from quorate.cli.client import ask, fetch_list, silence_logging
 from quorate.cli.commands.log.compact import compact_masters
 from quorate.cli.dev.cluster import EmbeddedCluster
 from quorate.cli.dev.processes import Child, free_ports
@@ -36,12 +36,12 @@ from tests.unit.rlog.storage.test_quarantine import TRIO, refused, write_log
 from tests.unit.rlog.storage.test_quarantine import damage as damage_log
 
 ROLE = "kept-by-every-master"  # long enough to be found in a file
-SET_ASIDE = "the data file is damaged and was set aside; the others fill this one anew"
+SET_ASIDE = "the data file is damaged and was quarantined; recovering from the other members"
 
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EmbeddedCluster]:
-    quieten()
+    silence_logging()
     with staged(tmp_path_factory.mktemp("repair"), agents=0) as started:
         play(do(started, SetWeight(role=ROLE, weight_milli=3000)))
         play(until_all_hold_all(started))
@@ -73,7 +73,7 @@ async def until_remembered(cluster: EmbeddedCluster) -> None:
     """Return once the leader says that it knows the role."""
 
     async def is_known() -> bool:
-        roles = await ask_for_list(cluster.target, ListRoles())
+        roles = await fetch_list(cluster.target, ListRoles())
         weights = {role.role: role.weight_milli for role in roles}
         assert weights[ROLE] == 3000
         return True
@@ -134,9 +134,9 @@ def test_damage_that_is_met_at_work_is_repaired_by_the_same_process(
         pid = master.pid
         damage(data_of(cluster, master))
         newcomer.start()
-        await until_says(newcomer, "belongs to no cluster and waits until it is added")
+        await until_says(newcomer, "is not part of a cluster yet")
         await do(cluster, AddMaster(address=address))  # it must be sent the snapshot
-        await until_says(master, "the log cannot go on")
+        await until_says(master, "the log has failed and stops")
         await until_says(master, SET_ASIDE)
         await until_says(master, IS_WHOLE)
         assert (master.pid, master.exit_code) == (pid, None)
@@ -176,13 +176,13 @@ def test_two_damaged_of_three_elect_nobody_and_lose_nothing(cluster: EmbeddedClu
             restart(master)
         for master in damaged:
             await until_says(master, SET_ASIDE)
-            await until_says(master, "this master counts for nothing until")
+            await until_says(master, "this master does not vote until")
             await until(partial(has_links, master), "links to both")
         for view in (await until_all_answer(cluster)).values():
             assert view.role != "leader"
             assert view.cluster_id in ("", cluster_id)
         for master in cluster.masters:
-            assert "this master leads" not in master.tail(10_000)
+            assert "this master is the leader" not in master.tail(10_000)
             master.kill()
         for master in damaged:
             assert count_kept(cluster, master) == kept[master] + 1
@@ -196,7 +196,7 @@ def test_two_damaged_of_three_elect_nobody_and_lose_nothing(cluster: EmbeddedClu
 
 
 def has_links(master: Child) -> bool:
-    return master.tail(10_000).count("link open") >= 2
+    return master.tail(10_000).count("connection opened") >= 2
 
 
 async def until_all_answer(cluster: EmbeddedCluster) -> dict[str, MasterView]:
@@ -215,7 +215,7 @@ def test_full_disk_keeps_the_damaged_file_where_it_is(tmp_path: Path) -> None:
         directory = write_log(disk / "log", *TRIO)
         damage_log(directory)
         fill(disk / "rest")
-        assert "bytes are needed beside it, and 0 are free" in refused(directory)
+        assert "bytes of disk space, but only 0 are free" in refused(directory)
 
 
 def test_lone_damaged_master_refuses_and_changes_nothing(tmp_path: Path) -> None:
@@ -229,8 +229,8 @@ def test_lone_damaged_master_refuses_and_changes_nothing(tmp_path: Path) -> None
         await until(lambda: master.exit_code is not None, "the master ends")
         assert master.exit_code == 1
         (line,) = [each for each in master.tail().splitlines() if "quorate master:" in each]
-        assert "; not repaired: without it no majority" in line
-        assert line.endswith("a lone one needs its backup")
+        assert "; not repaired: the other voters do not form a quorum" in line
+        assert line.endswith("a single-member log must be restored from a backup")
         assert data_of(cluster, master).read_bytes() == before
 
     with staged(tmp_path / "cluster", masters=1, agents=0) as cluster:

@@ -34,7 +34,7 @@ def start_newcomer(cluster: Cluster, name: str, *arguments: str) -> str:
     embedded.masters.append(child)
     child.start()
     if not arguments:
-        says(child, "belongs to no cluster and waits until it is added")
+        says(child, "is not part of a cluster yet")
     return address
 
 
@@ -88,7 +88,7 @@ def test_cluster_grows_to_five_and_shrinks_again(cluster: Cluster) -> None:
         address = start_newcomer(cluster, name)
         new.append(address)
         assert "when it has caught up" in do(cluster, "add", address)
-        assert do(cluster, "promote", address, "--wait", "20") == f"{address}: promoted; it votes\n"
+        assert do(cluster, "promote", address, "--wait", "20") == f"{address}: promoted to voter\n"
     assert voters(cluster) == {*cluster.embedded.addresses, *new}
     do(cluster, "transfer", new[0])
     assert leader(cluster) == new[0]
@@ -148,14 +148,14 @@ def test_newcomer_that_names_one_follower_is_told_who_leads(cluster: Cluster) ->
 
 def test_newcomer_that_names_nobody_of_the_cluster_is_reported_with_why(cluster: Cluster) -> None:
     new = start_newcomer(cluster, "m4", "--join", "127.0.0.1:9")
-    reason = f"{new} knows only 127.0.0.1:9, none of whom has said yet that "
+    reason = f"{new} knows only 127.0.0.1:9, and none of them has reported "
     ran = cluster.quorate("masters", "add", new)
     assert ran.returncode == 0
-    assert f"{new}: does not answer the leader yet: {reason}" in ran.stderr
+    assert f"{new}: not yet reachable from the leader: {reason}" in ran.stderr
     ran = cluster.quorate("masters", "promote", new)
     assert (ran.returncode, f"the leader: {reason}" in ran.stderr) == (1, True)
     assert f"start {new} with --join {leader(cluster)}" in ran.stderr
-    assert f"{new} does not answer the leader: {reason}" in cluster.quorate("masters").stderr
+    assert f"{new} is unreachable from the leader: {reason}" in cluster.quorate("masters").stderr
     assert look(cluster)[new]["trouble"].startswith(reason)
 
 
@@ -186,19 +186,19 @@ def connected(cluster: Cluster) -> bool:
 def test_change_that_would_do_harm_is_refused(cluster: Cluster) -> None:
     first, second, third = cluster.embedded.addresses
     ran = cluster.quorate("masters", "promote", "127.0.0.1:1")
-    assert (ran.returncode, "is no learner; add it first" in ran.stderr) == (1, True)
+    assert (ran.returncode, "is not a learner; add it first" in ran.stderr) == (1, True)
     ran = cluster.quorate("masters", "remove", "127.0.0.1:1")
     assert (ran.returncode, "no master 127.0.0.1:1; the masters are" in ran.stderr) == (1, True)
     ran = cluster.quorate("masters", "add", "nowhere")
     assert (ran.returncode, "is not an address" in ran.stderr) == (1, True)
     planned = do(cluster, "remove", leader(cluster), "--plan")
-    assert "would be removed, and hand leadership over before; 2 voters would be left" in planned
+    assert "would be removed after transferring leadership; 2 voters would remain" in planned
     assert voters(cluster) == {first, second, third}
     silent = next(a for a in (first, second, third) if a != leader(cluster))
     child_of(cluster, silent).kill()
     other = next(a for a in (first, second, third) if a not in (silent, leader(cluster)))
 
-    reason = f"of whom {silent} do not answer"
+    reason = f"because {silent} did not respond"
     wait_for(
         lambda: reason in cluster.quorate("masters", "remove", other, "--plan").stderr,
         "the plan to be refused",
@@ -214,8 +214,8 @@ def test_master_that_lost_its_directory_is_filled_again(cluster: Cluster) -> Non
     child.kill()
     shutil.rmtree(cluster.embedded.directory / child.name)
     restart(child)
-    says(child, "counts for nothing until")
-    says(child, "this master counts: its log is whole")
+    says(child, "does not vote until")
+    says(child, "this master is a full member: its log is complete")
     do(cluster, "transfer", lost)
     check_remembers(cluster, "kept", 3000)
 
@@ -230,13 +230,13 @@ def test_two_lost_directories_found_no_second_cluster(cluster: Cluster) -> None:
     for child in lost:
         shutil.rmtree(cluster.embedded.directory / child.name)
         restart(child)
-        says(child, "counts for nothing until")
+        says(child, "does not vote until")
     restart(child_of(cluster, kept))
     wait_for(
         lambda: all(v["term"] > 0 or v["is_reachable"] for v in look_silently(cluster)), "answers"
     )
     for child in lost:
-        assert "this master leads" not in child.tail(10_000)
+        assert "this master is the leader" not in child.tail(10_000)
     ids = {view["cluster_id"] for view in look_silently(cluster)}
     assert ids <= {"", cluster_id}
 
@@ -251,14 +251,14 @@ def look_silently(cluster: Cluster) -> list[dict[str, Any]]:
 def test_master_of_another_cluster_of_the_same_name_is_refused(cluster: Cluster) -> None:
     other = start_newcomer(cluster, "other", "--log-format", "console")
     stranger = cluster.embedded.masters[-1]
-    says(stranger, "this master leads")
+    says(stranger, "this master is the leader")
     do(cluster, "add", other)
-    says(stranger, "a master of another cluster was refused")
+    says(stranger, "refused a member of another cluster")
     roles = {address: view["role"] for address, view in look(cluster).items()}
     leading = next(a for a in cluster.embedded.addresses if roles.get(a) == "leader")
     says(child_of(cluster, leading), "belongs to the cluster with id")
     ran = cluster.quorate("masters", "promote", other)
-    assert (ran.returncode, "does not answer" in ran.stderr) == (1, True)
+    assert (ran.returncode, "does not respond" in ran.stderr) == (1, True)
     ids = {view["cluster_id"] for view in look(cluster).values()}
     assert len(ids) == 2
     do(cluster, "remove", other)
@@ -307,7 +307,7 @@ def test_master_is_added_while_the_leader_is_killed(cluster: Cluster) -> None:
         stderr=subprocess.STDOUT,
         text=True,
     )
-    says(cluster.embedded.masters[-1], "the members are others now")
+    says(cluster.embedded.masters[-1], "membership changed")
     old.kill()
     output, _ = adding.communicate(timeout=60)
     assert adding.returncode == 0, output + cluster.embedded.tails()

@@ -6,7 +6,7 @@ import time
 from collections import Counter
 
 from tests.simulation.engine.loop import collect_seldom
-from tests.simulation.raft.ledger import Violation
+from tests.simulation.raft.checker import Violation
 from tests.simulation.raft.plan import LOAD_S, Plan, Theme
 from tests.simulation.raft.world import World
 

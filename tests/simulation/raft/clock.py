@@ -1,6 +1,6 @@
 """A member's own clock: it never goes back, but runs fast or slow, stands still and leaps."""
 
-from tests.simulation.raft.agenda import Agenda
+from tests.simulation.raft.event_queue import Agenda
 
 
 class Clock:

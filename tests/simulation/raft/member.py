@@ -24,13 +24,13 @@ from rlog.storage.lmdb_store import Store
 from rlog.storage.log_buffer import WriteJob
 from rlog.transport import check_message
 from tests.simulation.engine.power import Disk
-from tests.simulation.raft.agenda import Agenda
+from tests.simulation.raft.checker import Ledger, Violation
 from tests.simulation.raft.clock import Clock
+from tests.simulation.raft.connectivity import Hearing
 from tests.simulation.raft.dumps import SlowDumper
+from tests.simulation.raft.event_queue import Agenda
 from tests.simulation.raft.faults.damage import flip_in_file, flip_in_row
-from tests.simulation.raft.faults.killing import write_until_killed
-from tests.simulation.raft.hearing import Hearing
-from tests.simulation.raft.ledger import Ledger, Violation
+from tests.simulation.raft.faults.torn_write import write_until_killed
 from tests.simulation.raft.reader import Reader
 
 WRITE_S = 0.004  # mean time of a write

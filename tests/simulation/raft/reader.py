@@ -9,7 +9,7 @@ import msgspec
 
 from protocol.errors import Broken
 from rlog.log import Capture, Committed
-from tests.simulation.raft.ledger import Item, is_taking
+from tests.simulation.raft.checker import Item, is_taking
 
 if TYPE_CHECKING:
     from tests.simulation.raft.member import Member

@@ -10,13 +10,13 @@ from rlog.raft.syncobj_adapter import Role
 from tests.simulation.cluster.cluster import listen_to_logs
 from tests.simulation.engine.disks import make_disks
 from tests.simulation.engine.outcome import Outcome
-from tests.simulation.raft.agenda import Agenda
+from tests.simulation.raft.checker import Ledger, Violation
+from tests.simulation.raft.event_queue import Agenda
 from tests.simulation.raft.faults.faults import QUICK_S, SLOW_S, Storm
-from tests.simulation.raft.ledger import Ledger, Violation
 from tests.simulation.raft.member import Member
+from tests.simulation.raft.network import Plug, Wire
 from tests.simulation.raft.plan import Plan
 from tests.simulation.raft.reader import OPERATION
-from tests.simulation.raft.wire import Plug, Wire
 
 QUIET_S = 5.0  # at the end, without faults
 SETTLE_S = 3.0  # after that, without clients

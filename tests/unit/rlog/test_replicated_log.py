@@ -222,9 +222,9 @@ def test_replica_outside_the_voters_is_refused_with_one_line(three: Cluster) -> 
     with capture_logs() as lines:
         stranger = three.add("m4:7000", (*NAMES, "m4:7000"))
         three.wait(10.0)
-    told = [line for line in lines if line["event"] == "a replica that is no voter was refused"]
+    told = [line for line in lines if line["event"] == "refused a replica that is not a member"]
     assert len(told) == len(NAMES)
-    unheard = [line for line in lines if line["event"] == "no link; trying on"]
+    unheard = [line for line in lines if line["event"] == "connection failed; retrying"]
     assert len(unheard) == len(NAMES)
     assert stranger.log.leader == ""
     three.wait_for_leader()

@@ -4,7 +4,7 @@ import os
 import random
 
 from rlog.storage.lmdb_store import Store
-from rlog.storage.wal import NOTES
+from rlog.storage.wal import WAL_KEY
 
 CHUNK = 4096  # of a file: a page of LMDB
 HEADERS = 2 * CHUNK
@@ -20,7 +20,9 @@ def flip_in_row(store: Store, rng: random.Random) -> str:
         ((tables.meta, "meta"), (tables.entries, "entries"), (tables.snapshots, "snapshots"))
     )
     with store._change() as txn:
-        keys = [key for key, _ in txn.cursor(table) if key != NOTES]  # its pages must stay in place
+        keys = [
+            key for key, _ in txn.cursor(table) if key != WAL_KEY
+        ]  # its pages must stay in place
         if not keys:
             return ""
         key = rng.choice(keys)

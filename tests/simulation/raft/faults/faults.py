@@ -6,10 +6,11 @@ from collections.abc import Callable
 from rlog.messages import Appended, AppendEntries, RaftMessage, RequestVote, Vote
 from rlog.raft.node import Raft
 from rlog.raft.syncobj_adapter import Role
-from tests.simulation.raft.agenda import Agenda
+from tests.simulation.raft.checker import Ledger
+from tests.simulation.raft.event_queue import Agenda
 from tests.simulation.raft.faults import partitions
-from tests.simulation.raft.faults.membership import Roster
-from tests.simulation.raft.faults.restoring import begin_restored, restore_one
+from tests.simulation.raft.faults.membership import MembershipManager
+from tests.simulation.raft.faults.restore import begin_restored, restore_one
 from tests.simulation.raft.faults.schedules import (
     change_amid_partition,
     cut_power,
@@ -20,10 +21,9 @@ from tests.simulation.raft.faults.schedules import (
     suspend,
     try_patience,
 )
-from tests.simulation.raft.ledger import Ledger
 from tests.simulation.raft.member import WRITE_S, Member
+from tests.simulation.raft.network import Wire
 from tests.simulation.raft.plan import Plan, Theme
-from tests.simulation.raft.wire import Wire
 
 LOSS = 0.3  # of messages
 QUICK_S, SLOW_S = 0.003, 0.04  # mean delays of a message
@@ -37,7 +37,7 @@ class Storm:
         self, plan: Plan, agenda: Agenda, rng: random.Random, wire: Wire, ledger: Ledger
     ) -> None:
         self.plan, self.agenda, self.rng, self.wire, self.ledger = plan, agenda, rng, wire, ledger
-        self.roster = Roster(wire, rng, ledger)
+        self.roster = MembershipManager(wire, rng, ledger)
         self.on_resumed: Callable[[Member], None] = lambda member: None
         weights = FAULTS | THEMES.get(plan.theme, {})
         self._faults, self._weights = list(weights), list(weights.values())

@@ -7,12 +7,12 @@ from rlog.raft.cluster_id import is_bootstrapped
 from rlog.raft.conf_change import LAG_MAX, ChangeRefused
 from rlog.raft.membership import Configuration
 from rlog.raft.syncobj_adapter import Role
-from tests.simulation.raft.ledger import Ledger, Violation
+from tests.simulation.raft.checker import Ledger, Violation
 from tests.simulation.raft.member import Member
-from tests.simulation.raft.wire import Wire
+from tests.simulation.raft.network import Wire
 
 
-class Roster:
+class MembershipManager:
     """Changes the members through whoever leads, or believes to."""
 
     def __init__(self, wire: Wire, rng: random.Random, ledger: Ledger) -> None:

@@ -45,7 +45,7 @@ class Mutant:
     name: str
     replacement: Any
     theme: Theme  # under which it is looked for
-    seed: int  # from which on; hunt.py finds others when the code has changed
+    seed: int  # from which on; mutant_search.py finds others when the code has changed
     also: tuple[tuple[object, str, Any], ...] = ()  # what else it takes
 
 
@@ -263,7 +263,7 @@ def _leave_out(original: Callable[[RaftMessage], bytes]) -> Callable[[RaftMessag
 
 
 def mutants() -> list[Mutant]:
-    """Return all; tests/unit/rlog/test_raft*.py notice each too."""
+    """Return all; the tests in tests/unit/rlog/raft notice each too."""
     ours = [*_mutants_of_memory(), *_mutants_of_the_members(), *_mutants_of_the_log()]
     return [*ours, *_mutants_of_the_disk(), *_defects_of_the_library()]
 

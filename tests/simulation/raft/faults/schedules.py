@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from rlog.raft.syncobj_adapter import Role
+from tests.simulation.raft.checker import Violation
 from tests.simulation.raft.faults import partitions
-from tests.simulation.raft.ledger import Violation
 from tests.simulation.raft.member import Member
 
 if TYPE_CHECKING:

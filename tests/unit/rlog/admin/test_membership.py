@@ -44,9 +44,9 @@ def test_master_of_another_cluster_of_the_same_name_is_refused_on_both_sides(
     with capture_logs() as lines:
         three.add(NAMES[2])
         three.wait(10.0)
-    ours = [line for line in lines if line["event"] == "a master of another cluster was refused"]
+    ours = [line for line in lines if line["event"] == "refused a member of another cluster"]
     assert sorted(line["name"] for line in ours) == [*NAMES[:2], NAMES[2], NAMES[2]]
-    theirs = [line for line in lines if line["event"] == "no link; trying on"]
+    theirs = [line for line in lines if line["event"] == "connection failed; retrying"]
     told = [line["reason"] for line in theirs if "belongs to the cluster with id" in line["reason"]]
     assert len(told) == len(ours)
     assert three.wait_for_leader().name != NAMES[2]
@@ -77,7 +77,7 @@ def test_newcomer_is_added_filled_and_promoted(three: Cluster) -> None:
 def test_newcomer_that_is_not_there_is_not_promoted(three: Cluster) -> None:
     leader = three.wait_for_leader()
     three.run(change(leader, "add", "m4:7000"), leader)
-    with pytest.raises(ChangeRefused, match="does not answer"):
+    with pytest.raises(ChangeRefused, match="does not respond"):
         three.run(change(leader, "promote", "m4:7000"), leader)
     three.run(change(leader, "remove", "m4:7000"), leader)
     assert leader.log.configuration.members == NAMES
@@ -190,5 +190,5 @@ def test_lost_directory_is_filled_again(three: Cluster) -> None:
         three.wait(3.0)
     events = [line["event"] for line in lines]
     assert sum(event.startswith("the data directory is empty") for event in events) == 1
-    assert events.count("this master counts: its log is whole") == 1
+    assert events.count("this master is a full member: its log is complete") == 1
     assert returned.reader.payloads == [b"kept"]

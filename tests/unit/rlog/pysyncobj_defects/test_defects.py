@@ -24,7 +24,7 @@ from tests.unit.rlog.pysyncobj_defects.member import ELECTION_S, Clock, StockMem
 OURS = {
     "test_nothing_is_fsynced": (
         "raft.test_node:test_acknowledgement_leaves_only_when_entries_are_on_disk",
-        "raft.test_raft_elections:test_vote_leaves_only_when_it_is_on_disk",
+        "raft.test_election:test_vote_leaves_only_when_it_is_on_disk",
     ),
     "test_bytes_from_the_wire_are_run": (
         "test_replicated_log:test_message_that_no_member_would_send_is_refused",
@@ -36,38 +36,38 @@ OURS = {
         "raft.test_node:test_acknowledgement_of_an_older_term_commits_nothing",
     ),
     "test_one_voter_elects_by_answering_twice": (
-        "raft.test_raft_elections:test_votes_are_collected_not_counted",
+        "raft.test_election:test_votes_are_collected_not_counted",
     ),
     "test_first_chunk_of_a_snapshot_commits_what_nobody_verified": (
-        "raft.test_raft_snapshots:test_first_chunk_of_a_snapshot_commits_nothing",
+        "raft.test_snapshot_transfer:test_first_chunk_of_a_snapshot_commits_nothing",
     ),
     "test_snapshot_that_cannot_be_loaded_is_acknowledged": (
-        "raft.test_raft_snapshots:test_damaged_snapshot_is_not_acknowledged",
+        "raft.test_snapshot_transfer:test_damaged_snapshot_is_not_acknowledged",
     ),
     "test_two_changes_of_members_are_in_flight": (
-        "raft.test_raft_members:test_only_one_change_of_members_at_a_time",
+        "raft.test_conf_change:test_only_one_change_of_members_at_a_time",
     ),
     "test_restart_forgets_the_newest_members": (
-        "raft.test_raft_members:test_restart_remembers_members_that_are_not_committed",
+        "raft.test_conf_change:test_restart_remembers_members_that_are_not_committed",
     ),
     "test_callback_that_raises_applies_its_command_again": (
-        "test_turns:test_callback_of_a_read_that_raises_harms_nobody",
-        "test_loop_faults:test_loop_survives_a_failing_perform_and_a_failing_callback",
+        "test_replica_step:test_callback_of_a_read_that_raises_harms_nobody",
+        "apply.test_loop_faults:test_loop_survives_a_failing_perform_and_a_failing_callback",
     ),
     "test_command_that_raises_stops_the_replica_for_ever": (
         "test_replicated_log:test_reader_that_raises_stops_the_log",
-        "test_loop_faults:test_loop_keeps_a_failing_apply_out_of_the_log",
+        "apply.test_loop_faults:test_loop_keeps_a_failing_apply_out_of_the_log",
     ),
     "test_isolated_leader_leads_on": (
         "raft.test_node:test_isolated_leader_answers_no_read_and_stops_leading",
-        "raft.test_raft_elections:test_pre_vote_disturbs_no_leader",
+        "raft.test_election:test_pre_vote_disturbs_no_leader",
     ),
     "test_answer_to_an_earlier_process_acknowledges_another_command": (
-        "client.test_asking:"
+        "client.test_requests:"
         "test_request_of_a_later_process_is_not_answered_by_what_an_earlier_one_did",
     ),
     "test_kill_during_compaction_loses_the_journal": (
-        "test_store:test_compaction_drops_entries_bit_by_bit",
+        "storage.test_lmdb_store:test_compaction_drops_entries_bit_by_bit",
     ),
     "test_long_conflicting_tail_is_never_caught_up": (
         "raft.test_node:test_long_conflicting_tail_is_caught_up",

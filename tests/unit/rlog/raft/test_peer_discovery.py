@@ -62,7 +62,7 @@ def test_newcomer_that_is_told_of_nobody_says_so_to_who_promotes_it(three: Clust
     three.run(leader.roster.change("add", "m4:7000"), leader)
     three.wait(6.0)
     assert newcomer.log.leader == ""
-    told = f"m4:7000 knows only m9:7000, none of whom has said yet that {leader.name} belongs"
+    told = f"m4:7000 knows only m9:7000, and none of them has reported {leader.name}"
     with pytest.raises(ChangeRefused, match=told):
         three.run(leader.roster.change("promote", "m4:7000"), leader)
 

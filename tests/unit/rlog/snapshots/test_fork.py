@@ -99,7 +99,7 @@ def test_child_that_is_killed_shows_as_a_failure() -> None:
     async def work(woken: asyncio.Event) -> None:
         dumping = ForkedDump(die, woken.set)
         assert await take_all(dumping, woken) == b""
-        assert dumping.failure == "the child ended after 0 bytes"
+        assert dumping.failure == "the child exited after 0 bytes"
         await until_reaped(dumping, woken)
 
     run(work)
@@ -113,7 +113,7 @@ def test_child_that_is_killed_in_the_middle_shows_as_a_failure() -> None:
             await woken.wait()
         signal.pidfd_send_signal(dumping._process, signal.SIGKILL)
         assert len(await take_all(dumping, woken)) < len(BIG)
-        assert dumping.failure.startswith("the child ended after ")
+        assert dumping.failure.startswith("the child exited after ")
         await until_reaped(dumping, woken)
 
     run(work)
@@ -202,7 +202,7 @@ def test_process_that_cannot_be_forked_shows_as_a_failure(monkeypatch: pytest.Mo
 
     async def work(woken: asyncio.Event) -> None:
         dumping = ForkedDump(lambda: b"", woken.set)
-        assert dumping.failure == "no child can be made: Resource temporarily unavailable"
+        assert dumping.failure == "cannot fork: Resource temporarily unavailable"
         assert not dumping.take(1)
         dumping.close()
 

@@ -4,7 +4,7 @@ import zlib
 from pathlib import Path
 
 from rlog.messages import Entry
-from rlog.snapshots.dump import InMemoryDump, Outline
+from rlog.snapshots.dump import DumpMetadata, InMemoryDump
 from rlog.storage.lmdb_store import Store
 from rlog.storage.log_buffer import WriteJob
 from rlog.storage.rows import Snapshot
@@ -35,10 +35,10 @@ def snapshot_of(index: int, content: bytes, term: int = 1) -> Snapshot:
 def put(store: Store, index: int, content: bytes) -> None:
     """Have a snapshot of our own written."""
     dumping = InMemoryDump(content)
-    store.put_snapshot(snapshot_of(index, content), dumping.outline, dumping)
+    store.put_snapshot(snapshot_of(index, content), dumping.metadata, dumping)
 
 
-def spool(store: Store, index: int, content: bytes) -> Outline:
+def spool(store: Store, index: int, content: bytes) -> DumpMetadata:
     """Put a leader's snapshot on disk."""
     dumping, taken = InMemoryDump(content), 0
     while chunks := dumping.take(4):
@@ -46,7 +46,7 @@ def spool(store: Store, index: int, content: bytes) -> Outline:
             store.spool(index, number, chunk)
         taken += len(chunks)
         write(store)
-    return dumping.outline
+    return dumping.metadata
 
 
 def install(store: Store, index: int, content: bytes, term: int = 1) -> None:

@@ -313,7 +313,7 @@ def test_directory_of_the_first_schema_is_sealed_when_it_is_opened(tmp_path: Pat
         assert store.init_voters(("c:1",)) == ("a:1", "b:1")
         store.close()
     spoil(tmp_path, b"meta", b"voters", b"")
-    with pytest.raises(CorruptLog, match="the list of its founders fails its checksum"):
+    with pytest.raises(CorruptLog, match="the list of initial voters fails its checksum"):
         open_store(tmp_path)
 
 
@@ -330,5 +330,5 @@ def test_directory_of_a_newer_schema_is_refused(tmp_path: Path) -> None:
         meta = env.open_db(b"meta")
         with env.begin(write=True, db=meta) as txn:
             txn.put(b"identity", rows.pack_words(("schema 6", "a:1", "red")))
-    with pytest.raises(Broken, match="schema 6; this version writes schema 5"):
+    with pytest.raises(Broken, match="schema 6, but this version writes schema 5"):
         open_store(tmp_path)

@@ -88,7 +88,7 @@ def test_damaged_file_is_kept_and_its_member_forgets_all_but_its_cluster(tmp_pat
     (kept,) = directory.glob(f"{QUARANTINE_PREFIX}*")
     assert kept.read_bytes() == damaged
     (line,) = lines
-    assert line["event"].startswith("the data file is damaged and was set aside")
+    assert line["event"].startswith("the data file is damaged and was quarantined")
     assert line["kept"] == str(kept)
     assert "entry 3 fails its checksum" in line["damage"]
     store = Store(str(directory), "a", "red")
@@ -120,19 +120,19 @@ def test_file_that_the_others_cannot_replace_is_not_set_aside(
     for count in range(2, len(voters) - 1, -1):
         change(directory, *TRIO[:count])
     damage(directory)
-    assert f"no majority of the voters is left ({', '.join(voters)})" in refused(directory)
+    assert f"the other voters do not form a quorum ({', '.join(voters)})" in refused(directory)
 
 
 def test_file_that_does_not_prove_its_owner_is_not_set_aside(tmp_path: Path) -> None:
     directory = write_log(tmp_path / "log", *TRIO)
     damage(directory, f"schema {SCHEMA}\na\nred".encode())
-    assert "does not tell any more whose it is" in refused(directory)
+    assert "its owner can no longer be read" in refused(directory)
 
 
 def test_file_of_a_member_that_knows_no_cluster_is_not_set_aside(tmp_path: Path) -> None:
     directory = write_log(tmp_path / "log", *TRIO, cluster_id="")
     damage(directory)
-    assert "does not tell any more whose it is" in refused(directory)
+    assert "its owner can no longer be read" in refused(directory)
 
 
 def test_file_of_somebody_else_is_not_set_aside(tmp_path: Path) -> None:
@@ -149,7 +149,7 @@ def test_entry_of_a_newer_version_is_no_damage(tmp_path: Path) -> None:
     store = Store(str(directory), "a", "red")
     store.add(Entry(4, 1, b"\x63what is to come"))
     finish(store)
-    assert "entry 4 is of a kind this version does not know" in refused(directory)
+    assert "entry 4 has a kind that this version does not know" in refused(directory)
 
 
 def test_file_in_use_is_not_set_aside(tmp_path: Path) -> None:
@@ -170,7 +170,9 @@ def test_so_many_damaged_files_and_no_more_are_kept(tmp_path: Path) -> None:
     damaged = write_log(tmp_path / "last", *TRIO)
     damage(damaged)
     os.replace(damaged / "data.mdb", directory / "data.mdb")
-    with pytest.raises(CorruptLog, match=f"{QUARANTINED_MAX} damaged files are kept"):
+    with pytest.raises(
+        CorruptLog, match=f"{QUARANTINED_MAX} damaged files are already quarantined"
+    ):
         mend(directory)
 
 
@@ -181,7 +183,9 @@ def repaired(bench: RaftBench, name: str) -> BenchMember:
     """Let a member find its file damaged, and begin with another."""
     member = bench[name]
     member.store.close()
-    quarantine._set_aside(member.config.directory, quarantine.Proof(name, "", "bench", bench.names))
+    quarantine._quarantine(
+        member.config.directory, quarantine.Ownership(name, "", "bench", bench.names)
+    )
     member.sent.clear()
     member.open()
     return member
@@ -271,4 +275,4 @@ def test_page_that_is_wrong_about_where_its_content_begins_is_damaged(tmp_path: 
     for begin in leaves:
         content[begin + 15] ^= 1  # the upper half of the word
     path.write_bytes(content)
-    assert "where its content begins" in refused(tmp_path)
+    assert "has a wrong content offset" in refused(tmp_path)

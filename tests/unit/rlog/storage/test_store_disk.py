@@ -70,7 +70,7 @@ def test_disk_that_fills_up_is_told_from_one_that_fails(tmp_path: Path, size: in
 def test_failure_of_a_disk_with_room_is_no_full_disk(
     store: Store, code: int, kind: type[StorageLost]
 ) -> None:
-    assert type(store._directory.lose(OSError(code, "failed"), code)) is kind
+    assert type(store._directory.translate_error(OSError(code, "failed"), code)) is kind
 
 
 def test_power_cut_during_a_first_start_leaves_nothing_that_is_refused(

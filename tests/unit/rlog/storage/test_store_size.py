@@ -28,7 +28,7 @@ def test_file_has_some_times_the_size_of_a_small_state(tmp_path: Path) -> None:
 def test_snapshot_has_half_as_much_room_as_heavy_entries_beside_it() -> None:
     """It is to be done before they have filled the disk."""
     dump, queue = InMemoryDump(bytes(100 * CHUNK_BYTES)), ChunkQueue()
-    assert dump.outline is not None
-    queue.write(Snapshot(index=1), dump.outline, dump)
+    assert dump.metadata is not None
+    queue.write(Snapshot(index=1), dump.metadata, dump)
     sizes = (0, CHUNK_BYTES, 6 * CHUNK_BYTES, 100 * CHUNK_BYTES, None)
     assert [len(queue.take(size)) for size in sizes] == [1, 1, 3, CHUNKS_MAX, CHUNKS_MAX]

@@ -236,7 +236,7 @@ def test_who_looks_while_notes_are_taken_up_and_written_over_misses_none(tmp_pat
         return take(self, transaction)
 
     with mock.patch.object(WriteAheadLog, "read_area", take_late):
-        txn, is_whole = tables.look()
+        txn, is_whole = tables.begin_with_wal()
     with txn:
         assert is_whole
         assert [INDEX.unpack(key)[0] for key, _ in tables.rows(txn, 1)] == [1, 2, 3, 4]

@@ -9,7 +9,7 @@ import pytest
 from protocol.errors import StorageLost
 from rlog.storage.lmdb_store import Store
 from rlog.storage.log_buffer import WriteJob
-from rlog.storage.writer import BRIEF_BYTES, LogWriter, WriterThread
+from rlog.storage.writer import INLINE_BYTES_MAX, LogWriter, WriterThread
 from tests.unit.rlog.storage.harness import fill, open_store, put
 
 
@@ -25,7 +25,7 @@ def write_inline(pen: LogWriter, store: Store) -> bool:
     [
         (60.0, 0.0, 100, True),
         (60.0, 61.0, 100, False),  # the disk was slow
-        (60.0, 0.0, BRIEF_BYTES, False),
+        (60.0, 0.0, INLINE_BYTES_MAX, False),
         (0.0, 0.0, 100, False),
     ],
 )

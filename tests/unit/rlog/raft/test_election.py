@@ -11,7 +11,7 @@ from rlog.messages import (
     Vote,
 )
 from rlog.raft.syncobj_adapter import Role
-from rlog.raft.timeout_backoff import CALM_S
+from rlog.raft.timeout_backoff import DECAY_S
 from tests.unit.rlog.raft.harness import BenchMember, RaftBench, append, entries
 
 
@@ -225,7 +225,7 @@ def test_patience_ends_when_leaders_stay(tmp_path: Path) -> None:
     bench.elect("a")
     bench.elect("b", among="bc")
     bench.heartbeat()
-    bench.now_s += CALM_S
+    bench.now_s += DECAY_S
     bench.heartbeat()
     bench.elect("c", among="ac")
     bench.close()

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from rlog.messages import RequestVote, Vote
-from rlog.raft.membership import PATIENCE
+from rlog.raft.membership import REMOVAL_TIMEOUTS
 from rlog.raft.syncobj_adapter import Role
 from tests.unit.rlog.raft.harness import BenchMember, RaftBench, beat
 
@@ -37,7 +37,7 @@ def lose_patience(bench: RaftBench, name: str) -> list[RequestVote]:
 def remove_unheard(bench: RaftBench, leader: BenchMember) -> BenchMember:
     """Return c, which was removed while nothing reached it."""
     leader.raft.remove("c")
-    for _ in range(6 * PATIENCE):
+    for _ in range(6 * REMOVAL_TIMEOUTS):
         beat(bench, 1, among="ab")
     assert leader.raft.peers == ("b",)
     return bench["c"]
@@ -123,7 +123,7 @@ def test_member_is_added_again_while_it_is_being_told(bench: RaftBench) -> None:
     leader.raft.remove("c")
     beat(bench, among="ab")
     leader.raft.add_learner("c")
-    beat(bench, 2 * PATIENCE)
+    beat(bench, 2 * REMOVAL_TIMEOUTS)
     assert leader.raft.peers == ("b", "c")
     assert bench["c"].raft.configuration.learners == ("c",)
     assert not bench["c"].raft.is_removed

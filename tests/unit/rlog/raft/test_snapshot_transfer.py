@@ -12,9 +12,9 @@ from protocol.errors import CorruptLog
 from rlog.log import Capture
 from rlog.messages import InstallSnapshot, SnapshotReceived
 from rlog.raft import node
-from rlog.raft.node import HOLD_SNAPSHOTS
+from rlog.raft.node import RETAINED_SNAPSHOTS
 from rlog.snapshots.dump import InMemoryDump
-from rlog.snapshots.transfer import AHEAD_BYTES, PATIENCE_MIN
+from rlog.snapshots.transfer import AHEAD_BYTES, RETRY_BEATS_MIN
 from rlog.storage.rows import CHUNK_BYTES, chunk_key
 from tests.unit.rlog.raft.harness import BenchMember, RaftBench, append, entries
 
@@ -188,12 +188,12 @@ def test_follower_that_never_gets_on_makes_the_log_no_longer_than_some_snapshots
     bench = RaftBench(tmp_path, snapshot_entries=10, keep_entries=2)
     leader = bench.elect("a", among="ab")
     taken: list[int] = []
-    for _ in range(3 * HOLD_SNAPSHOTS):
+    for _ in range(3 * RETAINED_SNAPSHOTS):
         for _ in range(10):
             leader.raft.append(b"x")
         bench.settle(among="ab")
         taken.append(leader.store.snapshot.index)
-    assert leader.store.base_index == taken[-HOLD_SNAPSHOTS] - 2
+    assert leader.store.base_index == taken[-RETAINED_SNAPSHOTS] - 2
     bench.close()
 
 
@@ -267,7 +267,7 @@ def test_leader_notices_a_damaged_chunk_before_it_is_sent(tmp_path: Path) -> Non
         row[1000] ^= 4
         txn.put(key, bytes(row))
     with pytest.raises(CorruptLog, match="chunk 1 of the snapshot of entry"):
-        for _ in range(PATIENCE_MIN):
+        for _ in range(RETRY_BEATS_MIN):
             bench.now_s += 0.11
             leader.work()
     bench.close()
@@ -378,5 +378,5 @@ def test_heavy_entries_are_kept_for_some_snapshots_and_no_longer(tmp_path: Path)
     for _ in range(100):
         alone.work()
         alone.raft.append(bytes(1000))
-    assert alone.store.last - alone.store.base_index < 5 * (HOLD_SNAPSHOTS + 2)
+    assert alone.store.last - alone.store.base_index < 5 * (RETAINED_SNAPSHOTS + 2)
     bench.close()

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from rlog import fast_codec
 from rlog.messages import InstallSnapshot, RaftMessage, Vote
-from tests.simulation.raft.agenda import Agenda
+from tests.simulation.raft.event_queue import Agenda
 from tests.simulation.raft.member import Member
 
 RETRANSMIT_S = 0.2  # what TCP waits at least before it sends again; twice as long each time

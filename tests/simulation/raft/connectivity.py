@@ -5,7 +5,7 @@ from collections.abc import Callable
 from rlog.raft.election import MISSED_MAX
 from rlog.raft.node import Raft
 from rlog.raft.syncobj_adapter import Role
-from tests.simulation.raft.ledger import Violation
+from tests.simulation.raft.checker import Violation
 
 
 class Hearing:

@@ -137,7 +137,7 @@ def test_learner_that_is_silent_is_no_voter(bench: RaftBench) -> None:
     add_learner(bench, leader, "d")
     leader.raft.disconnected("d")
     pass_time(bench, without="d")
-    with pytest.raises(ChangeRefused, match="d does not answer"):
+    with pytest.raises(ChangeRefused, match="d does not respond"):
         leader.raft.promote("d")
 
 
@@ -181,7 +181,7 @@ def test_last_voter_is_not_removed(tmp_path: Path) -> None:
 def test_removal_that_would_lose_the_majority_is_refused(bench: RaftBench) -> None:
     leader = bench.elect("a")
     pass_time(bench, without="c")
-    with pytest.raises(ChangeRefused, match="of whom c do not answer"):
+    with pytest.raises(ChangeRefused, match="because c did not respond"):
         leader.raft.remove("b")
     leader.raft.remove("c")
 
@@ -192,13 +192,13 @@ def test_member_that_is_being_filled_is_no_majority_for_who_stays(bench: RaftBen
     filled.wipe()
     bench.now_s += 0.11
     leader.work()
-    while not leader.raft._progress["c"].is_amnesiac:
+    while not leader.raft._progress["c"].is_recovering:
         bench.deliver(among="ac")
         filled.work()
         bench.deliver(among="ac")
         leader.work()
     assert "c" in leader.raft._active_members()  # it was heard a moment ago
-    with pytest.raises(ChangeRefused, match="c do not answer"):
+    with pytest.raises(ChangeRefused, match="c did not respond"):
         leader.raft.check_removal("b")
     bench.heartbeat()
     bench.heartbeat()
@@ -213,7 +213,7 @@ def test_removal_is_tried_without_a_change(bench: RaftBench) -> None:
     assert leader.raft.storage.last == last
     assert leader.raft.configuration.voters == ("a", "b", "c")
     pass_time(bench, without="c")
-    with pytest.raises(ChangeRefused, match="no majority"):
+    with pytest.raises(ChangeRefused, match="no quorum"):
         leader.raft.check_removal("b")
 
 
@@ -238,7 +238,7 @@ def test_removed_leader_adds_itself_no_more(bench: RaftBench) -> None:
         bench.deliver()
         for member in bench.members.values():
             member.work()
-    with pytest.raises(Overloaded, match="hands over first"):
+    with pytest.raises(Overloaded, match="retry after it has stepped down"):
         leader.raft.add_learner("a")
 
 
@@ -342,9 +342,9 @@ def test_successor_must_be_a_voter_that_answers(bench: RaftBench) -> None:
     leader = bench.elect("a")
     add_learner(bench, leader, "d")
     pass_time(bench, without="c")
-    with pytest.raises(ChangeRefused, match="c does not answer"):
+    with pytest.raises(ChangeRefused, match="c does not respond"):
         leader.raft.check_successor("c")
-    with pytest.raises(ChangeRefused, match="d is no voter"):
+    with pytest.raises(ChangeRefused, match="d is not a voter"):
         leader.raft.check_successor("d")
 
 

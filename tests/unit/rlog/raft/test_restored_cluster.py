@@ -10,7 +10,7 @@ from rlog.admin.recovery import inspect
 from rlog.admin.restore import restore
 from rlog.admin.restore_term import NS_PER_TERM
 from rlog.raft.syncobj_adapter import Role
-from tests.simulation.raft.faults.restoring import back_up
+from tests.simulation.raft.faults.restore import back_up
 from tests.unit.rlog.raft.harness import BenchMember, RaftBench, beat
 
 NOW_NS = 1_700_000_000 * 10**9

@@ -14,8 +14,8 @@ from rlog.raft.membership import noop_command, payload_command
 from rlog.raft.node import Raft
 from rlog.snapshots.dump import InMemoryDump
 from rlog.storage.rows import Snapshot
+from tests.simulation.raft.checker import is_taking
 from tests.simulation.raft.faults import partitions
-from tests.simulation.raft.ledger import is_taking
 from tests.simulation.raft.reader import OPERATION
 
 if TYPE_CHECKING:

@@ -70,7 +70,7 @@ def test_member_reads_its_log_after_those_who_looked_at_it_were_killed(
 def test_crowd_that_looks_leaves_room_for_the_member(forgetful: Store, tmp_path: Path) -> None:
     path = str(tmp_path / "log")
     with crowd(path, READERS_MAX - READERS_OWN), SPAWN.Pool(1) as pool:
-        assert "too many look at it" in pool.apply(_try_to_look, (path,))
+        assert "too many processes are reading it" in pool.apply(_try_to_look, (path,))
         assert [entry.index for entry in forgetful.range(1, 3)] == [1, 2]
     with SPAWN.Pool(1) as pool:
         assert pool.apply(_try_to_look, (path,)) == ""
