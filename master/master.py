@@ -11,21 +11,21 @@ from master.core.agents.failure_guard import view_guard
 from master.core.settings import SECOND_NS, Settings
 from master.core.state import State
 from master.core.views.explain_framework import explain
-from master.metrics_hooks import MasterProbe, SilentMasterProbe
-from master.rpc.effects import Performer
+from master.metrics_hooks import MasterHooks, NullMasterHooks
+from master.rpc.effects import EffectSender
 from master.rpc.handlers import AgentReceiver, FrameworkReceiver
-from master.rpc.operator_handlers import Answers, AsOf, OperatorReceiver
+from master.rpc.operator_handlers import AsOf, OperatorReceiver, QueryHandlers
 from master.rpc.sessions import Sessions
-from master.state_machine import Registrar
+from master.state_machine import MasterStateMachine
 from protocol.credentials import Credentials, load_credentials
 from protocol.errors import QuorateError
 from protocol.messages.link import LinkRole
 from protocol.security.handshake import LinkIdentity
 from protocol.transport.server import Server
-from rlog.admin.handlers import LogDesk, list_members
+from rlog.admin.handlers import LogRequestHandler, list_members
 from rlog.admin.log_stream import LogCopier
-from rlog.admin.membership import Roster
-from rlog.apply.loop import Loop
+from rlog.admin.membership import MembershipManager
+from rlog.apply.loop import ApplyLoop
 from rlog.replicated_log import ReplicatedLog
 from rlog.server.kv_handlers import SpaceReceiver
 from rlog.server.serving import ServedMember
@@ -36,62 +36,66 @@ VERSION = importlib.metadata.version("quorate")
 
 
 class Master(ServedMember[State]):
-    """A member of the replicated log. While it leads, it serves agents, frameworks and operators."""
+    """A member of the replicated log that, as leader, serves agents, frameworks and operators."""
 
     def __init__(
         self,
         config: MasterConfig,
         clock_ns: Callable[[], int],
         rng: random.Random,
-        probe: MasterProbe | None = None,
+        hooks: MasterHooks | None = None,
         dumper: Dumper | None = None,
-        pen: LogWriter | None = None,
+        writer: LogWriter | None = None,
     ) -> None:
         """Build the master. The optional arguments replace the metrics hooks, the snapshot writer
         (by default snapshots are written inline) and the log writer.
 
         Raises: CredentialsError if the credentials cannot be used.
         """
-        probe = probe or SilentMasterProbe()
+        hooks = hooks or NullMasterHooks()
         self._config = config
         credentials = (
             Credentials.insecure() if config.insecure else load_credentials(config.credentials)
         )
         principal = config.principal or credentials.principal_for(LinkRole.REPLICA)
         self._sessions = Sessions()
-        self._performer = Performer(self._sessions, probe)
+        self._sender = EffectSender(self._sessions, hooks)
         log_config = config.log
         self._log = ReplicatedLog(
             log_config,
             LinkIdentity(LinkRole.REPLICA, config.name, principal, credentials, config.cluster),
             rng,
-            probe,
+            hooks,
             dumper,
-            pen,
+            writer,
         )
-        roster = Roster(log_config, self._log)
+        membership = MembershipManager(log_config, self._log)
         settings = self.settings = _settings(config)
-        registrar = Registrar(settings, lambda: self._log.cluster_id, self._log.slowest)
-        self._loop = Loop(registrar, self._log, self._performer.perform, clock_ns, probe)
-        submit, query, say = self._loop.submit, self._loop.query, self._performer.say_kept
-        self._spaces = SpaceReceiver(
-            submit, query, say, config.requests_per_s_max, config.operations_per_s_max
+        machine = MasterStateMachine(settings, lambda: self._log.cluster_id, self._log.slowest)
+        self._loop = ApplyLoop(machine, self._log, self._sender.perform, clock_ns, hooks)
+        submit, query, respond = (
+            self._loop.submit,
+            self._loop.query,
+            self._sender.send_kv_response,
         )
-        self._performer.on_touched = self._spaces.touched
-        desk = LogDesk(
-            partial(list_members, self._log, roster, VERSION),
-            roster.begin,
+        self._spaces = SpaceReceiver(
+            submit, query, respond, config.requests_per_s_max, config.operations_per_s_max
+        )
+        self._sender.on_touched = self._spaces.touched
+        log_admin = LogRequestHandler(
+            partial(list_members, self._log, membership, VERSION),
+            membership.begin,
             LogCopier(self._log, config.cluster, clock_ns),
         )
         self._server = Server(
             config.server(credentials),
             {
-                LinkRole.AGENT: AgentReceiver(submit, self._sessions, self._performer, probe),
+                LinkRole.AGENT: AgentReceiver(submit, self._sessions, self._sender, hooks),
                 LinkRole.FRAMEWORK: FrameworkReceiver(
-                    submit, self._sessions, self._performer, self._spaces, probe
+                    submit, self._sessions, self._sender, self._spaces, hooks
                 ),
                 LinkRole.OPERATOR: OperatorReceiver(
-                    submit, query, desk, self._answers(settings, clock_ns, registrar), probe
+                    submit, query, log_admin, self._answers(settings, clock_ns, machine), hooks
                 ),
                 LinkRole.REPLICA: self._log.receiver,
             },
@@ -99,20 +103,20 @@ class Master(ServedMember[State]):
         )
 
     def _answers(
-        self, settings: Settings, clock_ns: Callable[[], int], registrar: Registrar
-    ) -> Answers:
+        self, settings: Settings, clock_ns: Callable[[], int], machine: MasterStateMachine
+    ) -> QueryHandlers:
         """Return the callbacks for operator queries that need more than the state."""
-        return Answers(
-            look=self._look,
+        return QueryHandlers(
+            local_read=self._local_read,
             as_of=lambda: AsOf(self._log.name, self._log.applied, self.state.now_ns),
-            explain=lambda state, asked: explain(settings, state, asked, clock_ns()),
-            plan=registrar.foresee,
+            explain=lambda state, question: explain(settings, state, question, clock_ns()),
+            plan=machine.dry_run,
             guard=lambda state: view_guard(state, settings, clock_ns()),
             now_ns=clock_ns,
             excludes=settings.fairness_excludes,
         )
 
-    def _look(
+    def _local_read(
         self,
         view: Callable[[State], Sequence[Any]],
         done: Callable[[Sequence[Any] | QuorateError], None],
@@ -125,12 +129,12 @@ class Master(ServedMember[State]):
             done(view(settled))
 
     def _lead(self, term: int) -> None:
-        self._performer.clear_seats()
-        self._performer.begin(term)
+        self._sender.clear_bindings()
+        self._sender.begin(term)
         super()._lead(term)
 
     def _follow(self, leader: str) -> None:
-        self._performer.clear_seats()
+        self._sender.clear_bindings()
         self._spaces.deposed()
         super()._follow(leader)
 

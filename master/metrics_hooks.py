@@ -7,14 +7,14 @@ from protocol.model.ids import AgentId
 from rlog.metrics_hooks import LogHooks, LoopHooks, NullLogHooks, NullLoopHooks
 
 
-class MasterProbe(LoopHooks, LogHooks, Protocol):
+class MasterHooks(LoopHooks, LogHooks, Protocol):
     """Receives metrics from the master's RPC layer, apply loop and log."""
 
     def received(self, message: str) -> None:
         """Count a message of this type from an agent, a framework or an operator."""
 
     def sent(self, message: str, items: int) -> None:
-        """Count a sent message of this type and its items (offers, statuses, launches and so on)."""
+        """Count a sent message of this type and its items (such as offers or statuses)."""
 
     def offers(self, outcome: str, count: int) -> None:
         """Count offers by outcome: `made`, `accepted`, `declined` or `rescinded`."""
@@ -29,7 +29,7 @@ class MasterProbe(LoopHooks, LogHooks, Protocol):
         """Discard the usage of an agent that has disconnected."""
 
 
-class SilentMasterProbe(NullLoopHooks, NullLogHooks):
+class NullMasterHooks(NullLoopHooks, NullLogHooks):
     """The default hooks, which discard everything."""
 
     def received(self, message: str) -> None:

@@ -16,11 +16,18 @@ from master.fast_codec import decode_entry, encode_entry
 from protocol.errors import CorruptLog, Malformed
 from protocol.security.handshake import no_id
 from protocol.support.decision import Refused
-from rlog.core.versions import Slowest, mark, needed_by, nobody, object_to, unmark
+from rlog.core.versions import (
+    OldestMember,
+    mark,
+    needed_by,
+    no_other_members,
+    unmark,
+    validate_upgrade,
+)
 
 
 @dataclass(frozen=True, slots=True)
-class Registrar(Machine):
+class MasterStateMachine(Machine):
     """The master's implementation of `rlog.core.state_machine.Machine`.
 
     `identify` returns the id of the log. `slowest` returns the other master with the lowest log
@@ -28,7 +35,7 @@ class Registrar(Machine):
     """
 
     identify: Callable[[], str] = no_id
-    slowest: Callable[[], Slowest] = nobody
+    slowest: Callable[[], OldestMember] = no_other_members
 
     def take_over(self, term: int, address: str) -> TakeOver:
         return TakeOver(term, address, self.identify())
@@ -41,7 +48,7 @@ class Registrar(Machine):
         outcome = Machine.decide(self, state, command, now_ns)
         if snapshot.SINCE and not isinstance(outcome, Refused):
             needed = needed_by(outcome.events, snapshot.SINCE)
-            if objection := object_to(needed, state.version, self.slowest()):
+            if objection := validate_upgrade(needed, state.version, self.slowest()):
                 return Refused(Reason.UPGRADE_UNFINISHED, objection)
         return outcome
 

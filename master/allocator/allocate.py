@@ -9,8 +9,8 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Protocol
 
-from master.allocator.drf_sorter import Sorter
-from master.allocator.quota_tracker import Quota, Rations
+from master.allocator.drf_sorter import DrfSorter
+from master.allocator.quota_tracker import Quota, QuotaTracker
 from master.allocator.role_tree import WEIGHT_MILLI, MakeOrder, Order, RoleTree, is_within
 from protocol.resources import EMPTY, Resources, sum_resources
 
@@ -24,12 +24,12 @@ class Claimant:
     framework_id: str
     role: str
     amounts: Mapping[str, int]
-    is_resting: bool = False  # The allocator currently skips it.
+    is_paused: bool = False  # The allocator currently skips it.
     turn: int = 0  # Sequence number of its last offer.
 
 
 @dataclass(frozen=True, slots=True)
-class Stock:
+class ReservedSupply:
     """The offerable part of one reservation, which only its role and sub-roles may use."""
 
     reservation: str
@@ -38,12 +38,12 @@ class Stock:
     volumes: tuple[str, ...] = ()
     volume_bytes: int = 0  # Total size of `volumes`.
 
-    def less(self, part: "Stock | None") -> "Stock":
+    def less(self, part: "ReservedSupply | None") -> "ReservedSupply":
         """Return the remainder after `part` is taken. The volumes go with the first part."""
         if part is None:
             return self
         if part.volumes:
-            return Stock(self.reservation, self.role, self.resources - part.resources)
+            return ReservedSupply(self.reservation, self.role, self.resources - part.resources)
         return replace(self, resources=self.resources - part.resources)
 
 
@@ -53,26 +53,28 @@ class Supply:
 
     agent_id: str
     resources: Resources
-    reserved: tuple[Stock, ...] = ()
+    reserved: tuple[ReservedSupply, ...] = ()
 
     @property
     def everything(self) -> Resources:
         if not self.reserved:
             return self.resources
-        return sum_resources((self.resources, *(stock.resources for stock in self.reserved)))
+        return sum_resources(
+            (self.resources, *(reserved_part.resources for reserved_part in self.reserved))
+        )
 
     def less(self, part: "Supply") -> "Supply":
         """Return the remainder after `part` is taken."""
         reserved = self.reserved
         if part.reserved:
-            taken = {stock.reservation: stock for stock in part.reserved}
+            taken = {reserved_part.reservation: reserved_part for reserved_part in part.reserved}
             rest = (each.less(taken.get(each.reservation)) for each in reserved)
             reserved = tuple(each for each in rest if each.resources or each.volumes)
         return Supply(self.agent_id, self.resources - part.resources, reserved)
 
     @property
     def volume_bytes(self) -> int:
-        return sum(stock.volume_bytes for stock in self.reserved)
+        return sum(reserved_part.volume_bytes for reserved_part in self.reserved)
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,7 +87,7 @@ class Grant:
 
 
 @dataclass(frozen=True, slots=True)
-class Standings:
+class AllocatorInput:
     """The input from which the allocator is built.
 
     - `total` is the denominator of shares; it omits resources that are excluded from fairness.
@@ -107,14 +109,14 @@ class Standings:
 
 
 @dataclass(frozen=True, slots=True)
-class Allotment:
+class AllocationResult:
     """The result of a pass. Quotas held back resources on the `withheld` agents."""
 
     grants: tuple[Grant, ...]
     withheld: tuple[str, ...] = ()
 
 
-class Wishes(Protocol):
+class Candidates(Protocol):
     """The interface through which the allocator learns which resources frameworks want."""
 
     def part_for(
@@ -129,35 +131,39 @@ class Wishes(Protocol):
         """Return whether the resources are enough to run any task."""
 
 
-class Ledger:
+class Allocator:
     """Keeps roles and frameworks in fair-share order from one allocation pass to the next.
 
     Allocations are charged and credited incrementally. A change to the participants or to the
     cluster's capacity requires a new instance.
     """
 
-    def __init__(self, standings: Standings, make_order: MakeOrder | None = None) -> None:
+    def __init__(
+        self, allocator_input: AllocatorInput, make_order: MakeOrder | None = None
+    ) -> None:
         """Order roles and frameworks by DRF, unless `make_order` supplies another sorter."""
-        self.lent: Ledger | None = None  # The allocator for revocable resources.
-        make_order = make_order or partial(Sorter, standings.total)
+        self.revocable: Allocator | None = None  # The allocator for revocable resources.
+        make_order = make_order or partial(DrfSorter, allocator_input.total)
         self._frameworks: dict[str, Order] = {}
         self._claims: set[tuple[str, str]] = set()
         turns: dict[str, int] = {}
-        for claimant in standings.claimants:
+        for claimant in allocator_input.claimants:
             if claimant.role not in self._frameworks:
                 self._frameworks[claimant.role] = make_order()
             order = self._frameworks[claimant.role]
             order.add(claimant.framework_id, claimant.amounts, WEIGHT_MILLI, claimant.turn)
             turns[claimant.role] = max(claimant.turn, turns.get(claimant.role, 0))
-            order.rest(claimant.framework_id, is_resting=claimant.is_resting)
+            order.set_paused(claimant.framework_id, is_paused=claimant.is_paused)
             self._claims.add((claimant.framework_id, claimant.role))
-        self._open = standings.open
-        held, weights = standings.held, standings.weights_milli
+        self._open = allocator_input.open
+        held, weights = allocator_input.held, allocator_input.weights_milli
         self._roles = RoleTree(turns, held, weights, make_order)
-        self._rations: Rations | None = None
-        if standings.quotas:
-            charged = held if standings.charged is None else standings.charged
-            self._rations = Rations(standings.quotas, charged, standings.capacity)
+        self._quota_tracker: QuotaTracker | None = None
+        if allocator_input.quotas:
+            charged = held if allocator_input.charged is None else allocator_input.charged
+            self._quota_tracker = QuotaTracker(
+                allocator_input.quotas, charged, allocator_input.capacity
+            )
 
     def charge(
         self,
@@ -176,8 +182,8 @@ class Ledger:
         self._roles.charge(role, amounts, turn)
         if (framework_id, role) in self._claims:
             self._frameworks[role].charge(framework_id, amounts, turn)
-        if self._rations is not None:
-            self._rations.charge(role, amounts if unreserved is None else unreserved)
+        if self._quota_tracker is not None:
+            self._quota_tracker.charge(role, amounts if unreserved is None else unreserved)
 
     def credit(
         self,
@@ -190,10 +196,10 @@ class Ledger:
         less = None if unreserved is None else _negative(unreserved)
         self.charge(framework_id, role, _negative(amounts), less)
 
-    def rest(self, framework_id: str, role: str, *, is_resting: bool) -> None:
+    def set_paused(self, framework_id: str, role: str, *, is_paused: bool) -> None:
         """Exclude a framework from allocation, or include it again."""
         if (framework_id, role) in self._claims:
-            self._frameworks[role].rest(framework_id, is_resting=is_resting)
+            self._frameworks[role].set_paused(framework_id, is_paused=is_paused)
 
     def order(self) -> list[tuple[str, str]]:
         """Return the (role, framework) pairs in the current offer order."""
@@ -207,16 +213,16 @@ class Ledger:
 
     def lacking(self) -> dict[str, int]:
         """Return the total of all unmet guarantees."""
-        rations = self._rations
-        lacking = {} if rations is None else rations.lacking_below("")
+        quota_tracker = self._quota_tracker
+        lacking = {} if quota_tracker is None else quota_tracker.lacking_below("")
         return {name: amount for name, amount in lacking.items() if amount}
 
     def allocate(
         self,
         supplies: Iterable[Supply],
-        wishes: Wishes,
+        candidates: Candidates,
         only: tuple[str, str] | None = None,
-    ) -> Allotment:
+    ) -> AllocationResult:
         """Return grants for all supplies that frameworks want and quotas permit, in fair-share
         order.
 
@@ -232,105 +238,109 @@ class Ledger:
         if only is not None:
             framework_id, role = only
             roles, frameworks = (role,), {role: (framework_id,)}
-        seeker = _Seeker(roles, frameworks, self._rations, wishes, self._open)
+        matcher = _Matcher(roles, frameworks, self._quota_tracker, candidates, self._open)
         try:
-            withheld = [each.agent_id for each in supplies if self._divide(each, seeker, grants)]
+            withheld = [each.agent_id for each in supplies if self._divide(each, matcher, grants)]
         finally:
             for grant in reversed(grants):
                 self.credit(grant.framework_id, grant.role, *_amounts_of(grant.supply))
-        return Allotment(_joined(grants), tuple(withheld))
+        return AllocationResult(_merge_grants(grants), tuple(withheld))
 
-    def _divide(self, supply: Supply, seeker: "_Seeker", grants: list[Grant]) -> bool:
+    def _divide(self, supply: Supply, matcher: "_Matcher", grants: list[Grant]) -> bool:
         """Append the grants for one supply. Returns whether quotas withheld part of it."""
-        seeker.begin(supply)
+        matcher.begin(supply)
         left = supply
-        while grant := seeker.next(left):
+        while grant := matcher.next(left):
             self.charge(grant.framework_id, grant.role, *_amounts_of(grant.supply))
-            seeker.wishes.grant(grant)
+            matcher.candidates.grant(grant)
             grants.append(grant)
             left = left.less(grant.supply)
-            if not left.reserved and not seeker.wishes.is_worth_offering(left.resources):
+            if not left.reserved and not matcher.candidates.is_worth_offering(left.resources):
                 return False
-        return seeker.is_cut
+        return matcher.is_withheld
 
 
-class _Seeker:
+class _Matcher:
     """Finds the next recipient for each supply in a pass."""
 
     def __init__(
         self,
         roles: Iterable[str],
         frameworks: Mapping[str, Iterable[str]],
-        rations: Rations | None,
-        wishes: Wishes,
+        quota_tracker: QuotaTracker | None,
+        candidates: Candidates,
         open_: frozenset[str],
     ) -> None:
         self._roles = roles
         self._open = open_
         self._frameworks = frameworks
-        self._rations = rations
-        self.wishes = wishes
-        self.is_cut = False  # Quotas withheld part of the current supply from some role.
+        self._quota_tracker = quota_tracker
+        self.candidates = candidates
+        self.is_withheld = False  # Quotas withheld part of the current supply from some role.
         self._step: Mapping[str, int] = {}
         self._full: set[str] = set()  # Roles whose limits leave too little for any offer.
 
     def begin(self, supply: Supply) -> None:
         """Start on a new supply, and compute the step in which it is divided."""
-        self.is_cut = False
+        self.is_withheld = False
         amounts = supply.resources.quantities
         self._step = {name: amount // STEPS for name, amount in amounts.items()}
 
     def next(self, supply: Supply) -> Grant | None:
         """Return the next grant from the supply, or None if no framework takes any of it."""
-        if self._rations is None:
+        if self._quota_tracker is None:
             return self._find(supply, self._roles)
-        if any(self._rations.lacking_below("").values()):
-            lacking = [role for role in self._roles if self._rations.owed(role)]
+        if any(self._quota_tracker.lacking_below("").values()):
+            lacking = [role for role in self._roles if self._quota_tracker.owed(role)]
             if lacking and (grant := self._find(supply, lacking, is_owed=True)):
                 return grant
         return self._find(supply, self._roles)
 
     def _find(self, supply: Supply, roles: Iterable[str], *, is_owed: bool = False) -> Grant | None:
-        is_whole = self._rations is None and not supply.reserved
+        is_whole = self._quota_tracker is None and not supply.reserved
         for role in roles:
             if role in self._open and not supply.reserved:
                 continue
             if role in self._full and not supply.reserved:
-                self.is_cut = True
+                self.is_withheld = True
                 continue
             part = supply if is_whole else self._part_for(role, supply, is_owed=is_owed)
             if part is None:
                 continue
             for framework_id in self._frameworks[role]:
-                taken = self.wishes.part_for(framework_id, role, part, self._step)
+                taken = self.candidates.part_for(framework_id, role, part, self._step)
                 if taken is not None:
                     return Grant(framework_id, role, taken)
         return None
 
     def _part_for(self, role: str, supply: Supply, *, is_owed: bool) -> Supply | None:
         """Return the part of the supply that the role may use, or None if it is too small."""
-        reserved = tuple(stock for stock in supply.reserved if is_within(role, stock.role))
+        reserved = tuple(
+            reserved_part
+            for reserved_part in supply.reserved
+            if is_within(role, reserved_part.role)
+        )
         if role in self._open:
             return Supply(supply.agent_id, EMPTY, reserved) if reserved else None
         resources = supply.resources
-        if self._rations is not None:
-            caps = self._rations.caps(role, resources.quantities, is_owed=is_owed)
+        if self._quota_tracker is not None:
+            caps = self._quota_tracker.caps(role, resources.quantities, is_owed=is_owed)
             resources = resources.capped(caps)
-            self.is_cut = self.is_cut or resources != supply.resources
-        if not reserved and not self.wishes.is_worth_offering(resources):
-            self._note_full(role, supply.resources)
+            self.is_withheld = self.is_withheld or resources != supply.resources
+        if not reserved and not self.candidates.is_worth_offering(resources):
+            self._mark_full(role, supply.resources)
             return None
         return Supply(supply.agent_id, resources, reserved)
 
-    def _note_full(self, role: str, whole: Resources) -> None:
+    def _mark_full(self, role: str, whole: Resources) -> None:
         """Skip the role for the rest of the pass if its limits leave too little for an offer."""
-        if self._rations is None or not self.wishes.is_worth_offering(whole):
+        if self._quota_tracker is None or not self.candidates.is_worth_offering(whole):
             return
-        if not self.wishes.is_worth_offering(whole.capped(self._rations.room(role))):
+        if not self.candidates.is_worth_offering(whole.capped(self._quota_tracker.room(role))):
             self._full.add(role)
 
 
-def _joined(grants: Iterable[Grant]) -> tuple[Grant, ...]:
+def _merge_grants(grants: Iterable[Grant]) -> tuple[Grant, ...]:
     """Merge the grants for the same framework, role and agent."""
     joined: dict[tuple[str, str, str], Grant] = {}
     for grant in grants:
@@ -338,21 +348,21 @@ def _joined(grants: Iterable[Grant]) -> tuple[Grant, ...]:
         known, part = joined.get(key), grant.supply
         if known is not None:
             resources = known.supply.resources + part.resources
-            reserved = _together(known.supply.reserved + part.reserved)
+            reserved = _merge_reserved(known.supply.reserved + part.reserved)
             part = replace(part, resources=resources, reserved=reserved)
         joined[key] = replace(grant, supply=part)
     return tuple(joined.values())
 
 
-def _together(stocks: Iterable[Stock]) -> tuple[Stock, ...]:
+def _merge_reserved(reserved_parts: Iterable[ReservedSupply]) -> tuple[ReservedSupply, ...]:
     """Merge the parts of the same reservation."""
-    found: dict[str, Stock] = {}
-    for stock in stocks:
-        known, whole = found.get(stock.reservation), stock
+    found: dict[str, ReservedSupply] = {}
+    for reserved_part in reserved_parts:
+        known, whole = found.get(reserved_part.reservation), reserved_part
         if known is not None:
-            with_volumes = stock if stock.volumes else known
-            whole = replace(with_volumes, resources=known.resources + stock.resources)
-        found[stock.reservation] = whole
+            with_volumes = reserved_part if reserved_part.volumes else known
+            whole = replace(with_volumes, resources=known.resources + reserved_part.resources)
+        found[reserved_part.reservation] = whole
     return tuple(found.values())
 
 

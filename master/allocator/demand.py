@@ -73,10 +73,10 @@ class Demand:
 
         supply = dict(resources.quantities)
         while taken := take(self.wants, left, may_serve, supply, NOTHING):
-            place, count = taken
-            counts[place] += count
-            left[place] -= count
-            for name, amount in self.wants[place].amounts.items():
+            index, count = taken
+            counts[index] += count
+            left[index] -= count
+            for name, amount in self.wants[index].amounts.items():
                 supply[name] -= count * amount
         self._covered[offer_id] = tuple(counts)
         self._sums = [some + more for some, more in zip(self._sums, counts, strict=True)]
@@ -88,9 +88,9 @@ class Demand:
 
     def launched(self, amounts: Mapping[str, int]) -> None:
         """Deduct one launched task from the first want of the same size."""
-        for place, want in enumerate(self.wants):
-            if self.counts[place] and want.amounts == amounts:
-                self.counts[place] -= 1
+        for index, want in enumerate(self.wants):
+            if self.counts[index] and want.amounts == amounts:
+                self.counts[index] -= 1
                 return
 
 
@@ -106,9 +106,9 @@ def take(
     `may_serve` checks the agent's eligibility for a want. The count is limited to the tasks that
     fit in `step`, but is at least one. An empty `step` sets no limit.
     """
-    for place, want in enumerate(wants):
-        if left[place] and (count := want.fits(supply)) and may_serve(want):
+    for index, want in enumerate(wants):
+        if left[index] and (count := want.fits(supply)) and may_serve(want):
             if step:
                 count = min(count, max(1, want.fits(step)))
-            return place, min(count, left[place])
+            return index, min(count, left[index])
     return None

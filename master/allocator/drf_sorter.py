@@ -13,7 +13,7 @@ from collections.abc import Iterator, Mapping
 SHARE_UNITS = 10**12
 
 
-class Sorter:
+class DrfSorter:
     """Keeps names sorted as amounts are charged to them."""
 
     def __init__(self, total: Mapping[str, int]) -> None:
@@ -23,7 +23,7 @@ class Sorter:
         self._turns: dict[str, int] = {}  # Sequence number of each name's last offer.
         self._keys: dict[str, tuple[int, int, str]] = {}
         self._order: list[tuple[int, int, str]] = []
-        self._resting: dict[str, None] = {}
+        self._paused: dict[str, None] = {}
 
     def add(self, name: str, amounts: Mapping[str, int], weight_milli: int, turn: int = 0) -> None:
         """Add a name with its current allocation."""
@@ -32,7 +32,7 @@ class Sorter:
         self._amounts[name] = dict(amounts)
         self._weights_milli[name] = weight_milli
         self._turns[name] = turn
-        self._place(name)
+        self._insert(name)
 
     def charge(self, name: str, amounts: Mapping[str, int], turn: int = 0) -> None:
         """Add amounts to a name and reposition it. A nonzero `turn` records that it was served."""
@@ -40,16 +40,16 @@ class Sorter:
         self._turns[name] = turn or self._turns[name]
         for each, amount in amounts.items():
             account[each] = account.get(each, 0) + amount
-        self._take_out(name)
-        self._place(name)
+        self._remove(name)
+        self._insert(name)
 
-    def rest(self, name: str, *, is_resting: bool) -> None:
+    def set_paused(self, name: str, *, is_paused: bool) -> None:
         """Exclude a name from the order or include it again. Its allocation is still tracked."""
-        if is_resting and name not in self._resting:
-            self._take_out(name)
-            self._resting[name] = None
-        elif not is_resting and name in self._resting:
-            del self._resting[name]
+        if is_paused and name not in self._paused:
+            self._remove(name)
+            self._paused[name] = None
+        elif not is_paused and name in self._paused:
+            del self._paused[name]
             insort(self._order, self._keys[name])
 
     def share_of(self, name: str) -> int:
@@ -61,7 +61,7 @@ class Sorter:
         for _, _, name in self._order:
             yield name
 
-    def _place(self, name: str) -> None:
+    def _insert(self, name: str) -> None:
         share = 0
         total = self._total
         for each, amount in self._amounts[name].items():
@@ -70,9 +70,9 @@ class Sorter:
                 share = max(share, amount * SHARE_UNITS // whole)
         key = (share * 1000 // self._weights_milli[name], self._turns[name], name)
         self._keys[name] = key
-        if name not in self._resting:
+        if name not in self._paused:
             insort(self._order, key)
 
-    def _take_out(self, name: str) -> None:
-        if name not in self._resting:
+    def _remove(self, name: str) -> None:
+        if name not in self._paused:
             del self._order[bisect_left(self._order, self._keys[name])]

@@ -21,7 +21,7 @@ class Quota:
     limit: Amounts = field(default_factory=dict)
 
 
-class Rations:
+class QuotaTracker:
     """Tracks quota consumption as resources are granted. Amounts are `Resources.quantities`."""
 
     def __init__(
@@ -41,7 +41,7 @@ class Rations:
         self._owed: dict[str, Amounts] = {}  # Unmet guarantees of each subtree that has quotas.
         self._below: dict[str, Amounts] = {}  # Sum of `_owed` over each role's direct children.
         for branch in _deepest_first(branch for role in quotas for branch in lineage(role)):
-            self._settle(branch)
+            self._update_owed(branch)
 
     def owed(self, role: str) -> Amounts:
         """Return the unmet guarantees of the role and its ancestors that this role may use.
@@ -71,7 +71,7 @@ class Rations:
         return any(held.get(name, 0) > amount for name, amount in limit.items())
 
     def is_short_of(self, amounts: Mapping[str, int]) -> bool:
-        """Return whether the free amount of any of these resources is below the unmet guarantees."""
+        """Return whether any of these resources has less free than the unmet guarantees."""
         kept = self.lacking_below("")
         return any(kept.get(name, 0) > self._free.get(name, 0) for name in amounts)
 
@@ -92,7 +92,7 @@ class Rations:
         withhold a fraction of one resource, the same fraction of the others is withheld, because
         CPUs without memory would be useless to the guaranteed role.
         """
-        caps = self._kept_back(self.owed(role), supply, is_owed=is_owed)
+        caps = self._guarantee_caps(self.owed(role), supply, is_owed=is_owed)
         for name, room in self.room(role).items():
             caps[name] = min(caps.get(name, room), room)
         return caps
@@ -110,7 +110,7 @@ class Rations:
                 rooms[name] = min(rooms.get(name, room), room)
         return rooms
 
-    def _kept_back(
+    def _guarantee_caps(
         self, owed: Mapping[str, int], supply: Mapping[str, int], *, is_owed: bool
     ) -> Amounts:
         """Return the caps that guarantees put on a supply, for a role that is owed `owed`."""
@@ -137,13 +137,13 @@ class Rations:
             for name, amount in amounts.items():
                 account[name] = account.get(name, 0) + amount
             if branch in self._owed:
-                self._settle(branch)
+                self._update_owed(branch)
 
-    def take_back(self, role: str, amounts: Mapping[str, int]) -> None:
+    def credit(self, role: str, amounts: Mapping[str, int]) -> None:
         """Undo `charge`."""
         self.charge(role, {name: -amount for name, amount in amounts.items()})
 
-    def _settle(self, branch: str) -> None:
+    def _update_owed(self, branch: str) -> None:
         """Recompute a subtree's unmet guarantee: its own, or its children's total if that is
         larger.
         """
@@ -162,8 +162,8 @@ class Rations:
 
 def guaranteed(quotas: Mapping[str, Quota], parent: str = "") -> Amounts:
     """Return the total guarantees below a role, or in the whole cluster by default."""
-    rations = Rations(quotas, {}, {})
-    return dict(rations.lacking_below(parent))
+    quota_tracker = QuotaTracker(quotas, {}, {})
+    return dict(quota_tracker.lacking_below(parent))
 
 
 def _deepest_first(branches: Iterable[str]) -> list[str]:

@@ -9,7 +9,7 @@ import math
 from collections.abc import Iterator, Mapping
 
 
-class Lottery:
+class RandomSorter:
     """Orders names randomly, with probabilities proportional to their weights.
 
     Source: Efraimidis and Spirakis, Weighted random sampling with a reservoir (2006).
@@ -20,7 +20,7 @@ class Lottery:
         self._seed = seed.encode()
         self._draws = 0
         self._weights_milli: dict[str, int] = {}
-        self._resting: dict[str, None] = {}
+        self._paused: dict[str, None] = {}
 
     def add(self, name: str, amounts: Mapping[str, int], weight_milli: int, turn: int = 0) -> None:
         """Add a name. Its allocation is ignored."""
@@ -30,12 +30,12 @@ class Lottery:
     def charge(self, name: str, amounts: Mapping[str, int], turn: int = 0) -> None:
         """Do nothing, because allocations do not affect the order."""
 
-    def rest(self, name: str, *, is_resting: bool) -> None:
+    def set_paused(self, name: str, *, is_paused: bool) -> None:
         """Exclude a name from the order or include it again."""
-        if is_resting:
-            self._resting[name] = None
+        if is_paused:
+            self._paused[name] = None
         else:
-            self._resting.pop(name, None)
+            self._paused.pop(name, None)
 
     def __iter__(self) -> Iterator[str]:
         """Draw a new order."""
@@ -43,7 +43,7 @@ class Lottery:
         times = {
             name: -math.log(self._chance(name)) / weight
             for name, weight in self._weights_milli.items()
-            if name not in self._resting
+            if name not in self._paused
         }
         return iter(sorted(times, key=times.__getitem__))
 

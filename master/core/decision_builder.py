@@ -4,12 +4,14 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import TypeAlias, TypeVar
 
-from master.core.allocation.dirty_agents import AgentsTouched
+from master.core.allocation.dirty_agents import AgentsDirty
 from master.core.effects import (
-    AnswerAgent,
+    ConfirmRegistration,
+    ContinueReconciliation,
     Effect,
     EvictFramework,
     KeepVolumes,
+    LogGuardState,
     RefuseAgent,
     RemoveVolumes,
     SendAcknowledge,
@@ -19,19 +21,17 @@ from master.core.effects import (
     SendLaunch,
     SendOffers,
     SendOperations,
-    SendRecalls,
+    SendPreemptionNotices,
     SendRescinded,
     SendResize,
     SendUpdates,
     SendView,
-    TellHeld,
-    TellRest,
 )
 from master.core.events import Event
-from master.core.leader_state import AlarmSet, SoftEvent
+from master.core.leader_state import SoftEvent, TimerSet
 from master.core.settings import Settings
-from master.core.timers import AlarmKind
-from master.core.validation import weigh_description
+from master.core.timers import TimerKind
+from master.core.validation import estimate_description_bytes
 from protocol.messages.agent import Kill, Launch, Resize, StatusAcknowledgement
 from protocol.messages.framework import InverseOffer, Offer, Recall, Subscribed, Transacted
 from protocol.messages.values import OperationStatus, TaskStatus, Volume
@@ -49,36 +49,38 @@ class ToBeContinued:
 
 
 @dataclass(frozen=True, slots=True)
-class Said:
+class OperatorReply:
     """Reply to an operator that describes the result of a command."""
 
     text: str
 
 
-Reply: TypeAlias = Subscribed | Transacted | ToBeContinued | SpaceReply | Said
+Reply: TypeAlias = Subscribed | Transacted | ToBeContinued | SpaceReply | OperatorReply
 Outcome: TypeAlias = Decision[Event, Effect, Reply] | Refused
 K = TypeVar("K")
 T = TypeVar("T")
 
 
 @dataclass(slots=True)
-class Errands:
+class RareEffects:
     """Operation and volume effects. Few decisions have them, so they are allocated on demand."""
 
     operations: dict[FrameworkId, list[OperationStatus]] = field(default_factory=dict)
-    kept: dict[AgentId, list[Volume]] = field(default_factory=dict)
+    ensured: dict[AgentId, list[Volume]] = field(default_factory=dict)
     removed: dict[AgentId, list[Volume]] = field(default_factory=dict)
 
 
 @dataclass(slots=True)
-class Draft:
+class DecisionBuilder:
     """Collects the events, soft events and effects of one decision. `decision` returns it."""
 
     now_ns: int
     settings: Settings
     events: list[Event] = field(default_factory=list)
     soft: list[SoftEvent] = field(default_factory=list)
-    greetings: list[EvictFramework | AnswerAgent | RefuseAgent] = field(default_factory=list)
+    session_effects: list[EvictFramework | ConfirmRegistration | RefuseAgent] = field(
+        default_factory=list
+    )
     rescinded: dict[FrameworkId, list[OfferId]] = field(default_factory=dict)
     acknowledgements: dict[AgentId, list[StatusAcknowledgement]] = field(default_factory=dict)
     updates: dict[FrameworkId, list[TaskStatus]] = field(default_factory=dict)
@@ -88,76 +90,76 @@ class Draft:
     offers: dict[FrameworkId, list[Offer]] = field(default_factory=dict)
     inverse_offers: dict[FrameworkId, list[InverseOffer]] = field(default_factory=dict)
     inverse_rescinded: dict[FrameworkId, list[OfferId]] = field(default_factory=dict)
-    recalls: dict[FrameworkId, list[Recall]] = field(default_factory=dict)
+    preemption_notices: dict[FrameworkId, list[Recall]] = field(default_factory=dict)
     views: list[SendView] = field(default_factory=list)
-    touched: list[SpaceTouched] = field(default_factory=list)
+    changed_spaces: list[SpaceTouched] = field(default_factory=list)
     closed: dict[OfferId, None] = field(default_factory=dict)
-    notices: list[TellHeld] = field(default_factory=list)
-    unfinished: list[TellRest] = field(default_factory=list)
+    guard_notices: list[LogGuardState] = field(default_factory=list)
+    unfinished: list[ContinueReconciliation] = field(default_factory=list)
     offers_made: int = 0
-    _errands: Errands | None = None
+    _rare_effects: RareEffects | None = None
 
     @property
-    def errands(self) -> Errands:
-        if self._errands is None:
-            self._errands = Errands()
-        return self._errands
+    def rare_effects(self) -> RareEffects:
+        if self._rare_effects is None:
+            self._rare_effects = RareEffects()
+        return self._rare_effects
 
     def decision(self, reply: Reply | None = None) -> Decision[Event, Effect, Reply]:
         return Decision(tuple(self.events), tuple(self.soft), tuple(self.effects()), reply)
 
-    def alarm(self, kind: AlarmKind, key: tuple[str, ...], after_ns: int) -> None:
+    def set_timer(self, kind: TimerKind, key: tuple[str, ...], after_ns: int) -> None:
         """Set a timer that fires after `after_ns`."""
-        self.soft.append(AlarmSet(kind, key, self.now_ns + after_ns))
+        self.soft.append(TimerSet(kind, key, self.now_ns + after_ns))
 
-    def touch(self, *agent_ids: AgentId) -> None:
+    def mark_dirty(self, *agent_ids: AgentId) -> None:
         """Mark these agents for the next allocation pass."""
         pass_ns = self.now_ns + self.settings.allocation_delay_ns
-        self.soft.append(AgentsTouched(agent_ids, pass_ns))
+        self.soft.append(AgentsDirty(agent_ids, pass_ns))
 
     def effects(self) -> Iterator[Effect]:
         """Yield the effects in dependency order: volumes before launches, launches before kills."""
-        yield from self.notices
-        yield from self.greetings
-        yield from _parcels(SendRescinded, self.rescinded)
-        yield from _parcels(SendAcknowledge, self.acknowledgements)
-        yield from _parcels(SendUpdates, self.updates)
+        yield from self.guard_notices
+        yield from self.session_effects
+        yield from _batches(SendRescinded, self.rescinded)
+        yield from _batches(SendAcknowledge, self.acknowledgements)
+        yield from _batches(SendUpdates, self.updates)
         yield from self.unfinished
-        if self._errands is not None:
-            yield from _parcels(SendOperations, self._errands.operations)
-            yield from _parcels(KeepVolumes, self._errands.kept)
-            yield from _parcels(RemoveVolumes, self._errands.removed)
+        if self._rare_effects is not None:
+            yield from _batches(SendOperations, self._rare_effects.operations)
+            yield from _batches(KeepVolumes, self._rare_effects.ensured)
+            yield from _batches(RemoveVolumes, self._rare_effects.removed)
         for agent_id, launches in self.launches.items():
             for part in _by_size(launches):
                 yield SendLaunch(agent_id, part)
-        yield from _parcels(SendKill, self.kills)
-        yield from _parcels(SendResize, self.resizes)
-        yield from _parcels(SendOffers, self.offers)
-        yield from _parcels(SendInverseRescinded, self.inverse_rescinded)
-        yield from _parcels(SendInverseOffers, self.inverse_offers)
-        yield from _parcels(SendRecalls, self.recalls)
+        yield from _batches(SendKill, self.kills)
+        yield from _batches(SendResize, self.resizes)
+        yield from _batches(SendOffers, self.offers)
+        yield from _batches(SendInverseRescinded, self.inverse_rescinded)
+        yield from _batches(SendInverseOffers, self.inverse_offers)
+        yield from _batches(SendPreemptionNotices, self.preemption_notices)
         yield from self.views
-        yield from self.touched
+        yield from self.changed_spaces
 
 
-def put(parcels: dict[K, list[T]], to: K, item: T) -> None:
+def put(batches: dict[K, list[T]], recipient: K, item: T) -> None:
     """Append an item to a recipient's batch."""
-    parcels.setdefault(to, []).append(item)
+    batches.setdefault(recipient, []).append(item)
 
 
-def _parcels(
-    make: Callable[[K, tuple[T, ...]], Effect], parcels: dict[K, list[T]]
+def _batches(
+    make: Callable[[K, tuple[T, ...]], Effect], batches: dict[K, list[T]]
 ) -> Iterator[Effect]:
-    for to, items in parcels.items():
+    for recipient, items in batches.items():
         for begin in range(0, len(items), ITEMS_MAX):
-            yield make(to, tuple(items[begin : begin + ITEMS_MAX]))
+            yield make(recipient, tuple(items[begin : begin + ITEMS_MAX]))
 
 
 def _by_size(launches: Sequence[Launch]) -> Iterator[tuple[Launch, ...]]:
     part: list[Launch] = []
     size = 0
     for launch in launches:
-        weight = weigh_description(launch.description)
+        weight = estimate_description_bytes(launch.description)
         if part and (size + weight > BYTES_MAX or len(part) >= ITEMS_MAX):
             yield tuple(part)
             part, size = [], 0

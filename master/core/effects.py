@@ -29,7 +29,7 @@ class SendOffers:
 
 
 @record
-class TellRest:
+class ContinueReconciliation:
     """Submit `ReconcileTasks` for the launches after `after` once the connection is writable."""
 
     framework_id: FrameworkId
@@ -83,7 +83,7 @@ class EvictFramework:
 
 
 @record
-class AnswerAgent:
+class ConfirmRegistration:
     """Bind connection number `link` to the agent and confirm the registration."""
 
     agent_id: AgentId
@@ -101,7 +101,7 @@ class RefuseAgent:
 
 
 @record
-class TellHeld:
+class LogGuardState:
     """Log the zones in which the mass-failure guard has tripped. No zones means that it cleared."""
 
     zones: tuple[Zone, ...]
@@ -132,7 +132,7 @@ class SendAcknowledge:
 
 
 @record
-class SendRecalls:
+class SendPreemptionNotices:
     """Send preemption notices, which ask the framework to stop tasks."""
 
     framework_id: FrameworkId
@@ -140,7 +140,7 @@ class SendRecalls:
 
 
 @record
-class SendNote:
+class SendExecutorMessage:
     """Forward a message from an executor to its scheduler."""
 
     framework_id: FrameworkId
@@ -148,7 +148,7 @@ class SendNote:
 
 
 @record
-class SendPassedNote:
+class SendSchedulerMessage:
     """Forward a message from a scheduler to its executor."""
 
     agent_id: AgentId
@@ -186,17 +186,17 @@ Effect: TypeAlias = (
     | SendOffers
     | SendRescinded
     | SendInverseOffers
-    | SendRecalls
+    | SendPreemptionNotices
     | SendInverseRescinded
     | SendView
-    | SendNote
-    | SendPassedNote
+    | SendExecutorMessage
+    | SendSchedulerMessage
     | SendUpdates
-    | TellRest
+    | ContinueReconciliation
     | EvictFramework
-    | AnswerAgent
+    | ConfirmRegistration
     | RefuseAgent
-    | TellHeld
+    | LogGuardState
     | SendLaunch
     | SendKill
     | SendResize

@@ -4,7 +4,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from typing import Any
 
-from master.core.decision_builder import Outcome, Said
+from master.core.decision_builder import OperatorReply, Outcome
 from master.core.events import ChangeAnswered
 from master.core.reasons import Reason
 from master.core.records import Answer, remember
@@ -30,16 +30,16 @@ def decide_once(state: State, command: ChangeOnce, decide: Callable[[Any], Outco
 
     Refuses: BAD_ID, and the refusals of the command.
     """
-    if command.token and (fault := check_id(command.token)):
-        return Refused(Reason.BAD_ID, f"token {command.token[:140]!r}: {fault}")
+    if command.token and (error := check_id(command.token)):
+        return Refused(Reason.BAD_ID, f"token {command.token[:140]!r}: {error}")
     if refused := check_texts((("operator", command.by),)):
         return refused
     if known := state.answers.get(command.token):
-        return Decision(reply=Said(known.text))
+        return Decision(reply=OperatorReply(known.text))
     outcome = decide(command.change)
     if isinstance(outcome, Refused) or not outcome.events:
         return outcome
-    text = outcome.reply.text if isinstance(outcome.reply, Said) else ""
+    text = outcome.reply.text if isinstance(outcome.reply, OperatorReply) else ""
     answered = ChangeAnswered(command.token, text, command.by)
     return replace(outcome, events=(*outcome.events, answered))
 

@@ -1,12 +1,12 @@
 """Invariants of the master's state, checked after every test step and sampled in production."""
 
 from master.allocator.role_tree import WEIGHT_MILLI
-from master.core.agents.maintenance import WINDOWS_MAX, window_alarm
+from master.core.agents.maintenance import WINDOWS_MAX, window_timer_ns
 from master.core.agents.registration import GONE_MAX
-from master.core.offers.invariants import check_ledger, check_offers, check_standing
-from master.core.records import LENDING, Agent, Framework, Task
+from master.core.offers.invariants import check_allocator, check_demand_state, check_offers
+from master.core.records import REVOCABLE_SUFFIX, Agent, Framework, Task
 from master.core.reservations.invariants import check_operations, check_reservations, check_volumes
-from master.core.roles.revocable_pool import excess_of, lent_offers, spare_of
+from master.core.roles.revocable_pool import excess_of, revocable_available, revocable_offers
 from master.core.settings import Settings
 from master.core.state import State, charge, charge_role, charged_by_role, free_of, idle_of
 from master.core.tasks.status_updates import (
@@ -15,16 +15,16 @@ from master.core.tasks.status_updates import (
     REMOVED_HISTORY_MAX,
     REMOVED_MAX,
 )
-from master.core.timers import AlarmKind
-from master.core.validation import weigh_description
+from master.core.timers import TimerKind
+from master.core.validation import estimate_description_bytes
 from protocol.model.ids import task_key
 from protocol.model.task import TERMINAL
 from protocol.resources import sum_resources
 from rlog.kv import invariants as spaces
 
 DEFAULTS = Settings()
-LENT_MIN = (("cpus", DEFAULTS.cpus_min), ("mem", DEFAULTS.memory_bytes_min))
-TOLD_AT_ONCE = 200  # Updating more tasks of one agent may take several decisions.
+REVOCABLE_MIN = (("cpus", DEFAULTS.cpus_min), ("mem", DEFAULTS.memory_bytes_min))
+TASKS_PER_DECISION = 200  # Updating more tasks of one agent may take several decisions.
 
 
 def check(state: State, settings: Settings = DEFAULTS) -> None:
@@ -38,10 +38,10 @@ def check(state: State, settings: Settings = DEFAULTS) -> None:
     _check_accounts(state)
     _check_counts(state)
     check_offers(state)
-    check_ledger(state, settings)
-    check_standing(state)
-    _check_links(state)
-    _check_alarms(state)
+    check_allocator(state, settings)
+    check_demand_state(state)
+    _check_connections(state)
+    _check_timers(state)
     assert len(state.gone) <= GONE_MAX
     _check_windows(state)
     spaces.check(state.spaces)
@@ -52,7 +52,7 @@ def _check_agent(state: State, agent: Agent) -> None:
     assert state.agents[agent.id] is agent
     tasks = [state.tasks[key] for key in agent.tasks]
     held = [task.held for task in tasks if not task.is_revocable]
-    _check_lent(state, agent)
+    _check_revocable(state, agent)
     assert agent.allocated == sum_resources(held), agent.id
     for name, amount in agent.allocated.scalars.items():
         assert amount == sum(each.scalars.get(name, 0) for each in held), (agent.id, name)
@@ -75,24 +75,26 @@ def _check_agent(state: State, agent: Agent) -> None:
         assert task.agent_id == agent.id
         assert not task.is_ended
         is_unreachable = task.status.state.name == "UNREACHABLE"
-        is_told = agent.id in state.soft.agent_links or len(agent.tasks) <= TOLD_AT_ONCE
-        if is_told and not agent.gone:
+        is_reported = agent.id in state.soft.agent_links or len(agent.tasks) <= TASKS_PER_DECISION
+        if is_reported and not agent.gone:
             assert is_unreachable == agent.is_unreachable
 
 
-def _check_lent(state: State, agent: Agent) -> None:
+def _check_revocable(state: State, agent: Agent) -> None:
     """Check that revocable resources are allocated once and that any excess is being revoked."""
     borrowed = [task for key in agent.tasks if (task := state.tasks[key]).is_revocable]
     assert agent.borrowed == sum_resources(task.held for task in borrowed), agent.id
     assert not any(task.draws or task.description.volumes for task in borrowed), agent.id
-    lent = lent_offers(state, agent.id)
-    assert not any(each.draws or each.volumes or each.rival_of for each in lent), agent.id
-    assert all(each.framework_id in state.soft.takers for each in lent), agent.id
+    revocable = revocable_offers(state, agent.id)
+    assert not any(each.draws or each.volumes or each.rival_of for each in revocable), agent.id
+    assert all(each.framework_id in state.soft.takers for each in revocable), agent.id
     if agent.id in state.soft.agent_links and agent.id not in state.soft.touched:
         assert not excess_of(state, agent), agent.id
-        amounts = spare_of(state, agent.id).scalars
+        amounts = revocable_available(state, agent.id).scalars
         is_known = agent.id in state.soft.spare or not state.soft.takers
-        assert is_known or any(amounts.get(name, 0) < least for name, least in LENT_MIN), agent.id
+        assert is_known or any(amounts.get(name, 0) < least for name, least in REVOCABLE_MIN), (
+            agent.id
+        )
 
 
 def _check_framework(state: State, framework: Framework) -> None:
@@ -105,7 +107,7 @@ def _check_framework(state: State, framework: Framework) -> None:
     borrowed: dict[str, dict[str, int]] = {}
     tasks = [state.tasks[task_key(framework.id, task_id)] for task_id in framework.tasks]
     assert framework.live == sum(not task.is_ended for task in tasks), framework.id
-    weights = [weigh_description(task.description) for task in tasks]
+    weights = [estimate_description_bytes(task.description) for task in tasks]
     assert framework.description_bytes == sum(weights), framework.id
     for task_id, launch in framework.tasks.items():
         task = state.tasks[task_key(framework.id, task_id)]
@@ -188,8 +190,8 @@ def _check_windows(state: State) -> None:
     assert state.window_of == named
     assert sum(len(window.agents) for window in state.windows.values()) == len(named)
     for window in state.windows.values():
-        if state.soft.is_leading and window_alarm(window, state.now_ns) >= 0:
-            assert (AlarmKind.WINDOW, (window.name,)) in state.soft.alarms.wanted, window.name
+        if state.soft.is_leading and window_timer_ns(window, state.now_ns) >= 0:
+            assert (TimerKind.WINDOW, (window.name,)) in state.soft.alarms.wanted, window.name
     for agent in state.agents.values():
         if agent.drain and agent.drain.window:
             assert state.windows[agent.drain.window].is_begun
@@ -202,7 +204,7 @@ def _check_windows(state: State) -> None:
     assert all(each in state.soft.framework_links for each in asked.takers)
 
 
-def _check_links(state: State) -> None:
+def _check_connections(state: State) -> None:
     assert all(agent_id in state.soft.agent_links for agent_id in state.soft.resizers)
     for agent_id in state.soft.overdue:
         assert agent_id in state.agents
@@ -216,12 +218,12 @@ def _check_links(state: State) -> None:
     for framework_id, refusals in state.soft.refusals.items():
         assert refusals
         for role, agent_id in refusals:
-            assert role.removesuffix(LENDING) in state.frameworks[framework_id].roles
+            assert role.removesuffix(REVOCABLE_SUFFIX) in state.frameworks[framework_id].roles
             key = (framework_id, role, agent_id)
-            assert (AlarmKind.REFUSAL_ENDS, key) in state.soft.alarms.wanted
+            assert (TimerKind.FILTER_EXPIRY, key) in state.soft.alarms.wanted
 
 
-def _check_alarms(state: State) -> None:
+def _check_timers(state: State) -> None:
     """Check that every timer is queued on time and that the leader has set all required timers."""
     alarms = state.soft.alarms
     entries = dict.fromkeys(alarms.heap)
@@ -232,21 +234,21 @@ def _check_alarms(state: State) -> None:
     if not state.soft.is_leading:
         return
     if state.soft.unbooked:
-        assert (AlarmKind.BOOKINGS_DUE, ()) in alarms.wanted
+        assert (TimerKind.BOOKINGS_DUE, ()) in alarms.wanted
     for agent in state.agents.values():
         if agent.drain and any(state.tasks[key].kill is None for key in agent.tasks):
-            assert (AlarmKind.AGENT_DRAIN, (agent.id,)) in alarms.wanted, agent.id
+            assert (TimerKind.AGENT_DRAIN, (agent.id,)) in alarms.wanted, agent.id
         if agent.id not in state.soft.agent_links:
-            kind = AlarmKind.AGENT_REMOVAL if agent.is_unreachable else AlarmKind.AGENT_SILENT
+            kind = TimerKind.AGENT_REMOVAL if agent.is_unreachable else TimerKind.AGENT_TIMEOUT
             is_overdue = agent.id in state.soft.overdue
-            subject = (AlarmKind.ABSENCE, ()) if is_overdue else (kind, (agent.id,))
+            subject = (TimerKind.FAILURE_GUARD, ()) if is_overdue else (kind, (agent.id,))
             assert subject in alarms.wanted, agent.id
         idle = idle_of(state, agent)
         for each in agent.reservations.values():
             if idle[each.id] and each.expires_ns > state.now_ns and not each.is_ending:
-                assert (AlarmKind.RESERVATION_ENDS, (agent.id, each.id)) in alarms.wanted, each.id
+                assert (TimerKind.RESERVATION_EXPIRY, (agent.id, each.id)) in alarms.wanted, each.id
     for framework in state.frameworks.values():
         if not framework.is_removed and framework.id not in state.soft.framework_links:
-            assert (AlarmKind.FRAMEWORK_ABSENT, (framework.id,)) in alarms.wanted, framework.id
+            assert (TimerKind.FAILOVER_TIMEOUT, (framework.id,)) in alarms.wanted, framework.id
         if not framework.is_removed and framework.has_left and framework.live == 0:
-            assert (AlarmKind.FRAMEWORK_IDLE, (framework.id,)) in alarms.wanted, framework.id
+            assert (TimerKind.FRAMEWORK_IDLE, (framework.id,)) in alarms.wanted, framework.id

@@ -1,6 +1,6 @@
 """Connects the key-value spaces of `rlog.kv`, which schedulers use, to the master's core."""
 
-from master.core.decision_builder import Draft, Outcome
+from master.core.decision_builder import DecisionBuilder, Outcome
 from master.core.settings import Settings
 from master.core.state import State
 from rlog.kv import commands
@@ -12,10 +12,10 @@ def decide_change(state: State, command: ChangeSpace, now_ns: int, settings: Set
     return commands.decide(state.spaces, command, now_ns, settings.spaces)
 
 
-def ring_lease_ends(draft: Draft, state: State, key: tuple[str, ...]) -> None:
+def on_lease_timer(builder: DecisionBuilder, state: State, key: tuple[str, ...]) -> None:
     ended = commands.end_lease(state.spaces, key)
-    draft.events.extend(ended)
-    draft.touched.extend(commands.SpaceTouched(each.space) for each in ended)
+    builder.events.extend(ended)
+    builder.changed_spaces.extend(commands.SpaceTouched(each.space) for each in ended)
 
 
 def apply_event(state: State, event: SpaceEvent) -> None:

@@ -3,17 +3,17 @@
 from collections.abc import Callable
 from typing import Any, TypeAlias, TypeVar
 
-from master.allocator.allocate import Ledger
+from master.allocator.allocate import Allocator
 from master.core.agents import inverse_offer_state
 from master.core.allocation import demand_state, dirty_agents
-from master.core.allocation.demand_state import StandingEvent
-from master.core.allocation.dirty_agents import LookEvent
+from master.core.allocation.demand_state import DemandEvent
+from master.core.allocation.dirty_agents import DirtyEvent
 from master.core.frameworks import call_dedup
 from master.core.offers import accounting, observers
-from master.core.offers.observers import ObserverEvent, forget_observer, note_change
-from master.core.records import LENDING, Offer, Refusal, Zone
-from master.core.state import Soft, State
-from master.core.timers import AlarmKind
+from master.core.offers.observers import ObserverEvent, forget_observer, record_agent_change
+from master.core.records import REVOCABLE_SUFFIX, DeclineFilter, Offer, Zone
+from master.core.state import LeaderState, State
+from master.core.timers import TimerKind
 from protocol.messages.framework import OfferFilter, Revocable
 from protocol.model.ids import AgentId, FrameworkId, OfferId
 from protocol.resources import EMPTY, Resources
@@ -50,22 +50,22 @@ class OfferClosed:
 
 
 @record
-class AgentRefused:
+class DeclineFilterSet:
     framework_id: FrameworkId
     role: str
     agent_id: AgentId
-    refusal: Refusal
+    refusal: DeclineFilter
 
 
 @record
-class RefusalEnded:
+class DeclineFilterExpired:
     framework_id: FrameworkId
     role: str
     agent_id: AgentId
 
 
 @record
-class RefusalsCleared:
+class DeclineFiltersCleared:
     framework_id: FrameworkId
     roles: tuple[str, ...]
 
@@ -95,7 +95,7 @@ class FrameworkAttached:
 
 
 @record
-class SlackKnown:
+class SlackReported:
     """An agent reported its slack: resources that are allocated to tasks but unused."""
 
     agent_id: AgentId
@@ -108,8 +108,8 @@ class FrameworkDetached:
 
 
 @record
-class AlarmSet:
-    kind: AlarmKind
+class TimerSet:
+    kind: TimerKind
     key: tuple[str, ...]
     at_ns: int
 
@@ -149,19 +149,19 @@ class RemovalsCounted:
 
 
 @record
-class LedgerOpened:
+class AllocatorCached:
     """Cache the allocator until a change invalidates it."""
 
-    ledger: Ledger
+    ledger: Allocator
 
 
 SoftEvent: TypeAlias = (
     LeadershipBegun
     | OfferMade
     | OfferClosed
-    | AgentRefused
-    | RefusalEnded
-    | RefusalsCleared
+    | DeclineFilterSet
+    | DeclineFilterExpired
+    | DeclineFiltersCleared
     | AgentAttached
     | AgentDetached
     | AgentOverdue
@@ -170,17 +170,17 @@ SoftEvent: TypeAlias = (
     | ZonesHeld
     | RemovalsCounted
     | FrameworkAttached
-    | SlackKnown
+    | SlackReported
     | FrameworkDetached
-    | AlarmSet
+    | TimerSet
     | AlarmsTaken
-    | StandingEvent
-    | LookEvent
+    | DemandEvent
+    | DirtyEvent
     | ObserverEvent
     | call_dedup.CallMade
-    | LedgerOpened
+    | AllocatorCached
     | LeaseRuns
-    | inverse_offer_state.AskedEvent
+    | inverse_offer_state.InverseOfferEvent
 )
 
 
@@ -198,9 +198,9 @@ def apply_offer_made(state: State, event: OfferMade) -> None:
     if offer.rival_of:
         soft.rivals.setdefault(offer.rival_of, {})[offer.id] = None
     else:
-        accounting.lend(state, offer)
-    demand_state.note_made(state, offer)
-    note_change(soft, offer.agent_id, offer.made_ns)
+        accounting.charge_offer(state, offer)
+    demand_state.on_offer_made(state, offer)
+    record_agent_change(soft, offer.agent_id, offer.made_ns)
 
 
 def apply_offer_closed(state: State, event: OfferClosed) -> None:
@@ -208,12 +208,12 @@ def apply_offer_closed(state: State, event: OfferClosed) -> None:
     offer = soft.offers.pop(event.offer_id)
     _drop(soft.offers_by_agent, offer.agent_id, offer.id)
     _drop(soft.offers_by_framework, offer.framework_id, offer.id)
-    soft.alarms.cancel(AlarmKind.OFFER_OLD, (offer.id,))
+    soft.alarms.cancel(TimerKind.OFFER_TIMEOUT, (offer.id,))
     if offer.rival_of:
         _drop(soft.rivals, offer.rival_of, offer.id)
     else:
-        accounting.take_back(state, offer)
-    demand_state.note_closed(state, offer)
+        accounting.credit_offer(state, offer)
+    demand_state.on_offer_closed(state, offer)
     if event.is_taken:
         soft.offers_taken += 1
         soft.taken[offer.id] = None
@@ -221,25 +221,27 @@ def apply_offer_closed(state: State, event: OfferClosed) -> None:
             del soft.taken[next(iter(soft.taken))]
 
 
-def apply_agent_refused(state: State, event: AgentRefused) -> None:
+def apply_decline_filter_set(state: State, event: DeclineFilterSet) -> None:
     refusals = state.soft.refusals.setdefault(event.framework_id, {})
     refusals[event.role, event.agent_id] = event.refusal
     key = (event.framework_id, event.role, event.agent_id)
-    state.soft.alarms.set(AlarmKind.REFUSAL_ENDS, key, event.refusal.until_ns)
+    state.soft.alarms.set(TimerKind.FILTER_EXPIRY, key, event.refusal.until_ns)
 
 
-def apply_refusal_ended(state: State, event: RefusalEnded) -> None:
+def apply_decline_filter_expired(state: State, event: DeclineFilterExpired) -> None:
     soft = state.soft
     if (event.role, event.agent_id) in soft.refusals.get(event.framework_id, {}):
         _drop(soft.refusals, event.framework_id, (event.role, event.agent_id))
     key = (event.framework_id, event.role, event.agent_id)
-    soft.alarms.cancel(AlarmKind.REFUSAL_ENDS, key)
+    soft.alarms.cancel(TimerKind.FILTER_EXPIRY, key)
 
 
-def apply_refusals_cleared(state: State, event: RefusalsCleared) -> None:
+def apply_decline_filters_cleared(state: State, event: DeclineFiltersCleared) -> None:
     for role, agent_id in tuple(state.soft.refusals.get(event.framework_id, ())):
-        if role.removesuffix(LENDING) in event.roles:
-            apply_refusal_ended(state, RefusalEnded(event.framework_id, role, agent_id))
+        if role.removesuffix(REVOCABLE_SUFFIX) in event.roles:
+            apply_decline_filter_expired(
+                state, DeclineFilterExpired(event.framework_id, role, agent_id)
+            )
 
 
 def apply_agent_attached(state: State, event: AgentAttached) -> None:
@@ -255,8 +257,8 @@ def apply_agent_attached(state: State, event: AgentAttached) -> None:
         state.soft.lenders[event.agent_id] = None
     if not event.estimates:
         state.soft.slack[event.agent_id] = EMPTY
-    state.soft.alarms.cancel(AlarmKind.AGENT_SILENT, (event.agent_id,))
-    state.soft.alarms.cancel(AlarmKind.AGENT_REMOVAL, (event.agent_id,))
+    state.soft.alarms.cancel(TimerKind.AGENT_TIMEOUT, (event.agent_id,))
+    state.soft.alarms.cancel(TimerKind.AGENT_REMOVAL, (event.agent_id,))
     state.soft.overdue.pop(event.agent_id, None)
 
 
@@ -267,10 +269,10 @@ def apply_agent_detached(state: State, event: AgentDetached) -> None:
     state.soft.keepers.pop(event.agent_id, None)
     state.soft.lenders.pop(event.agent_id, None)
     state.soft.spare.pop(event.agent_id, None)
-    note_change(state.soft, event.agent_id, state.now_ns)
+    record_agent_change(state.soft, event.agent_id, state.now_ns)
 
 
-def apply_slack_known(state: State, event: SlackKnown) -> None:
+def apply_slack_reported(state: State, event: SlackReported) -> None:
     state.soft.slack[event.agent_id] = event.resources
 
 
@@ -298,7 +300,7 @@ def apply_removals_counted(state: State, event: RemovalsCounted) -> None:
 def apply_framework_attached(state: State, event: FrameworkAttached) -> None:
     state.soft.framework_links[event.framework_id] = event.link
     state.soft.ledger = None
-    demand_state.forget(state, event.framework_id)
+    demand_state.clear_framework(state, event.framework_id)
     forget_observer(state.soft, event.framework_id)
     if event.filters:
         state.soft.filters[event.framework_id] = event.filters
@@ -306,40 +308,42 @@ def apply_framework_attached(state: State, event: FrameworkAttached) -> None:
         state.soft.takers[event.framework_id] = event.revocable
     if event.is_region_aware:
         state.soft.travellers[event.framework_id] = None
-    state.soft.alarms.cancel(AlarmKind.FRAMEWORK_ABSENT, (event.framework_id,))
+    state.soft.alarms.cancel(TimerKind.FAILOVER_TIMEOUT, (event.framework_id,))
 
 
 def apply_framework_detached(state: State, event: FrameworkDetached) -> None:
     state.soft.framework_links.pop(event.framework_id, None)
-    apply_asked(state, inverse_offer_state.TakerKnown(event.framework_id, takes_inverse=False))
+    apply_inverse_offer_event(
+        state, inverse_offer_state.InverseSupportSet(event.framework_id, takes_inverse=False)
+    )
     state.soft.ledger = None
-    demand_state.forget(state, event.framework_id)
+    demand_state.clear_framework(state, event.framework_id)
     forget_observer(state.soft, event.framework_id)
 
 
-def apply_alarm_set(state: State, event: AlarmSet) -> None:
+def apply_timer_set(state: State, event: TimerSet) -> None:
     state.soft.alarms.set(event.kind, event.key, event.at_ns)
 
 
-def apply_alarms_taken(state: State, event: AlarmsTaken) -> None:
+def apply_timers_taken(state: State, event: AlarmsTaken) -> None:
     state.soft.alarms.take(event.count, event.now_ns)
 
 
-def apply_ledger_opened(state: State, event: LedgerOpened) -> None:
+def apply_allocator_cached(state: State, event: AllocatorCached) -> None:
     state.soft.ledger = event.ledger
 
 
 def apply_lease_runs(state: State, event: LeaseRuns) -> None:
-    state.soft.alarms.set(AlarmKind.LEASE_ENDS, (event.space, event.name), event.until_ns)
+    state.soft.alarms.set(TimerKind.LEASE_EXPIRY, (event.space, event.name), event.until_ns)
 
 
-def apply_asked(state: State, event: inverse_offer_state.AskedEvent) -> None:
+def apply_inverse_offer_event(state: State, event: inverse_offer_state.InverseOfferEvent) -> None:
     inverse_offer_state.APPLY[type(event)](state.soft.asked, event)
 
 
 def drop_soft(state: State) -> None:
     """Discard the leader-local state when leadership is gained or lost."""
-    state.soft = Soft()
+    state.soft = LeaderState()
 
 
 def _drop(index: dict[K, dict[E, V]], key: K, entry: E) -> None:
@@ -357,9 +361,9 @@ APPLY: dict[type, Callable[[State, Any], None]] = {
     LeadershipBegun: apply_leadership_begun,
     OfferMade: apply_offer_made,
     OfferClosed: apply_offer_closed,
-    AgentRefused: apply_agent_refused,
-    RefusalEnded: apply_refusal_ended,
-    RefusalsCleared: apply_refusals_cleared,
+    DeclineFilterSet: apply_decline_filter_set,
+    DeclineFilterExpired: apply_decline_filter_expired,
+    DeclineFiltersCleared: apply_decline_filters_cleared,
     AgentAttached: apply_agent_attached,
     AgentDetached: apply_agent_detached,
     AgentOverdue: apply_agent_overdue,
@@ -368,11 +372,11 @@ APPLY: dict[type, Callable[[State, Any], None]] = {
     ZonesHeld: apply_zones_held,
     RemovalsCounted: apply_removals_counted,
     FrameworkAttached: apply_framework_attached,
-    SlackKnown: apply_slack_known,
+    SlackReported: apply_slack_reported,
     FrameworkDetached: apply_framework_detached,
-    AlarmSet: apply_alarm_set,
-    AlarmsTaken: apply_alarms_taken,
-    LedgerOpened: apply_ledger_opened,
+    TimerSet: apply_timer_set,
+    AlarmsTaken: apply_timers_taken,
+    AllocatorCached: apply_allocator_cached,
     LeaseRuns: apply_lease_runs,
-    **dict.fromkeys(inverse_offer_state.APPLY, apply_asked),
+    **dict.fromkeys(inverse_offer_state.APPLY, apply_inverse_offer_event),
 }

@@ -5,30 +5,30 @@ from dataclasses import dataclass
 
 from master.core import kv
 from master.core.agents import drain, failure_guard, inverse_offers, maintenance
-from master.core.allocation.backoff import ring_back_off_ends
-from master.core.allocation.cycle import draft_pass, offer_of
-from master.core.decision_builder import Draft, Outcome, put
+from master.core.allocation.backoff import on_backoff_timer
+from master.core.allocation.cycle import offer_of, run_allocation_pass
+from master.core.decision_builder import DecisionBuilder, Outcome, put
 from master.core.effects import Effect
 from master.core.events import AgentRemoved, ClusterFounded, LeadershipTaken, LogRestored
 from master.core.frameworks import lifecycle
-from master.core.leader_state import LeadershipBegun, LedgerOpened, RefusalEnded
-from master.core.offers.early_rescind import ring_demand_waits
-from master.core.offers.offers import ring_offer_old
-from master.core.offers.transactions import ring_views_due
+from master.core.leader_state import AllocatorCached, DeclineFilterExpired, LeadershipBegun
+from master.core.offers.early_rescind import on_early_rescind_timer
+from master.core.offers.offers import on_offer_timeout
+from master.core.offers.transactions import on_view_timer
 from master.core.records import Task
 from master.core.reservations import bookings, operations, reserve, volumes
-from master.core.reservations.volume_events import order_volume
-from master.core.roles.preemption import ring_reclaim_due
+from master.core.reservations.volume_events import send_volume
+from master.core.roles.preemption import on_preemption_timer
 from master.core.settings import Settings
 from master.core.state import State
-from master.core.tasks.agent_commands import order_kill, order_launch, order_resize, order_updates
-from master.core.tasks.lifecycle import draft_answers
-from master.core.timers import AlarmKind
+from master.core.tasks.agent_commands import send_kill, send_launch, send_resize, send_updates
+from master.core.tasks.lifecycle import reconcile_page
+from master.core.timers import TimerKind
 from master.core.validation import format_duration
 from protocol.messages.values import TaskState
 from protocol.model.ids import AgentId, FrameworkId, TaskKey
 from rlog.core.timers import AlarmsTaken
-from rlog.kv.commands import run_leases
+from rlog.kv.commands import restart_lease_timers
 from rlog.kv.restore_floor import floor_of, resume_at, resume_spaces
 
 LAUNCHES_SKIPPED = 1_000_000_000  # More launches than can occur between a backup and a restore.
@@ -51,40 +51,40 @@ class Tick:
 
 def decide_take_over(state: State, command: TakeOver, now_ns: int, settings: Settings) -> Outcome:
     """Record the new leader and set its timers. No agent or framework is connected to it yet."""
-    draft = Draft(now_ns, settings)
-    draft.events.append(LeadershipTaken(command.term, command.address))
+    builder = DecisionBuilder(now_ns, settings)
+    builder.events.append(LeadershipTaken(command.term, command.address))
     if command.log_id and not state.origin:
-        draft.events.append(ClusterFounded(command.log_id))
+        builder.events.append(ClusterFounded(command.log_id))
     elif command.log_id and command.log_id != (state.log_id or state.origin):
         skipped, floor = (LAUNCHES_SKIPPED, FRAMEWORKS_SKIPPED), floor_of(command.term)
-        draft.events.append(LogRestored(*skipped, command.log_id, floor))
-    draft.soft.append(LeadershipBegun())
+        builder.events.append(LogRestored(*skipped, command.log_id, floor))
+    builder.soft.append(LeadershipBegun())
     for agent in state.agents.values():
         if agent.drain:
-            draft.alarm(AlarmKind.AGENT_DRAIN, (agent.id,), 0)
+            builder.set_timer(TimerKind.AGENT_DRAIN, (agent.id,), 0)
         if agent.drain or agent.id in state.window_of:
-            inverse_offers.ask_soon(draft, agent.id)
+            inverse_offers.refresh_inverse_offers(builder, agent.id)
         if agent.gone:
-            draft.alarm(AlarmKind.AGENT_REMOVAL, (agent.id,), 0)
+            builder.set_timer(TimerKind.AGENT_REMOVAL, (agent.id,), 0)
         elif agent.is_unreachable:
             removal_ns = agent.unreachable_ns + settings.agent_removal_ns - now_ns
             after_ns = max(removal_ns, settings.agent_timeout_ns)
-            draft.alarm(AlarmKind.AGENT_REMOVAL, (agent.id,), after_ns)
+            builder.set_timer(TimerKind.AGENT_REMOVAL, (agent.id,), after_ns)
         else:
-            draft.alarm(AlarmKind.AGENT_SILENT, (agent.id,), settings.agent_timeout_ns)
+            builder.set_timer(TimerKind.AGENT_TIMEOUT, (agent.id,), settings.agent_timeout_ns)
     for window in state.windows.values():
-        if (after_ns := maintenance.window_alarm(window, now_ns)) >= 0:
-            draft.alarm(AlarmKind.WINDOW, (window.name,), after_ns)
-    draft.soft.extend(run_leases(state.spaces, now_ns))
-    reserve.await_ends(draft, state)
-    bookings.await_bookings(draft, state)
+        if (after_ns := maintenance.window_timer_ns(window, now_ns)) >= 0:
+            builder.set_timer(TimerKind.WINDOW, (window.name,), after_ns)
+    builder.soft.extend(restart_lease_timers(state.spaces, now_ns))
+    reserve.schedule_expiries(builder, state)
+    bookings.schedule_bookings(builder, state)
     for framework in state.frameworks.values():
         if not framework.is_removed:
             away_ns = now_ns if framework.is_connected else framework.disconnected_ns
-            draft.soft.append(lifecycle.absence_alarm(framework, away_ns, now_ns, settings))
+            builder.soft.append(lifecycle.failover_timer(framework, away_ns, now_ns, settings))
             if framework.has_left and framework.live == 0:
-                draft.alarm(AlarmKind.FRAMEWORK_IDLE, (framework.id,), 0)
-    return draft.decision()
+                builder.set_timer(TimerKind.FRAMEWORK_IDLE, (framework.id,), 0)
+    return builder.decision()
 
 
 def decide_tick(state: State, command: Tick, now_ns: int, settings: Settings) -> Outcome:
@@ -93,45 +93,45 @@ def decide_tick(state: State, command: Tick, now_ns: int, settings: Settings) ->
     The allocation pass runs first, because it cannot see the changes that other timers make in this
     decision. An agent's removal ends the tick, because later timers would still see the agent.
     """
-    subjects = state.soft.alarms.upcoming(now_ns, settings.tick_alarms_max)
-    draft = Draft(now_ns, settings)
-    if (AlarmKind.ALLOCATION, ()) in subjects:
-        if any(subject and subject[0] is AlarmKind.WINDOW for subject in subjects):
+    subjects = state.soft.alarms.upcoming(now_ns, settings.tick_timers_max)
+    builder = DecisionBuilder(now_ns, settings)
+    if (TimerKind.ALLOCATION, ()) in subjects:
+        if any(subject and subject[0] is TimerKind.WINDOW for subject in subjects):
             # Defer the pass: it would offer agents that are about to drain.
-            draft.alarm(AlarmKind.ALLOCATION, (), 0)
+            builder.set_timer(TimerKind.ALLOCATION, (), 0)
         else:
-            draft_pass(draft, state)
-    passed = seen = len(draft.events)
+            run_allocation_pass(builder, state)
+    passed = seen = len(builder.events)
     count = 0
-    while count < len(subjects) and len(draft.events) < settings.tick_events_max:
-        if any(isinstance(each, AgentRemoved) for each in draft.events[seen:]):
+    while count < len(subjects) and len(builder.events) < settings.tick_events_max:
+        if any(isinstance(each, AgentRemoved) for each in builder.events[seen:]):
             break
-        subject, seen = subjects[count], len(draft.events)
+        subject, seen = subjects[count], len(builder.events)
         count += 1
-        if subject and subject[0] is not AlarmKind.ALLOCATION:
-            _RING[subject[0]](draft, state, subject[1])
-    if len(draft.events) > passed:  # A newly built allocator does not reflect these events.
-        draft.soft = [each for each in draft.soft if not isinstance(each, LedgerOpened)]
-    draft.soft.insert(0, AlarmsTaken(count, now_ns))
-    return draft.decision()
+        if subject and subject[0] is not TimerKind.ALLOCATION:
+            _TIMER_HANDLERS[subject[0]](builder, state, subject[1])
+    if len(builder.events) > passed:  # A newly built allocator does not reflect these events.
+        builder.soft = [each for each in builder.soft if not isinstance(each, AllocatorCached)]
+    builder.soft.insert(0, AlarmsTaken(count, now_ns))
+    return builder.decision()
 
 
 def reconcile(state: State, settings: Settings) -> tuple[Effect, ...]:
     """Return all outstanding effects, to replace any that were lost."""
-    draft = Draft(state.now_ns, settings)
+    builder = DecisionBuilder(state.now_ns, settings)
     for task in state.tasks.values():
-        _order_again(draft, state, task)
+        _resend_pending(builder, state, task)
     for agent_id in state.soft.agent_links:
         agent = state.agents[agent_id]
         for volume in agent.volumes.values():
             if not volume.is_settled:
                 role = agent.reservations[volume.reservation].role
-                order_volume(draft, agent_id, volume, role)
+                send_volume(builder, agent_id, volume, role)
     for offer in state.soft.offers.values():
-        put(draft.offers, offer.framework_id, offer_of(state, offer))
+        put(builder.offers, offer.framework_id, offer_of(state, offer))
     for framework_id, asked in inverse_offers.open_inverse(state):
-        put(draft.inverse_offers, framework_id, asked)
-    return tuple(draft.effects())
+        put(builder.inverse_offers, framework_id, asked)
+    return tuple(builder.effects())
 
 
 def apply_cluster_founded(state: State, event: ClusterFounded) -> None:
@@ -159,102 +159,102 @@ def apply_leadership_taken(state: State, event: LeadershipTaken) -> None:
             framework.is_connected, framework.disconnected_ns = False, state.now_ns
 
 
-def _order_again(draft: Draft, state: State, task: Task) -> None:
+def _resend_pending(builder: DecisionBuilder, state: State, task: Task) -> None:
     if task.agent_id in state.soft.agent_links and not task.is_ended:
         if task.reported is TaskState.STAGING:
-            order_launch(draft, state, task)
+            send_launch(builder, state, task)
         if task.kill:
-            order_kill(draft, task, task.kill)
+            send_kill(builder, task, task.kill)
         if task.resize:
-            order_resize(draft, task, task.resize)
+            send_resize(builder, task, task.resize)
     if task.pending and task.framework_id in state.soft.framework_links:
-        order_updates(draft, task)
+        send_updates(builder, task)
 
 
-def _ring_framework_absent(draft: Draft, state: State, key: tuple[str, ...]) -> None:
+def _on_failover_timeout(builder: DecisionBuilder, state: State, key: tuple[str, ...]) -> None:
     framework = state.frameworks.get(FrameworkId(key[0]))
     if framework is not None and not framework.is_removed:
         assert not framework.is_connected
         timeout = format_duration(framework.failover_timeout_ns)
         text = f"disconnected for longer than its failover timeout of {timeout}"
-        lifecycle.draft_removal(draft, state, framework, text)
+        lifecycle.add_removal(builder, state, framework, text)
 
 
-def _ring_framework_idle(draft: Draft, state: State, key: tuple[str, ...]) -> None:
+def _on_framework_idle(builder: DecisionBuilder, state: State, key: tuple[str, ...]) -> None:
     framework = state.frameworks.get(FrameworkId(key[0]))
     is_known = framework is not None and not framework.is_removed
     if framework is not None and is_known and framework.has_left and framework.live == 0:
         text = "its scheduler left and its last task has ended"
-        lifecycle.draft_removal(draft, state, framework, text)
+        lifecycle.add_removal(builder, state, framework, text)
 
 
-def _ring_refusal_ends(draft: Draft, state: State, key: tuple[str, ...]) -> None:
+def _on_filter_expiry(builder: DecisionBuilder, state: State, key: tuple[str, ...]) -> None:
     framework_id, role, agent_id = key
-    draft.soft.append(RefusalEnded(FrameworkId(framework_id), role, AgentId(agent_id)))
-    draft.touch(AgentId(agent_id))
+    builder.soft.append(DeclineFilterExpired(FrameworkId(framework_id), role, AgentId(agent_id)))
+    builder.mark_dirty(AgentId(agent_id))
 
 
-def _ring_launch_unanswered(draft: Draft, state: State, key: tuple[str, ...]) -> None:
+def _on_launch_retry(builder: DecisionBuilder, state: State, key: tuple[str, ...]) -> None:
     task = state.tasks.get(TaskKey(key[0]))
-    if task and task.reported is TaskState.STAGING and _is_within_reach(state, task):
-        order_launch(draft, state, task)
+    if task and task.reported is TaskState.STAGING and _is_reachable(state, task):
+        send_launch(builder, state, task)
 
 
-def _ring_kill_unanswered(draft: Draft, state: State, key: tuple[str, ...]) -> None:
+def _on_kill_retry(builder: DecisionBuilder, state: State, key: tuple[str, ...]) -> None:
     task = state.tasks.get(TaskKey(key[0]))
-    if task and task.kill and _is_within_reach(state, task):
-        order_kill(draft, task, task.kill)
+    if task and task.kill and _is_reachable(state, task):
+        send_kill(builder, task, task.kill)
 
 
-def _ring_resize_unanswered(draft: Draft, state: State, key: tuple[str, ...]) -> None:
+def _on_resize_retry(builder: DecisionBuilder, state: State, key: tuple[str, ...]) -> None:
     task = state.tasks.get(TaskKey(key[0]))
-    if task and task.resize and _is_within_reach(state, task):
-        order_resize(draft, task, task.resize)
+    if task and task.resize and _is_reachable(state, task):
+        send_resize(builder, task, task.resize)
 
 
-def _ring_update_unanswered(draft: Draft, state: State, key: tuple[str, ...]) -> None:
+def _on_update_retry(builder: DecisionBuilder, state: State, key: tuple[str, ...]) -> None:
     task = state.tasks.get(TaskKey(key[0]))
     if task and task.pending and task.framework_id in state.soft.framework_links:
-        order_updates(draft, task)
+        send_updates(builder, task)
 
 
-def _ring_answer_unfinished(draft: Draft, state: State, key: tuple[str, ...]) -> None:
-    framework_id, after, portion = FrameworkId(key[0]), int(key[1]), int(key[2])
+def _on_reconcile_page(builder: DecisionBuilder, state: State, key: tuple[str, ...]) -> None:
+    framework_id, after, page = FrameworkId(key[0]), int(key[1]), int(key[2])
     if framework_id in state.soft.framework_links:
         framework = state.frameworks[framework_id]
-        answers = draft_answers(draft, state, framework, after, portion)
-        draft.updates.setdefault(framework_id, []).extend(answers)
+        answers = reconcile_page(builder, state, framework, after, page)
+        builder.updates.setdefault(framework_id, []).extend(answers)
 
 
-def _is_within_reach(state: State, task: Task) -> bool:
+def _is_reachable(state: State, task: Task) -> bool:
     return not task.is_ended and task.agent_id in state.soft.agent_links
 
 
-_RING: dict[AlarmKind, Callable[[Draft, State, tuple[str, ...]], None]] = {
-    AlarmKind.AGENT_SILENT: failure_guard.ring_silent,
-    AlarmKind.AGENT_REMOVAL: failure_guard.ring_removal,
-    AlarmKind.ABSENCE: failure_guard.ring_absence,
-    AlarmKind.INVERSE: inverse_offers.ring_inverse,
-    AlarmKind.WINDOW: maintenance.ring_window,
-    AlarmKind.AGENT_DRAIN: drain.ring_drain,
-    AlarmKind.FRAMEWORK_ABSENT: _ring_framework_absent,
-    AlarmKind.FRAMEWORK_IDLE: _ring_framework_idle,
-    AlarmKind.LEASE_ENDS: kv.ring_lease_ends,
-    AlarmKind.OFFER_OLD: ring_offer_old,
-    AlarmKind.BACK_OFF_ENDS: ring_back_off_ends,
-    AlarmKind.DEMAND_WAITS: ring_demand_waits,
-    AlarmKind.VIEWS_DUE: ring_views_due,
-    AlarmKind.RECLAIM_DUE: ring_reclaim_due,
-    AlarmKind.REFUSAL_ENDS: _ring_refusal_ends,
-    AlarmKind.LAUNCH_UNANSWERED: _ring_launch_unanswered,
-    AlarmKind.KILL_UNANSWERED: _ring_kill_unanswered,
-    AlarmKind.RESIZE_UNANSWERED: _ring_resize_unanswered,
-    AlarmKind.UPDATE_UNANSWERED: _ring_update_unanswered,
-    AlarmKind.ANSWER_UNFINISHED: _ring_answer_unfinished,
-    AlarmKind.TASKS_DOOMED: lifecycle.ring_tasks_doomed,
-    AlarmKind.RESERVATION_ENDS: reserve.ring_reservation_ends,
-    AlarmKind.BOOKING_TURNS: bookings.ring_booking_turns,
-    AlarmKind.BOOKINGS_DUE: bookings.ring_bookings_due,
-    AlarmKind.VOLUME_UNANSWERED: volumes.ring_volume_unanswered,
-    AlarmKind.OPERATION_UNANSWERED: operations.ring_operation_unanswered,
+_TIMER_HANDLERS: dict[TimerKind, Callable[[DecisionBuilder, State, tuple[str, ...]], None]] = {
+    TimerKind.AGENT_TIMEOUT: failure_guard.on_agent_timeout,
+    TimerKind.AGENT_REMOVAL: failure_guard.on_removal_timer,
+    TimerKind.FAILURE_GUARD: failure_guard.on_guard_timer,
+    TimerKind.INVERSE: inverse_offers.on_inverse_offer_timer,
+    TimerKind.WINDOW: maintenance.on_window_timer,
+    TimerKind.AGENT_DRAIN: drain.on_drain_timer,
+    TimerKind.FAILOVER_TIMEOUT: _on_failover_timeout,
+    TimerKind.FRAMEWORK_IDLE: _on_framework_idle,
+    TimerKind.LEASE_EXPIRY: kv.on_lease_timer,
+    TimerKind.OFFER_TIMEOUT: on_offer_timeout,
+    TimerKind.BACKOFF_EXPIRY: on_backoff_timer,
+    TimerKind.EARLY_RESCIND: on_early_rescind_timer,
+    TimerKind.VIEWS_DUE: on_view_timer,
+    TimerKind.PREEMPTION: on_preemption_timer,
+    TimerKind.FILTER_EXPIRY: _on_filter_expiry,
+    TimerKind.LAUNCH_RETRY: _on_launch_retry,
+    TimerKind.KILL_RETRY: _on_kill_retry,
+    TimerKind.RESIZE_RETRY: _on_resize_retry,
+    TimerKind.UPDATE_RETRY: _on_update_retry,
+    TimerKind.RECONCILE_PAGE: _on_reconcile_page,
+    TimerKind.FRAMEWORK_KILLS: lifecycle.on_framework_kills_timer,
+    TimerKind.RESERVATION_EXPIRY: reserve.on_reservation_timer,
+    TimerKind.BOOKING_PHASE: bookings.on_booking_phase_timer,
+    TimerKind.BOOKINGS_DUE: bookings.on_booking_update_timer,
+    TimerKind.VOLUME_RETRY: volumes.on_volume_retry,
+    TimerKind.OPERATION_RETRY: operations.on_operation_retry,
 }

@@ -11,16 +11,16 @@ from master.core.agents.drain import ActivateAgent, DeactivateAgent, DeclareGone
 from master.core.agents.failure_guard import LiftGuard
 from master.core.agents.inverse_offers import AnswerInverseOffers
 from master.core.agents.maintenance import EndWindow, ScheduleWindow
-from master.core.agents.registration import AgentUnlinked, RegisterAgent
+from master.core.agents.registration import AgentConnectionLost, RegisterAgent
 from master.core.allocation import demand, policies
 from master.core.allocation.demand import RequestResources
 from master.core.allocation.policies import SetPolicy
-from master.core.decision_builder import Outcome, Reply, Said
+from master.core.decision_builder import OperatorReply, Outcome, Reply
 from master.core.effects import Effect
 from master.core.events import Event
 from master.core.frameworks import lifecycle, update_roles
 from master.core.frameworks.lifecycle import (
-    FrameworkUnlinked,
+    FrameworkConnectionLost,
     LeaveFramework,
     SubscribeFramework,
     TeardownFramework,
@@ -37,7 +37,7 @@ from master.core.reservations.operations import AcknowledgeOperations, Reconcile
 from master.core.reservations.reserve import ReserveByOperator, UnreserveByOperator
 from master.core.reservations.volumes import ChangeVolumeByOperator, ReportVolumes
 from master.core.roles import quotas, revocable, weights
-from master.core.roles.dry_run import copy_shares, tell_change
+from master.core.roles.dry_run import copy_shares, describe_change
 from master.core.roles.quotas import SetQuota
 from master.core.roles.revocable import ReportSlack
 from master.core.roles.weights import ReviveOffers, SetWeight, SuppressOffers
@@ -61,11 +61,11 @@ Command: TypeAlias = (
     TakeOver
     | Tick
     | SubscribeFramework
-    | FrameworkUnlinked
+    | FrameworkConnectionLost
     | TeardownFramework
     | LeaveFramework
     | RegisterAgent
-    | AgentUnlinked
+    | AgentConnectionLost
     | DeactivateAgent
     | ActivateAgent
     | DrainAgent
@@ -118,11 +118,11 @@ _DECIDE: dict[type, Callable[[State, Any, int, Settings], Outcome]] = {
     TakeOver: leadership.decide_take_over,
     Tick: leadership.decide_tick,
     SubscribeFramework: lifecycle.decide_subscribe,
-    FrameworkUnlinked: lifecycle.decide_unlinked,
+    FrameworkConnectionLost: lifecycle.decide_connection_lost,
     TeardownFramework: lifecycle.decide_teardown,
     LeaveFramework: lifecycle.decide_leave,
     RegisterAgent: registration.decide_register,
-    AgentUnlinked: registration.decide_unlinked,
+    AgentConnectionLost: registration.decide_connection_lost,
     DeactivateAgent: drain.decide_deactivate,
     ActivateAgent: drain.decide_activate,
     DrainAgent: drain.decide_drain,
@@ -146,7 +146,7 @@ _DECIDE: dict[type, Callable[[State, Any, int, Settings], Outcome]] = {
     UnreserveByOperator: reserve.decide_unreserve,
     SetPolicy: policies.decide_policy,
     SetBooking: bookings.decide_booking,
-    RemoveBooking: bookings.decide_no_booking,
+    RemoveBooking: bookings.decide_remove_booking,
     ChangeVolumeByOperator: volumes.decide_change_volume,
     ReportVolumes: volumes.decide_report,
     AcknowledgeOperations: operations.decide_acknowledge_operations,
@@ -223,20 +223,20 @@ class Machine:
     def decide(self, state: State, command: Command, now_ns: int) -> Outcome:
         return _DECIDE[type(command)](state, command, now_ns, self.settings)
 
-    def foresee(self, state: State, command: Command) -> Said | Refused:
+    def dry_run(self, state: State, command: Command) -> OperatorReply | Refused:
         """Describe the result that a command would have now, without applying it."""
         outcome = self.decide(state, command, state.now_ns)
         if isinstance(outcome, Refused):
             return outcome
-        if isinstance(outcome.reply, Said):
+        if isinstance(outcome.reply, OperatorReply):
             return outcome.reply
         if not outcome.events:
-            return Said("unchanged")
+            return OperatorReply("unchanged")
         after = copy_shares(state)
         for event in outcome.events:
             self.apply(after, event)
         closed = sum(isinstance(each, leader_state.OfferClosed) for each in outcome.soft)
-        return tell_change(closed, copy_shares(state), after, self.settings)
+        return describe_change(closed, copy_shares(state), after, self.settings)
 
     def apply(self, state: State, event: Event) -> None:
         _APPLY[type(event)](state, event)

@@ -244,11 +244,11 @@ class Offer:
 
 # Appended to the role in the key of a decline filter for revocable resources. No role name contains
 # a space.
-LENDING = " lent"
+REVOCABLE_SUFFIX = " lent"
 
 
 @dataclass(frozen=True, slots=True)
-class Refusal:
+class DeclineFilter:
     """A decline filter. Until it expires, an agent is offered again only if it has more than the
     declined resources. Leader-local.
     """
@@ -276,8 +276,8 @@ class Observer:
 
 
 @dataclass(frozen=True, slots=True)
-class Reclaim:
-    """A preemption in progress on behalf of `role`. The task is killed at `until_ns`. Leader-local."""
+class Preemption:
+    """A preemption on behalf of `role`. The task is killed at `until_ns`. Leader-local."""
 
     role: str
     until_ns: int

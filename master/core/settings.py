@@ -25,7 +25,7 @@ class Settings:
     # disconnected.
     absent_min: int = 3
     # Interval at which a tripped mass-failure guard is evaluated again.
-    absence_look_ns: int = 2 * SECOND_NS
+    guard_check_interval_ns: int = 2 * SECOND_NS
     # Period within which agent failures count as one mass failure.
     absence_window_ns: int = 600 * SECOND_NS
     # Name of the agent attribute that identifies an agent's zone.
@@ -43,9 +43,9 @@ class Settings:
     # Age at which an unrequested offer is rescinded if another framework holds no offers.
     offer_turn_ns: int = 10 * SECOND_NS
     # Delay between a resource request and the first preemption on its behalf.
-    reclaim_delay_ns: int = 2 * SECOND_NS
+    preemption_delay_ns: int = 2 * SECOND_NS
     # Interval between preemption rounds. Each round makes room for one task.
-    reclaim_look_ns: int = SECOND_NS
+    preemption_interval_ns: int = SECOND_NS
     # Time between a task's preemption notice and its kill.
     reclaim_grace_ns: int = 10 * SECOND_NS
     # Duration of a decline filter when the framework specifies none.
@@ -67,7 +67,7 @@ class Settings:
     # Interval at which a volume change is resent until the agent confirms it.
     volume_resend_ns: int = 5 * SECOND_NS
     # Maximum number of timers fired in one tick. It keeps an event-loop iteration short.
-    tick_alarms_max: int = 512
+    tick_timers_max: int = 512
     # Number of events after which a tick ends, to keep its log entry small. The events for one
     # agent's tasks stay together and may exceed it.
     tick_events_max: int = 256
@@ -97,7 +97,7 @@ class Settings:
     # Maximum number of bookings in the cluster.
     bookings_max: int = 1000
     # Maximum number of agents whose bookings are updated in one tick.
-    look_agents_max: int = 200
+    booking_agents_max: int = 200
     # Maximum number of volumes on one agent.
     agent_volumes_max: int = 100
     # Maximum number of pending or unacknowledged operations of one framework.

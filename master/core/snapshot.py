@@ -11,8 +11,8 @@ from typing import Any
 
 import msgspec
 
-from master.core.state import Soft, State
-from master.core.validation import weigh_description
+from master.core.state import LeaderState, State
+from master.core.validation import estimate_description_bytes
 from rlog.core.digest import digest_of
 from rlog.core.snapshot_keys import check_keys
 from rlog.core.versions import VERSION_MAX, check_version
@@ -25,7 +25,7 @@ def dump(state: State) -> bytes:
 
     An older release can read it only if every field that it lacks is empty (see `snapshot_keys`).
     """
-    return bytes((state.version,)) + msgspec.msgpack.encode(replace(state, soft=Soft()))
+    return bytes((state.version,)) + msgspec.msgpack.encode(replace(state, soft=LeaderState()))
 
 
 def load(content: bytes) -> State:
@@ -50,12 +50,12 @@ def _count_tasks(state: State) -> None:
     for task in state.tasks.values():
         framework = state.frameworks[task.framework_id]
         framework.live += not task.is_ended
-        framework.description_bytes += weigh_description(task.description)
+        framework.description_bytes += estimate_description_bytes(task.description)
 
 
 def digest(state: State) -> str:
     """Return a digest that two states share if and only if their durable parts are equal."""
-    return digest_of(replace(state, soft=Soft()))
+    return digest_of(replace(state, soft=LeaderState()))
 
 
 VERSION = 1

@@ -3,41 +3,41 @@
 from collections.abc import Set
 from dataclasses import dataclass, field
 
-from master.allocator.allocate import Ledger
+from master.allocator.allocate import Allocator
 from master.allocator.demand import Demand
 from master.allocator.quota_tracker import Quota
 from master.allocator.role_tree import WEIGHT_MILLI
-from master.core.agents.inverse_offer_state import Asked
+from master.core.agents.inverse_offer_state import InverseOfferState
 from master.core.reasons import Reason
 from master.core.records import (
     Agent,
     Answer,
     BackOff,
     Declaration,
+    DeclineFilter,
     Framework,
     Observer,
     Offer,
     Policy,
-    Reclaim,
-    Refusal,
+    Preemption,
     Task,
     Unavailability,
     Window,
     Zone,
 )
-from master.core.timers import AlarmKind
+from master.core.timers import TimerKind
 from protocol.messages.framework import OfferFilter, Revocable
 from protocol.messages.values import Booking
 from protocol.model.ids import AgentId, FrameworkId, OfferId, TaskKey
 from protocol.resources import Resources, sum_resources
 from protocol.support.decision import Refused
-from rlog.core.timers import Alarms
+from rlog.core.timers import Timers
 from rlog.core.versions import FIRST
 from rlog.kv.records import Spaces
 
 
 @dataclass(slots=True)
-class Soft:
+class LeaderState:
     """Leader-local ("soft") state. It is never logged and is discarded when leadership changes.
 
     Snapshots contain an empty instance, so these field names are part of the snapshot format.
@@ -59,7 +59,9 @@ class Soft:
     drawn: dict[str, dict[str, int]] = field(default_factory=dict)
     # Sequence number of the last offer, by framework and role. It breaks ties in the sorter.
     turns: dict[FrameworkId, dict[str, int]] = field(default_factory=dict)
-    refusals: dict[FrameworkId, dict[tuple[str, AgentId], Refusal]] = field(default_factory=dict)
+    refusals: dict[FrameworkId, dict[tuple[str, AgentId], DeclineFilter]] = field(
+        default_factory=dict
+    )
     agent_links: dict[AgentId, int] = field(default_factory=dict)
     # Connected agents that support volumes.
     keepers: dict[AgentId, None] = field(default_factory=dict)
@@ -87,7 +89,7 @@ class Soft:
     demands: dict[FrameworkId, dict[str, Demand]] = field(default_factory=dict)
     filters: dict[FrameworkId, tuple[OfferFilter, ...]] = field(default_factory=dict)
     # Tasks that are being preempted.
-    reclaims: dict[TaskKey, Reclaim] = field(default_factory=dict)
+    reclaims: dict[TaskKey, Preemption] = field(default_factory=dict)
     # Recent calls, for deduplication.
     made: dict[FrameworkId, dict[str, int]] = field(default_factory=dict)
     placements_made: int = 0  # Transaction placements that this leader committed.
@@ -99,14 +101,14 @@ class Soft:
     # Backoff state by framework and role.
     back_offs: dict[FrameworkId, dict[str, BackOff]] = field(default_factory=dict)
     # The cached allocator. It is reset when participants, weights or capacity change.
-    ledger: Ledger | None = None
+    ledger: Allocator | None = None
     # Timed-out agents, with the time since which the guard has held each one, or 0.
     overdue: dict[AgentId, int] = field(default_factory=dict)
-    asked: Asked = field(default_factory=Asked)
+    asked: InverseOfferState = field(default_factory=InverseOfferState)
     held: tuple[Zone, ...] = ()  # Zones in which the guard was tripped at the last check.
     # Virtual time of the removal rate limiter. Each removal adds one interval.
     removals_counted_ns: int = 0
-    alarms: Alarms[AlarmKind] = field(default_factory=Alarms)
+    alarms: Timers[TimerKind] = field(default_factory=Timers)
 
 
 @dataclass(slots=True)
@@ -151,7 +153,7 @@ class State:
     bookings: dict[str, Booking] = field(default_factory=dict)
     spaces: Spaces = field(default_factory=Spaces)
     answers: dict[str, Answer] = field(default_factory=dict)  # By token, oldest first.
-    soft: Soft = field(default_factory=Soft)
+    soft: LeaderState = field(default_factory=LeaderState)
 
 
 def find_framework(state: State, framework_id: str) -> Framework | Refused:
@@ -264,20 +266,20 @@ def credit_role(accounts: dict[str, dict[str, int]], role: str, amounts: dict[st
             del accounts[role]
 
 
-def charge_borrower(
+def charge_revocable(
     state: State, framework_id: FrameworkId, role: str, amounts: dict[str, int]
 ) -> None:
     """Charge revocable resources to a framework in the cached revocable allocator, if any."""
-    if state.soft.ledger is not None and state.soft.ledger.lent is not None:
-        state.soft.ledger.lent.charge(framework_id, role, amounts)
+    if state.soft.ledger is not None and state.soft.ledger.revocable is not None:
+        state.soft.ledger.revocable.charge(framework_id, role, amounts)
 
 
-def credit_borrower(
+def credit_revocable(
     state: State, framework_id: FrameworkId, role: str, amounts: dict[str, int]
 ) -> None:
-    """Undo `charge_borrower`."""
-    if state.soft.ledger is not None and state.soft.ledger.lent is not None:
-        state.soft.ledger.lent.credit(framework_id, role, amounts)
+    """Undo `charge_revocable`."""
+    if state.soft.ledger is not None and state.soft.ledger.revocable is not None:
+        state.soft.ledger.revocable.credit(framework_id, role, amounts)
 
 
 def credit(account: dict[str, int], amounts: dict[str, int]) -> None:

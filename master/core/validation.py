@@ -73,8 +73,8 @@ def check_roles(roles: Sequence[str]) -> Refused | None:
 
 def check_registration(register: RegisterAgent) -> Refused | None:
     """Validate an agent's registration."""
-    if fault := check_id(register.agent_id):
-        return Refused(Reason.BAD_ID, f"agent id {register.agent_id[:140]!r}: {fault}")
+    if error := check_id(register.agent_id):
+        return Refused(Reason.BAD_ID, f"agent id {register.agent_id[:140]!r}: {error}")
     texts = (
         ("hostname", register.hostname),
         ("address", register.address),
@@ -96,9 +96,9 @@ def check_registration(register: RegisterAgent) -> Refused | None:
 def _check_static(register: RegisterAgent) -> Refused | None:
     """Check that an agent's static reservations are valid and fit within its resources."""
     roles = [each.role for each in register.reserved]
-    whose = f"agent {register.agent_id}"
+    owner = f"agent {register.agent_id}"
     refused = check_count("roles with reservations", len(roles), STATIC_MAX) or _first(
-        check_reservable(each.role) or check_resources(f"{whose} for {each.role}", each.resources)
+        check_reservable(each.role) or check_resources(f"{owner} for {each.role}", each.resources)
         for each in register.reserved
     )
     if refused:
@@ -106,9 +106,9 @@ def _check_static(register: RegisterAgent) -> Refused | None:
     rest = register.resources
     for each in register.reserved:
         if roles.count(each.role) > 1:
-            return Refused(Reason.BAD_ROLE, f"{whose} has two reservations for {each.role}")
+            return Refused(Reason.BAD_ROLE, f"{owner} has two reservations for {each.role}")
         if not rest.contains(each.resources):
-            text = f"{whose} reserves more than it has: {format_resources(each.resources)}"
+            text = f"{owner} reserves more than it has: {format_resources(each.resources)}"
             return Refused(Reason.BAD_RESOURCES, f"{text} for {each.role}")
         rest = rest - each.resources
     return None
@@ -117,8 +117,8 @@ def _check_static(register: RegisterAgent) -> Refused | None:
 def check_description(description: TaskDescription, settings: Settings) -> Refused | None:
     """Validate the description of a task to be launched."""
     task_id = description.task_id
-    if fault := check_id(task_id):
-        return Refused(Reason.BAD_ID, f"task id {task_id[:140]!r}: {fault}")
+    if error := check_id(task_id):
+        return Refused(Reason.BAD_ID, f"task id {task_id[:140]!r}: {error}")
     if refused := check_resources(f"task {task_id}", description.resources):
         return refused
     for name in ("cpus", "mem"):
@@ -153,12 +153,12 @@ def check_description(description: TaskDescription, settings: Settings) -> Refus
 def check_role(role: str) -> Refused | None:
     """Check that a role is `*` or a path of names such as `eng/search`."""
     names = role.split("/", ROLE_DEPTH_MAX)
-    fault = None if role == ROLE_OF_ALL else next(filter(None, map(check_id, names)), None)
-    if fault and len(names) > 1:
-        fault = f"invalid path component: {fault}"
+    error = None if role == ROLE_OF_ALL else next(filter(None, map(check_id, names)), None)
+    if error and len(names) > 1:
+        error = f"invalid path component: {error}"
     if len(names) > ROLE_DEPTH_MAX:
-        fault = f"it is more than {ROLE_DEPTH_MAX} levels deep"
-    return Refused(Reason.BAD_ROLE, f"role {role[:140]!r}: {fault}") if fault else None
+        error = f"it is more than {ROLE_DEPTH_MAX} levels deep"
+    return Refused(Reason.BAD_ROLE, f"role {role[:140]!r}: {error}") if error else None
 
 
 def check_reservable(role: str) -> Refused | None:
@@ -168,10 +168,10 @@ def check_reservable(role: str) -> Refused | None:
     return check_role(role)
 
 
-def check_duration(what: str, duration_ns: int, duration_max_ns: int) -> Refused | None:
+def check_duration(subject: str, duration_ns: int, duration_max_ns: int) -> Refused | None:
     if 0 <= duration_ns <= duration_max_ns:
         return None
-    text = f"{what} is {format_duration(duration_ns)}"
+    text = f"{subject} is {format_duration(duration_ns)}"
     text = f"{text}, it must be 0 to {format_duration(duration_max_ns)}"
     return Refused(Reason.BAD_DURATION, text)
 
@@ -182,27 +182,27 @@ def format_duration(duration_ns: int) -> str:
     return f"{duration_ns} ns" if rest_ns else f"{seconds} s"
 
 
-def check_count(what: str, count: int, count_max: int) -> Refused | None:
+def check_count(subject: str, count: int, count_max: int) -> Refused | None:
     if count <= count_max:
         return None
-    return Refused(Reason.TOO_MANY, f"{count} {what}, at most {count_max} are allowed")
+    return Refused(Reason.TOO_MANY, f"{count} {subject}, at most {count_max} are allowed")
 
 
-def check_resources(whose: str, resources: Resources) -> Refused | None:
-    if fault := validate(resources):
-        return Refused(Reason.BAD_RESOURCES, f"resources of {whose}: {fault}")
+def check_resources(owner: str, resources: Resources) -> Refused | None:
+    if error := validate(resources):
+        return Refused(Reason.BAD_RESOURCES, f"resources of {owner}: {error}")
     parts = sum(map(len, (*resources.ranges.values(), *resources.sets.values())))
-    return check_count(f"ranges and items in the resources of {whose}", parts, RESOURCE_PARTS_MAX)
+    return check_count(f"ranges and items in the resources of {owner}", parts, RESOURCE_PARTS_MAX)
 
 
 def check_texts(texts: Iterable[tuple[str, str]]) -> Refused | None:
     """Check that each (label, text) pair has a short, printable text."""
-    for what, text in texts:
+    for subject, text in texts:
         if len(text) > NAME_CHARACTERS_MAX:
-            fault = f"has {len(text)} characters, at most {NAME_CHARACTERS_MAX} are allowed"
-            return Refused(Reason.BAD_NAME, f"{what} {text[:40]!r}… {fault}")
+            error = f"has {len(text)} characters, at most {NAME_CHARACTERS_MAX} are allowed"
+            return Refused(Reason.BAD_NAME, f"{subject} {text[:40]!r}… {error}")
         if not text.isprintable():
-            return Refused(Reason.BAD_NAME, f"{what} {text!r} has non-printable characters")
+            return Refused(Reason.BAD_NAME, f"{subject} {text!r} has non-printable characters")
     return None
 
 
@@ -210,8 +210,8 @@ def _check_command(description: TaskDescription) -> Refused | None:
     if description.execution.executor:
         return None  # The executor runs the task, so no command is needed.
     command, image = description.command, description.container.image
-    if fault := validate_container(description.container):
-        return Refused(Reason.BAD_DESCRIPTION, f"task {description.task_id}: {fault}")
+    if error := validate_container(description.container):
+        return Refused(Reason.BAD_DESCRIPTION, f"task {description.task_id}: {error}")
     if not any(command[:1]) and not image.name:  # An image may supply the command.
         return Refused(Reason.BAD_COMMAND, f"task {description.task_id} has no command")
     if any("\0" in argument for argument in command):
@@ -221,11 +221,11 @@ def _check_command(description: TaskDescription) -> Refused | None:
 
 
 def _check_size(description: TaskDescription) -> Refused | None:
-    what = f"bytes in the description of task {description.task_id}"
-    return check_count(what, weigh_description(description), DESCRIPTION_BYTES_MAX)
+    subject = f"bytes in the description of task {description.task_id}"
+    return check_count(subject, estimate_description_bytes(description), DESCRIPTION_BYTES_MAX)
 
 
-def weigh_description(description: TaskDescription) -> int:
+def estimate_description_bytes(description: TaskDescription) -> int:
     """Return a generous estimate of a description's encoded size in bytes."""
     texts = [description.task_id, description.name, description.user, *description.command]
     texts += (description.replaces, description.group.name, description.container.image.name)
@@ -242,17 +242,17 @@ def weigh_description(description: TaskDescription) -> int:
         texts += (variable.name, variable.value)
     for label in description.labels:
         texts += (label.name, label.value)
-    weight = 256 + sum(map(weigh_text, texts))
+    weight = 256 + sum(map(estimate_text_bytes, texts))
     texts += description.container.secrets
     for mount in description.volumes:
-        weight += 16 + weigh_text(mount.volume) + weigh_text(mount.path)
+        weight += 16 + estimate_text_bytes(mount.volume) + estimate_text_bytes(mount.path)
     for items in description.resources.sets.values():
-        weight += sum(map(weigh_text, items))
-    weight += len(description.execution.data) + weigh_text(description.execution.executor)
+        weight += sum(map(estimate_text_bytes, items))
+    weight += len(description.execution.data) + estimate_text_bytes(description.execution.executor)
     return weight + 16 * sum(map(len, description.resources.ranges.values()))
 
 
-def weigh_text(text: str) -> int:
+def estimate_text_bytes(text: str) -> int:
     """Estimate a string's encoded size in bytes, including its pointer and padding."""
     return 16 + (len(text) if text.isascii() else len(text.encode()))
 
@@ -270,11 +270,11 @@ def _check_uris(description: TaskDescription) -> Refused | None:
         if not 0 < len(uri.value) <= URI_CHARACTERS_MAX or not uri.value.isprintable():
             text = f"task {description.task_id} has an invalid URI {_show(uri)}"
             return Refused(Reason.BAD_DESCRIPTION, text)
-        if uri.checksum and (fault := _fault_of_checksum(uri.checksum)):
-            text = f"task {description.task_id} has an invalid checksum for {_show(uri)}: {fault}"
+        if uri.checksum and (error := _validate_checksum(uri.checksum)):
+            text = f"task {description.task_id} has an invalid checksum for {_show(uri)}: {error}"
             return Refused(Reason.BAD_DESCRIPTION, text)
-        if uri.filename and (fault := _fault_of_filename(uri.filename)):
-            text = f"task {description.task_id}: invalid file name {uri.filename[:80]!r}: {fault}"
+        if uri.filename and (error := _validate_filename(uri.filename)):
+            text = f"task {description.task_id}: invalid file name {uri.filename[:80]!r}: {error}"
             return Refused(Reason.BAD_DESCRIPTION, text)
     return check_count("URIs", len(description.uris), URIS_MAX)
 
@@ -287,8 +287,8 @@ def _check_mounts(description: TaskDescription) -> Refused | None:
     names = [mount.volume for mount in description.volumes]
     if refused := check_count("volumes in one task", len(names), MOUNTS_MAX):
         return refused
-    if fault := validate_mount_paths(description):
-        text = f"task {description.task_id} wants {fault}"
+    if error := validate_mount_paths(description):
+        text = f"task {description.task_id} wants {error}"
         return Refused(Reason.BAD_DESCRIPTION, text)
     if len(dict.fromkeys(names)) < len(names):
         text = f"task {description.task_id} mounts the same volume twice"
@@ -296,7 +296,7 @@ def _check_mounts(description: TaskDescription) -> Refused | None:
     return None
 
 
-def _fault_of_checksum(checksum: str) -> str | None:
+def _validate_checksum(checksum: str) -> str | None:
     try:
         parse_digest(checksum)
     except ValueError as error:
@@ -304,7 +304,7 @@ def _fault_of_checksum(checksum: str) -> str | None:
     return None
 
 
-def _fault_of_filename(filename: str) -> str | None:
+def _validate_filename(filename: str) -> str | None:
     if "/" in filename or filename in (".", ".."):
         return "it must stay in the sandbox"
     if len(filename.encode()) > 255 or not filename.isprintable():
@@ -323,28 +323,28 @@ def _check_discovery(description: TaskDescription) -> Refused | None:
     """Validate a task's service discovery name, visibility and ports."""
     discovery = description.discovery
     if not discovery.name:
-        fault = "the name is missing" if discovery.visibility or discovery.ports else None
+        error = "the name is missing" if discovery.visibility or discovery.ports else None
     else:
-        fault = check_id(discovery.name)
+        error = check_id(discovery.name)
     if discovery.name and discovery.visibility not in VISIBILITIES:
-        fault = f"visibility {discovery.visibility[:40]!r} is not one of {', '.join(VISIBILITIES)}"
+        error = f"visibility {discovery.visibility[:40]!r} is not one of {', '.join(VISIBILITIES)}"
     for port in discovery.ports[:SERVICE_PORTS_MAX]:
         if port.protocol not in PROTOCOLS or not port.number:
-            fault = (
+            error = (
                 f"port {port.number} {port.protocol[:40]!r} is not a {' or '.join(PROTOCOLS)} port"
             )
-        elif port.name and (wrong := check_id(port.name)):
-            fault = f"port {port.number} has invalid name {port.name[:40]!r}: {wrong}"
-    if fault:
-        text = f"discovery of task {description.task_id}: {fault}"
+        elif port.name and (id_error := check_id(port.name)):
+            error = f"port {port.number} has invalid name {port.name[:40]!r}: {id_error}"
+    if error:
+        text = f"discovery of task {description.task_id}: {error}"
         return Refused(Reason.BAD_DESCRIPTION, text)
     return check_count("discovery ports", len(discovery.ports), SERVICE_PORTS_MAX)
 
 
 def _check_network(description: TaskDescription) -> Refused | None:
-    fault = validate_network(description.container.network, description.resources)
-    text = f"network of task {description.task_id}: {fault}"
-    return Refused(Reason.BAD_DESCRIPTION, text) if fault else None
+    error = validate_network(description.container.network, description.resources)
+    text = f"network of task {description.task_id}: {error}"
+    return Refused(Reason.BAD_DESCRIPTION, text) if error else None
 
 
 def _check_limits(description: TaskDescription) -> Refused | None:
@@ -352,23 +352,23 @@ def _check_limits(description: TaskDescription) -> Refused | None:
     limits = description.limits
     if not limits:
         return None
-    fault = validate(limits)
+    error = validate(limits)
     names = [*limits.scalars, *limits.ranges, *limits.sets]
     if other := [name for name in names if name not in ("cpus", "mem")]:
-        fault = f"only cpus and mem can have a limit, not {other[0]}"
+        error = f"only cpus and mem can have a limit, not {other[0]}"
     for name, limit in limits.scalars.items():
         asked = description.resources.scalars.get(name, 0)
-        if not fault and limit < asked:
-            fault = f"{name} {format_amount(name, limit)} is less than the requested "
-            fault += format_amount(name, asked)
-    text = f"limits of task {description.task_id}: {fault}"
-    return Refused(Reason.BAD_RESOURCES, text) if fault else None
+        if not error and limit < asked:
+            error = f"{name} {format_amount(name, limit)} is less than the requested "
+            error += format_amount(name, asked)
+    text = f"limits of task {description.task_id}: {error}"
+    return Refused(Reason.BAD_RESOURCES, text) if error else None
 
 
 def _check_replaces(description: TaskDescription) -> Refused | None:
-    if not description.replaces or not (fault := check_id(description.replaces)):
+    if not description.replaces or not (error := check_id(description.replaces)):
         return None
-    text = f"task {description.task_id} replaces {description.replaces[:140]!r}: {fault}"
+    text = f"task {description.task_id} replaces {description.replaces[:140]!r}: {error}"
     return Refused(Reason.BAD_ID, text)
 
 

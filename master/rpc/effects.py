@@ -8,31 +8,31 @@ from typing import Any, TypeAlias, cast
 import structlog
 
 from master.core.effects import (
-    AnswerAgent,
+    ConfirmRegistration,
+    ContinueReconciliation,
     Effect,
     EvictFramework,
     KeepVolumes,
+    LogGuardState,
     RefuseAgent,
     RemoveVolumes,
     SendAcknowledge,
+    SendExecutorMessage,
     SendInverseOffers,
     SendInverseRescinded,
     SendKill,
     SendLaunch,
-    SendNote,
     SendOffers,
     SendOperations,
-    SendPassedNote,
-    SendRecalls,
+    SendPreemptionNotices,
     SendRescinded,
     SendResize,
+    SendSchedulerMessage,
     SendUpdates,
     SendView,
-    TellHeld,
-    TellRest,
 )
-from master.metrics_hooks import MasterProbe
-from master.rpc.sessions import Link, Sessions
+from master.metrics_hooks import MasterHooks
+from master.rpc.sessions import Connection, Sessions
 from protocol.codecs.agent import encode_agent_message
 from protocol.codecs.fast_path import KEPT
 from protocol.codecs.framework import encode_framework_message
@@ -81,33 +81,33 @@ LISTS = {
 }
 
 
-class Performer:
+class EffectSender:
     """Sends each effect to its recipient's connection, or drops it if there is none.
 
-    `on_touched(space)` is called for each changed space, and `on_rest` for each reconciliation that
-    has further pages.
+    `on_touched(space)` is called for each changed space, and `on_next_page` for each
+    reconciliation that has further pages.
     """
 
-    def __init__(self, sessions: Sessions, probe: MasterProbe) -> None:
+    def __init__(self, sessions: Sessions, hooks: MasterHooks) -> None:
         self._sessions = sessions
-        self._probe = probe
+        self._hooks = hooks
         self._epoch = 0
-        self._queued: dict[Link, list[Message]] = {}
+        self._queued: dict[Connection, list[Message]] = {}
         self.on_touched: Callable[[str], None] = lambda space: None
-        self.on_rest: Callable[[TellRest], None] = lambda rest: None
+        self.on_next_page: Callable[[ContinueReconciliation], None] = lambda rest: None
 
     def begin(self, epoch: int) -> None:
         """Flush the queues, and stamp later messages with the new leader's epoch."""
-        for link in tuple(self._queued):
-            self._flush(link)
+        for connection in tuple(self._queued):
+            self._flush(connection)
         self._epoch = epoch
 
-    def clear_seats(self) -> None:
+    def clear_bindings(self) -> None:
         """Unbind all agents and frameworks. They must register again with the next leader."""
         for agent in self._sessions.agents.clear():
-            self._probe.agent_lost(agent)
+            self._hooks.agent_lost(agent)
         self._sessions.frameworks.clear()
-        self._probe.links(*self._sessions.counts)
+        self._hooks.links(*self._sessions.counts)
 
     def perform(self, effect: Effect) -> None:
         """Queue the message for one effect. It is sent when the event loop next runs callbacks."""
@@ -115,27 +115,27 @@ class Performer:
             case SpaceTouched():  # Matched first because every change to a space produces one.
                 self.on_touched(effect.space)
             case SendOffers():
-                self._probe.offers("made", len(effect.offers))
+                self._hooks.offers("made", len(effect.offers))
                 self._to_framework(effect, Offers(effect.offers))
             case SendRescinded():
-                self._probe.offers("rescinded", len(effect.offers))
+                self._hooks.offers("rescinded", len(effect.offers))
                 self._to_framework(effect, Rescinded(effect.offers))
             case SendInverseOffers():
                 self._to_framework(effect, InverseOffers(effect.offers))
-            case SendRecalls():
+            case SendPreemptionNotices():
                 self._to_framework(effect, Recalls(effect.recalls))
             case SendInverseRescinded():
                 self._to_framework(effect, InverseRescinded(effect.offers))
-            case SendNote():
+            case SendExecutorMessage():
                 self._to_framework(effect, effect.note)
-            case SendPassedNote():
+            case SendSchedulerMessage():
                 self._to_agent(effect, effect.note)
             case SendView():
                 self._to_framework(effect, effect.view)
             case SendUpdates():
                 self._to_framework(effect, Updates(effect.statuses))
-            case TellRest():
-                self.on_rest(effect)
+            case ContinueReconciliation():
+                self.on_next_page(effect)
             case SendOperations():
                 self._to_framework(effect, OperationUpdates(effect.statuses))
             case KeepVolumes():
@@ -150,27 +150,27 @@ class Performer:
                 self._to_agent(effect, ResizeTasks(effect.resizes))
             case SendAcknowledge():
                 self._to_agent(effect, AcknowledgeStatuses(effect.acknowledgements))
-            case AnswerAgent():
-                self._answer_agent(effect)
+            case ConfirmRegistration():
+                self._confirm_registration(effect)
             case EvictFramework():
                 self._evict(effect)
-            case TellHeld():
-                _log_held(effect)
+            case LogGuardState():
+                _log_guard_state(effect)
             case RefuseAgent():
                 self._refuse_agent(effect)
 
-    def say_kept(self, link: Link, answer: bytes) -> None:
+    def send_kv_response(self, connection: Connection, answer: bytes) -> None:
         """Send a key-value response immediately. It needs no batching or ordering."""
-        if link.is_open:
-            link.send(KEPT.close(answer), self._epoch)
+        if connection.is_open:
+            connection.send(KEPT.close(answer), self._epoch)
 
-    def say(self, link: Link, message: Message) -> None:
-        """Append a message to the connection's queue, merging it with the previous one if possible."""
-        if not link.is_open:
+    def send(self, connection: Connection, message: Message) -> None:
+        """Append a message to the connection's queue, merged with the previous one if possible."""
+        if not connection.is_open:
             return
-        queue = self._queued.setdefault(link, [])
+        queue = self._queued.setdefault(connection, [])
         if not queue:
-            asyncio.get_running_loop().call_soon(self._flush, link)
+            asyncio.get_running_loop().call_soon(self._flush, connection)
         if queue and type(queue[-1]) is type(message) and type(message) in LISTS:
             joined = _items(queue[-1]) + _items(message)
             if len(joined) <= ITEMS_MAX:
@@ -178,9 +178,9 @@ class Performer:
                 return
         queue.append(message)
 
-    def forget(self, link: Link) -> None:
+    def forget(self, connection: Connection) -> None:
         """Drop the queued messages of a closed connection."""
-        self._queued.pop(link, None)
+        self._queued.pop(connection, None)
 
     def _to_framework(
         self,
@@ -188,16 +188,16 @@ class Performer:
         | SendRescinded
         | SendInverseOffers
         | SendInverseRescinded
-        | SendRecalls
+        | SendPreemptionNotices
         | SendUpdates
         | SendView
-        | SendNote
+        | SendExecutorMessage
         | SendOperations,
         message: FrameworkMessage,
     ) -> None:
-        link = self._sessions.frameworks.link_of(effect.framework_id)
-        if link is not None:
-            self.say(link, message)
+        connection = self._sessions.frameworks.connection_of(effect.framework_id)
+        if connection is not None:
+            self.send(connection, message)
 
     def _to_agent(
         self,
@@ -205,71 +205,71 @@ class Performer:
         | SendKill
         | SendResize
         | SendAcknowledge
-        | SendPassedNote
+        | SendSchedulerMessage
         | KeepVolumes
         | RemoveVolumes,
         message: AgentMessage,
     ) -> None:
-        link = self._sessions.agents.link_of(effect.agent_id)
-        if link is not None:
-            self.say(link, message)
+        connection = self._sessions.agents.connection_of(effect.agent_id)
+        if connection is not None:
+            self.send(connection, message)
 
-    def _answer_agent(self, effect: AnswerAgent) -> None:
-        link = self._sessions.link_of(effect.link)
-        if link is None:
+    def _confirm_registration(self, effect: ConfirmRegistration) -> None:
+        connection = self._sessions.connection_of(effect.link)
+        if connection is None:
             return
-        before = self._sessions.agents.take(effect.agent_id, link)
-        self._probe.links(*self._sessions.counts)
-        if before is not None and before is not link:
+        before = self._sessions.agents.bind(effect.agent_id, connection)
+        self._hooks.links(*self._sessions.counts)
+        if before is not None and before is not connection:
             log.warning(
                 "agent connection replaced; if this repeats, two agents have the same agent id",
                 agent=effect.agent_id,
                 before=before.address,
-                now=link.address,
+                now=connection.address,
             )
             before.close("replaced by a newer connection of this agent")
-        self.say(link, effect.answer)
+        self.send(connection, effect.answer)
 
     def _refuse_agent(self, effect: RefuseAgent) -> None:
-        link = self._sessions.agents.link_of(effect.agent_id)
-        if link is None:
+        connection = self._sessions.agents.connection_of(effect.agent_id)
+        if connection is None:
             return
-        self._sessions.agents.leave(link)
-        self._probe.agent_lost(effect.agent_id)
-        self._probe.links(*self._sessions.counts)
+        self._sessions.agents.unbind(connection)
+        self._hooks.agent_lost(effect.agent_id)
+        self._hooks.links(*self._sessions.counts)
         log.warning("agent registration revoked", agent=effect.agent_id, reason=effect.reason)
-        self.say(link, AgentRefused(effect.reason, effect.text))
+        self.send(connection, AgentRefused(effect.reason, effect.text))
 
     def _evict(self, effect: EvictFramework) -> None:
-        link = self._sessions.link_of(effect.link)
-        if link is None:
+        connection = self._sessions.connection_of(effect.link)
+        if connection is None:
             return
-        self._sessions.frameworks.leave(link)
-        self._probe.links(*self._sessions.counts)
-        self.say(link, FrameworkFailed(effect.reason, effect.text))
-        asyncio.get_running_loop().call_soon(link.close, f"evicted: {effect.text}")
+        self._sessions.frameworks.unbind(connection)
+        self._hooks.links(*self._sessions.counts)
+        self.send(connection, FrameworkFailed(effect.reason, effect.text))
+        asyncio.get_running_loop().call_soon(connection.close, f"evicted: {effect.text}")
 
-    def _flush(self, link: Link) -> None:
-        for message in self._queued.pop(link, ()):
+    def _flush(self, connection: Connection) -> None:
+        for message in self._queued.pop(connection, ()):
             for part in _parts(message):
-                self._send(link, part)
+                self._send_now(connection, part)
 
-    def _send(self, link: Link, message: Message) -> None:
+    def _send_now(self, connection: Connection, message: Message) -> None:
         if isinstance(message, AgentMessage):
             content = encode_agent_message(message)
         else:
             content = encode_framework_message(message)
-        if len(content) > link.payload_bytes_max and len(_items(message)) > 1:
+        if len(content) > connection.payload_bytes_max and len(_items(message)) > 1:
             items = _items(message)
             half = len(items) // 2
-            self._send(link, _with_items(message, items[:half]))
-            self._send(link, _with_items(message, items[half:]))
+            self._send_now(connection, _with_items(message, items[:half]))
+            self._send_now(connection, _with_items(message, items[half:]))
         else:
-            self._probe.sent(type(message).__name__, len(_items(message)))
-            link.send(content, self._epoch)
+            self._hooks.sent(type(message).__name__, len(_items(message)))
+            connection.send(content, self._epoch)
 
 
-def _log_held(effect: TellHeld) -> None:
+def _log_guard_state(effect: LogGuardState) -> None:
     for zone in effect.zones:
         log.warning(
             "mass-failure guard tripped: agents are not marked unreachable; see `quorate agents`",

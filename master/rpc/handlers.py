@@ -5,11 +5,11 @@ import asyncio
 import structlog
 
 from master.core.agents.inverse_offers import AnswerInverseOffers
-from master.core.agents.registration import AgentUnlinked, RegisterAgent
+from master.core.agents.registration import AgentConnectionLost, RegisterAgent
 from master.core.allocation.demand import RequestResources
 from master.core.decision_builder import ToBeContinued
 from master.core.frameworks.lifecycle import (
-    FrameworkUnlinked,
+    FrameworkConnectionLost,
     LeaveFramework,
     SubscribeFramework,
     TeardownFramework,
@@ -26,10 +26,10 @@ from master.core.tasks.executor_messages import PassToExecutor, PassToFramework
 from master.core.tasks.lifecycle import KillTasks, ReconcileTasks
 from master.core.tasks.resizes import ResizeTask
 from master.core.tasks.status_updates import AcknowledgeUpdates, UpdateStatuses
-from master.metrics_hooks import MasterProbe
-from master.rpc.effects import Performer
-from master.rpc.reconcile_pager import Portions
-from master.rpc.sessions import Link, Sessions
+from master.metrics_hooks import MasterHooks
+from master.rpc.effects import EffectSender
+from master.rpc.reconcile_pager import ReconcilePager
+from master.rpc.sessions import Connection, Sessions
 from protocol.codecs.agent import decode_agent_message
 from protocol.codecs.fast_path import KEEP
 from protocol.codecs.framework import decode_framework_message
@@ -68,14 +68,14 @@ from protocol.messages.framework import ResizeTask as ResizeCall
 from protocol.messages.link import Leader
 from protocol.model.ids import AgentId, FrameworkId, TaskId
 from protocol.support.decision import Refused
-from rlog.apply.command_queue import OWED
+from rlog.apply.command_queue import UNDROPPABLE
 from rlog.apply.replies import Outcome, Submit, reason_of
 from rlog.server.kv_handlers import SpaceReceiver
 
 log = structlog.get_logger()
 
 
-class Muster:
+class AgentEventLog:
     """Logs the agent events of one event-loop iteration as one line per kind of event.
 
     After a failover, all agents register within seconds, and logging a line costs as much as
@@ -83,17 +83,17 @@ class Muster:
     """
 
     def __init__(self) -> None:
-        self._noted: dict[str, list[dict[str, str]]] = {}
+        self._pending: dict[str, list[dict[str, str]]] = {}
 
-    def note(self, event: str, **fields: str) -> None:
+    def add(self, event: str, **fields: str) -> None:
         """Queue an event to be logged at the end of this event-loop iteration."""
-        if not self._noted:
-            asyncio.get_running_loop().call_soon(self._tell)
-        self._noted.setdefault(event, []).append(fields)
+        if not self._pending:
+            asyncio.get_running_loop().call_soon(self._flush)
+        self._pending.setdefault(event, []).append(fields)
 
-    def _tell(self) -> None:
-        noted, self._noted = self._noted, {}
-        for event, of_agents in noted.items():
+    def _flush(self) -> None:
+        pending, self._pending = self._pending, {}
+        for event, of_agents in pending.items():
             if len(of_agents) == 1:
                 log.info(event, **of_agents[0])
             else:
@@ -111,34 +111,38 @@ class AgentReceiver:
     """
 
     def __init__(
-        self, submit: Submit[Command], sessions: Sessions, performer: Performer, probe: MasterProbe
+        self,
+        submit: Submit[Command],
+        sessions: Sessions,
+        sender: EffectSender,
+        hooks: MasterHooks,
     ) -> None:
         self._submit = submit
         self._sessions = sessions
-        self._performer = performer
-        self._probe = probe
-        self._muster = Muster()
+        self._sender = sender
+        self._hooks = hooks
+        self._event_log = AgentEventLog()
 
-    def connected(self, peer: Link) -> None:
+    def connected(self, peer: Connection) -> None:
         self._sessions.open(peer)
 
-    def disconnected(self, peer: Link, reason: str) -> None:
+    def disconnected(self, peer: Connection, reason: str) -> None:
         agent = self._sessions.agents.id_of(peer)
         number = self._sessions.close(peer)
-        self._performer.forget(peer)
+        self._sender.forget(peer)
         if agent is not None:
-            self._muster.note("agent disconnected", agent=agent, reason=reason)
-            self._probe.agent_lost(agent)
-            self._probe.links(*self._sessions.counts)
-            self._submit(AgentUnlinked(agent, number), None, OWED)
+            self._event_log.add("agent disconnected", agent=agent, reason=reason)
+            self._hooks.agent_lost(agent)
+            self._hooks.links(*self._sessions.counts)
+            self._submit(AgentConnectionLost(agent, number), None, UNDROPPABLE)
 
-    def leader_changed(self, peer: Link, leader: Leader) -> None:
+    def leader_changed(self, peer: Connection, leader: Leader) -> None:
         raise Malformed("unexpected leader announcement from an agent")
 
-    def received(self, peer: Link, payload: bytes, epoch: int) -> None:
+    def received(self, peer: Connection, payload: bytes, epoch: int) -> None:
         """Handle one message. Raises: Malformed."""
         message = decode_agent_message(payload)
-        self._probe.received(type(message).__name__)
+        self._hooks.received(type(message).__name__)
         agent = self._sessions.agents.id_of(peer)
         match message:
             case Registration():
@@ -155,19 +159,19 @@ class AgentReceiver:
                     self._submit(PassToFramework(agent, message), None, len(payload))
             case AgentUsage():
                 if agent is not None:
-                    self._probe.usage(agent, message.frameworks)
+                    self._hooks.usage(agent, message.frameworks)
                     if message.knows_slack:
                         self._submit(ReportSlack(agent, message.slack))
             case _:
                 raise Malformed(f"unexpected {type(message).__name__} from an agent")
 
-    def _register(self, peer: Link, registration: Registration, size_bytes: int) -> None:
+    def _register(self, peer: Connection, registration: Registration, size_bytes: int) -> None:
         if registration.agent_id != peer.name:
             raise Malformed(f"agent {peer.name} registers as {registration.agent_id[:64]}")
         number = self._sessions.number_of(peer)
         self._decide(peer, RegisterAgent(registration, peer.principal, number), size_bytes)
 
-    def _decide(self, peer: Link, command: RegisterAgent, size_bytes: int) -> None:
+    def _decide(self, peer: Connection, command: RegisterAgent, size_bytes: int) -> None:
         """Submit a registration, and resubmit it as long as the reply is `ToBeContinued`."""
 
         def answer(outcome: Outcome) -> None:
@@ -179,17 +183,19 @@ class AgentReceiver:
                 if peer.is_open:
                     self._decide(peer, command, size_bytes)
             elif not peer.is_open:
-                self._submit(AgentUnlinked(AgentId(peer.name), command.link), None, OWED)
+                self._submit(
+                    AgentConnectionLost(AgentId(peer.name), command.link), None, UNDROPPABLE
+                )
             else:
-                self._muster.note("agent admitted", agent=peer.name, address=peer.address)
+                self._event_log.add("agent admitted", agent=peer.name, address=peer.address)
 
         self._submit(command, answer, size_bytes)
 
-    def _refuse(self, peer: Link, outcome: Refused | QuorateError) -> None:
+    def _refuse(self, peer: Connection, outcome: Refused | QuorateError) -> None:
         reason, text = reason_of(outcome)
         log.warning("agent not admitted", agent=peer.name, reason=reason, text=text)
         if isinstance(outcome, Refused):
-            self._performer.say(peer, AgentRefused(reason, text))
+            self._sender.send(peer, AgentRefused(reason, text))
         else:
             peer.close(text)  # The agent reconnects and retries.
 
@@ -201,44 +207,44 @@ class FrameworkReceiver:
         self,
         submit: Submit[Command],
         sessions: Sessions,
-        performer: Performer,
+        sender: EffectSender,
         spaces: SpaceReceiver,
-        probe: MasterProbe,
+        hooks: MasterHooks,
     ) -> None:
         self._submit = submit
         self._sessions = sessions
-        self._performer = performer
+        self._sender = sender
         self._spaces = spaces
-        self._probe = probe
-        self._portions = Portions(submit, sessions)
-        performer.on_rest = self._portions.go_on
+        self._hooks = hooks
+        self._pager = ReconcilePager(submit, sessions)
+        sender.on_next_page = self._pager.resume
 
-    def connected(self, peer: Link) -> None:
+    def connected(self, peer: Connection) -> None:
         self._sessions.open(peer)
 
-    def disconnected(self, peer: Link, reason: str) -> None:
+    def disconnected(self, peer: Connection, reason: str) -> None:
         framework = self._sessions.frameworks.id_of(peer)
         number = self._sessions.close(peer)
-        self._performer.forget(peer)
-        self._portions.forget(peer)
+        self._sender.forget(peer)
+        self._pager.forget(peer)
         self._spaces.disconnected(peer)
         if framework is not None:
             log.info("framework disconnected", framework=framework, reason=reason)
-            self._probe.links(*self._sessions.counts)
-            self._submit(FrameworkUnlinked(framework, number), None, OWED)
+            self._hooks.links(*self._sessions.counts)
+            self._submit(FrameworkConnectionLost(framework, number), None, UNDROPPABLE)
 
-    def leader_changed(self, peer: Link, leader: Leader) -> None:
+    def leader_changed(self, peer: Connection, leader: Leader) -> None:
         raise Malformed("unexpected leader announcement from a framework")
 
-    def received(self, peer: Link, payload: bytes, epoch: int) -> None:
+    def received(self, peer: Connection, payload: bytes, epoch: int) -> None:
         """Handle one call. Raises: Malformed."""
         request = KEEP.open(payload)
         if request is not None:  # Fast path for the usual layout. The codec handles any other.
-            self._probe.received(Keep.__name__)
+            self._hooks.received(Keep.__name__)
             self._spaces.received(peer, request)
             return
         message = decode_framework_message(payload)
-        self._probe.received(type(message).__name__)
+        self._hooks.received(type(message).__name__)
         if isinstance(message, Subscribe):
             self._subscribe(peer, message, len(payload))
             return
@@ -250,20 +256,20 @@ class FrameworkReceiver:
         if framework is None:
             if not isinstance(message, UNANSWERED):
                 number = getattr(message, "call", 0)
-                self._performer.say(peer, CallDone(number, "NOT_SUBSCRIBED", "subscribe first"))
+                self._sender.send(peer, CallDone(number, "NOT_SUBSCRIBED", "subscribe first"))
             return
         command = command_of(framework, message)
 
         def answer(outcome: Outcome) -> None:
             if outcome is None and isinstance(message, (Accept, Decline)):
                 is_accepted = isinstance(message, Accept)
-                self._probe.offers("accepted" if is_accepted else "declined", len(message.offers))
+                self._hooks.offers("accepted" if is_accepted else "declined", len(message.offers))
             self._answer(peer, message, outcome)
 
         is_answered = not isinstance(message, UNANSWERED)
         self._submit(command, answer if is_answered else None, len(payload))
 
-    def _subscribe(self, peer: Link, call: Subscribe, size_bytes: int) -> None:
+    def _subscribe(self, peer: Connection, call: Subscribe, size_bytes: int) -> None:
         number = self._sessions.number_of(peer)
 
         def answer(outcome: Outcome) -> None:
@@ -272,28 +278,28 @@ class FrameworkReceiver:
                 return
             framework = FrameworkId(outcome.framework_id)
             if not peer.is_open:
-                self._submit(FrameworkUnlinked(framework, number), None, OWED)
+                self._submit(FrameworkConnectionLost(framework, number), None, UNDROPPABLE)
                 return
             before = self._sessions.frameworks.id_of(peer)
             if before is not None and before != framework:
                 # A connection is bound to at most one framework.
-                self._submit(FrameworkUnlinked(before, number), None, OWED)
+                self._submit(FrameworkConnectionLost(before, number), None, UNDROPPABLE)
             log.info("framework subscribed", framework=framework, name=peer.name)
             # The core evicts the previous connection.
-            self._sessions.frameworks.take(framework, peer)
-            self._probe.links(*self._sessions.counts)
-            self._performer.say(peer, outcome)
+            self._sessions.frameworks.bind(framework, peer)
+            self._hooks.links(*self._sessions.counts)
+            self._sender.send(peer, outcome)
 
         self._submit(SubscribeFramework(call, peer.principal, number), answer, size_bytes)
 
-    def _answer(self, peer: Link, message: FrameworkMessage, outcome: Outcome) -> None:
+    def _answer(self, peer: Connection, message: FrameworkMessage, outcome: Outcome) -> None:
         number = getattr(message, "call", 0)
         if isinstance(outcome, (Refused, QuorateError)):
-            self._performer.say(peer, CallDone(number, *reason_of(outcome)))
+            self._sender.send(peer, CallDone(number, *reason_of(outcome)))
         elif isinstance(outcome, Transacted):
-            self._performer.say(peer, outcome)
+            self._sender.send(peer, outcome)
         else:
-            self._performer.say(peer, CallDone(number))
+            self._sender.send(peer, CallDone(number))
 
 
 def command_of(framework: FrameworkId, message: FrameworkMessage) -> Command:

@@ -14,7 +14,7 @@ from master.core.roles.quotas import SetQuota
 from master.core.roles.weights import SetWeight
 from master.core.tasks.lifecycle import KillByOperator
 from master.core.tasks.resizes import ResizeTask
-from master.rpc.sessions import Link
+from master.rpc.sessions import Connection
 from protocol.messages.framework import Reserve
 from protocol.messages.operator import ActivateAgent as ActivateCall
 from protocol.messages.operator import (
@@ -41,7 +41,7 @@ from protocol.model.operator_calls import Change, DrainStateChange
 from protocol.model.quantities import amounts_of
 
 
-def command_of(request: Change, peer: Link) -> Command:
+def command_of(request: Change, peer: Connection) -> Command:
     """Return the command for an operator's change request."""
     match request:
         case KillTaskByOperator():
@@ -91,10 +91,10 @@ def command_of(request: Change, peer: Link) -> Command:
         case LiftGuardCall():
             return LiftGuard(peer.principal or peer.name, request.for_ns)
         case _:
-            return _duty_of(request, peer.principal or peer.name)
+            return _agent_command_of(request, peer.principal or peer.name)
 
 
-def _duty_of(request: DrainStateChange, by: str) -> Command:
+def _agent_command_of(request: DrainStateChange, by: str) -> Command:
     agent_id = AgentId(request.agent_id)
     match request:
         case DeactivateCall():

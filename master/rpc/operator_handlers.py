@@ -7,7 +7,7 @@ from typing import Any, Protocol, TypeAlias
 
 from master.core import idempotency
 from master.core.agents.drain_safety import need_of
-from master.core.decision_builder import Said
+from master.core.decision_builder import OperatorReply
 from master.core.machine import Command
 from master.core.reservations.view import (
     view_bookings,
@@ -17,9 +17,9 @@ from master.core.reservations.view import (
 )
 from master.core.state import State
 from master.core.views import listings as view
-from master.metrics_hooks import MasterProbe
+from master.metrics_hooks import MasterHooks
 from master.rpc.operator_commands import command_of
-from master.rpc.sessions import Link
+from master.rpc.sessions import Connection
 from protocol.codecs.operator import decode_operator_message, encode_operator_message
 from protocol.errors import Malformed, QuorateError
 from protocol.messages.link import Leader
@@ -62,9 +62,9 @@ from protocol.messages.operator import (
     Windows,
 )
 from protocol.model.ids import AgentId
-from protocol.model.operator_calls import Change, List, Query
+from protocol.model.operator_calls import Change, List, ReadRequest
 from protocol.support.decision import Refused
-from rlog.admin.handlers import LogDesk, LogQuestion, failed
+from rlog.admin.handlers import LogRequest, LogRequestHandler, failed
 from rlog.apply.replies import Outcome, Submit, reason_of
 
 PAGE_ITEMS_MAX = 1000
@@ -86,7 +86,7 @@ Page: TypeAlias = (
 )
 
 
-class Asker(Protocol):
+class Recipient(Protocol):
     """The destination of a response, with its size limit."""
 
     @property
@@ -94,8 +94,8 @@ class Asker(Protocol):
     def send(self, payload: bytes, epoch: int = 0) -> None: ...
 
 
-class Query(Protocol):
-    """The signature of `rlog.apply.loop.Loop.query`."""
+class StateReader(Protocol):
+    """The signature of `rlog.apply.loop.ApplyLoop.query`."""
 
     def __call__(
         self,
@@ -106,7 +106,7 @@ class Query(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class AsOf:
-    """The master that served a local read, and the index and timestamp of its last applied entry."""
+    """The master that served a local read, with the index and time of its last applied entry."""
 
     master: str
     index: int
@@ -114,13 +114,13 @@ class AsOf:
 
 
 @dataclass(frozen=True, slots=True)
-class Answers:
+class QueryHandlers:
     """Callbacks for the queries that need more than the state."""
 
     explain: Callable[[State, Explain], Sequence[Finding]]
     plan: Callable[[State, Command], Outcome]  # Dry run of a command.
     guard: Callable[[State], GuardView]
-    look: Query  # Reads this master's local state, which may be stale.
+    local_read: StateReader  # Reads this master's local state, which may be stale.
     as_of: Callable[[], AsOf]
     now_ns: Callable[[], int]  # The wall clock. The log's time does not advance while it is idle.
     excludes: frozenset[str] = frozenset()  # Resources that do not count towards shares.
@@ -132,55 +132,57 @@ class OperatorReceiver:
     def __init__(
         self,
         submit: Submit[Command],
-        query: Query,
-        desk: LogDesk,
-        answers: Answers,
-        probe: MasterProbe,
+        query: StateReader,
+        log_admin: LogRequestHandler,
+        answers: QueryHandlers,
+        hooks: MasterHooks,
     ) -> None:
         self._submit = submit
         self._query = query
-        self._desk = desk
+        self._log_admin = log_admin
         self._answers = answers
-        self._probe = probe
+        self._hooks = hooks
 
-    def connected(self, peer: Link) -> None:
+    def connected(self, peer: Connection) -> None:
         return
 
-    def disconnected(self, peer: Link, reason: str) -> None:
-        self._desk.forget(peer)
+    def disconnected(self, peer: Connection, reason: str) -> None:
+        self._log_admin.forget(peer)
 
-    def leader_changed(self, peer: Link, leader: Leader) -> None:
+    def leader_changed(self, peer: Connection, leader: Leader) -> None:
         raise Malformed("unexpected leader announcement from an operator")
 
-    def received(self, peer: Link, payload: bytes, epoch: int) -> None:
+    def received(self, peer: Connection, payload: bytes, epoch: int) -> None:
         """Handle one request. Raises: Malformed."""
         request = decode_operator_message(payload)
-        self._probe.received(type(request).__name__)
+        self._hooks.received(type(request).__name__)
         match request:
-            case _ if isinstance(request, Query):
+            case _ if isinstance(request, ReadRequest):
                 self._show(peer, request, self._query)
             case AskMember():
-                self._show_as_known(peer, request)
+                self._show_local(peer, request)
             case _ if isinstance(request, Change):
                 self._change(peer, request)
             case ChangeOnce():
                 self._change(peer, _change_in(request), request.token)
-            case _ if isinstance(request, LogQuestion):
-                self._desk.answer(request, peer, partial(_send, peer))
+            case _ if isinstance(request, LogRequest):
+                self._log_admin.answer(request, peer, partial(_send, peer))
             case _:
                 raise Malformed(f"unexpected {type(request).__name__} from an operator")
 
-    def _show_as_known(self, peer: Link, request: AskMember) -> None:
+    def _show_local(self, peer: Connection, request: AskMember) -> None:
         """Serve a read from this master's applied state. Raises: Malformed."""
         question = decode_operator_message(request.question)
-        if not isinstance(question, Query):
+        if not isinstance(question, ReadRequest):
             raise Malformed(f"{type(question).__name__} must be sent to the leader")
-        self._show(_Envelope(peer, request.call, self._answers.as_of), question, self._answers.look)
+        self._show(
+            _Envelope(peer, request.call, self._answers.as_of), question, self._answers.local_read
+        )
 
-    def _show(self, peer: Asker, request: Query, query: Query) -> None:
+    def _show(self, peer: Recipient, request: ReadRequest, query: StateReader) -> None:
         match request:
             case Explain():
-                self._answer_why(peer, request, query)
+                self._answer_explain(peer, request, query)
             case ShowGuard():
                 self._answer_guard(peer, request, query)
             case ShowNeed():
@@ -188,7 +190,7 @@ class OperatorReceiver:
             case _:
                 self._answer_list(peer, request, query)
 
-    def _answer_list(self, peer: Asker, request: List, query: Query) -> None:
+    def _answer_list(self, peer: Recipient, request: List, query: StateReader) -> None:
         def answer(views: Sequence[Any] | QuorateError) -> None:
             if isinstance(views, QuorateError):
                 _send(peer, _failed(request.call, views))
@@ -198,7 +200,7 @@ class OperatorReceiver:
         excludes, now_ns = self._answers.excludes, self._answers.now_ns
         query(lambda state: list_views(state, request, excludes, now_ns()), answer)
 
-    def _answer_why(self, peer: Asker, request: Explain, query: Query) -> None:
+    def _answer_explain(self, peer: Recipient, request: Explain, query: StateReader) -> None:
         def answer(findings: Sequence[Any] | QuorateError) -> None:
             if isinstance(findings, QuorateError):
                 _send(peer, _failed(request.call, findings))
@@ -207,7 +209,7 @@ class OperatorReceiver:
 
         query(lambda state: self._answers.explain(state, request), answer)
 
-    def _answer_guard(self, peer: Asker, request: ShowGuard, query: Query) -> None:
+    def _answer_guard(self, peer: Recipient, request: ShowGuard, query: StateReader) -> None:
         def answer(views: Sequence[Any] | QuorateError) -> None:
             if isinstance(views, QuorateError):
                 _send(peer, _failed(request.call, views))
@@ -216,7 +218,7 @@ class OperatorReceiver:
 
         query(lambda state: (self._answers.guard(state),), answer)
 
-    def _answer_need(self, peer: Asker, request: ShowNeed, query: Query) -> None:
+    def _answer_need(self, peer: Recipient, request: ShowNeed, query: StateReader) -> None:
         def answer(texts: Sequence[Any] | QuorateError) -> None:
             if isinstance(texts, QuorateError):
                 _send(peer, _failed(request.call, texts))
@@ -226,12 +228,15 @@ class OperatorReceiver:
         agent_ids, span = map(AgentId, request.agents), (request.start_ns, request.end_ns)
         query(lambda state: (need_of(state, agent_ids, span),), answer)
 
-    def _change(self, peer: Link, request: Change, token: str = "") -> None:
+    def _change(self, peer: Connection, request: Change, token: str = "") -> None:
         def answer(outcome: Outcome) -> None:
             if isinstance(outcome, (Refused, QuorateError)):
                 _send(peer, _failed(request.call, outcome))
             else:
-                _send(peer, Done(request.call, outcome.text if isinstance(outcome, Said) else ""))
+                _send(
+                    peer,
+                    Done(request.call, outcome.text if isinstance(outcome, OperatorReply) else ""),
+                )
 
         def answer_plan(outcomes: Sequence[Any] | QuorateError) -> None:
             answer(outcomes if isinstance(outcomes, QuorateError) else outcomes[0])
@@ -247,7 +252,7 @@ class OperatorReceiver:
 class _Envelope:
     """Wraps a response with the master's name and log position."""
 
-    def __init__(self, peer: Link, call: int, as_of: Callable[[], AsOf]) -> None:
+    def __init__(self, peer: Connection, call: int, as_of: Callable[[], AsOf]) -> None:
         self._peer = peer
         self._call = call
         self._as_of = as_of
@@ -258,8 +263,8 @@ class _Envelope:
 
     def send(self, payload: bytes, epoch: int = 0) -> None:
         as_of = self._as_of()
-        told = ToldByMember(self._call, payload, as_of.master, as_of.index, as_of.stamp_ns)
-        self._peer.send(encode_operator_message(told), epoch)
+        wrapped = ToldByMember(self._call, payload, as_of.master, as_of.index, as_of.stamp_ns)
+        self._peer.send(encode_operator_message(wrapped), epoch)
 
 
 def list_views(state: State, request: List, excludes: frozenset[str], now_ns: int) -> Sequence[Any]:
@@ -324,7 +329,7 @@ def page_of(request: List, views: Sequence[Any], items_max: int) -> Page:
             return Operations(request.call, items, is_more)
 
 
-def _send_page(peer: Asker, request: List, views: Sequence[Any]) -> None:
+def _send_page(peer: Recipient, request: List, views: Sequence[Any]) -> None:
     """Send as many items as fit in a frame, and at least one."""
     items_max = PAGE_ITEMS_MAX
     while True:
@@ -349,5 +354,5 @@ def _failed(call: int, outcome: Refused | QuorateError) -> Failed:
     return failed(call, outcome)
 
 
-def _send(peer: Asker, answer: OperatorMessage) -> None:
+def _send(peer: Recipient, answer: OperatorMessage) -> None:
     peer.send(encode_operator_message(answer))

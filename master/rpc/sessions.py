@@ -6,7 +6,7 @@ from typing import Generic, Protocol, TypeVar
 from protocol.model.ids import AgentId, FrameworkId
 
 
-class Link(Protocol):
+class Connection(Protocol):
     """The part of `protocol.transport.connection.Peer` that the RPC layer uses."""
 
     @property
@@ -27,45 +27,45 @@ class Link(Protocol):
 Id = TypeVar("Id", bound=str)
 
 
-class Seats(Generic[Id]):
+class Bindings(Generic[Id]):
     """A one-to-one mapping between ids and connections."""
 
     def __init__(self) -> None:
-        self._links: dict[Id, Link] = {}
-        self._ids: dict[Link, Id] = {}
+        self._connections: dict[Id, Connection] = {}
+        self._ids: dict[Connection, Id] = {}
 
-    def take(self, id_: Id, link: Link) -> Link | None:
+    def bind(self, id_: Id, connection: Connection) -> Connection | None:
         """Bind the connection to `id_`, and return the id's previous connection, if any."""
-        self.leave(link)
-        before = self._links.get(id_)
+        self.unbind(connection)
+        before = self._connections.get(id_)
         if before is not None:
             del self._ids[before]
-        self._links[id_] = link
-        self._ids[link] = id_
+        self._connections[id_] = connection
+        self._ids[connection] = id_
         return before
 
-    def leave(self, link: Link) -> Id | None:
+    def unbind(self, connection: Connection) -> Id | None:
         """Unbind the connection, and return its id, or None if it was not bound."""
-        id_ = self._ids.pop(link, None)
+        id_ = self._ids.pop(connection, None)
         if id_ is not None:
-            del self._links[id_]
+            del self._connections[id_]
         return id_
 
-    def id_of(self, link: Link) -> Id | None:
-        return self._ids.get(link)
+    def id_of(self, connection: Connection) -> Id | None:
+        return self._ids.get(connection)
 
-    def link_of(self, id_: Id) -> Link | None:
-        return self._links.get(id_)
+    def connection_of(self, id_: Id) -> Connection | None:
+        return self._connections.get(id_)
 
     def clear(self) -> tuple[Id, ...]:
         """Remove all bindings and return their ids. The connections stay open."""
-        ids = tuple(self._links)
-        self._links.clear()
+        ids = tuple(self._connections)
+        self._connections.clear()
         self._ids.clear()
         return ids
 
     def __len__(self) -> int:
-        return len(self._links)
+        return len(self._connections)
 
 
 class Sessions:
@@ -75,10 +75,10 @@ class Sessions:
     """
 
     def __init__(self) -> None:
-        self.agents: Seats[AgentId] = Seats()
-        self.frameworks: Seats[FrameworkId] = Seats()
-        self._numbers: dict[Link, int] = {}
-        self._links: dict[int, Link] = {}
+        self.agents: Bindings[AgentId] = Bindings()
+        self.frameworks: Bindings[FrameworkId] = Bindings()
+        self._numbers: dict[Connection, int] = {}
+        self._connections: dict[int, Connection] = {}
         self._last = 0
 
     @property
@@ -86,23 +86,23 @@ class Sessions:
         """The numbers of bound agents and bound frameworks."""
         return len(self.agents), len(self.frameworks)
 
-    def open(self, link: Link) -> int:
+    def open(self, connection: Connection) -> int:
         """Assign a number to a new connection."""
         self._last += 1
-        self._numbers[link] = self._last
-        self._links[self._last] = link
+        self._numbers[connection] = self._last
+        self._connections[self._last] = connection
         return self._last
 
-    def close(self, link: Link) -> int:
+    def close(self, connection: Connection) -> int:
         """Drop a connection and its bindings, and return its number."""
-        number = self._numbers.pop(link)
-        del self._links[number]
-        self.agents.leave(link)
-        self.frameworks.leave(link)
+        number = self._numbers.pop(connection)
+        del self._connections[number]
+        self.agents.unbind(connection)
+        self.frameworks.unbind(connection)
         return number
 
-    def number_of(self, link: Link) -> int:
-        return self._numbers[link]
+    def number_of(self, connection: Connection) -> int:
+        return self._numbers[connection]
 
-    def link_of(self, number: int) -> Link | None:
-        return self._links.get(number)
+    def connection_of(self, number: int) -> Connection | None:
+        return self._connections.get(number)

@@ -8,12 +8,12 @@ from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 
 from master.core.agents.inverse_offers import AnswerInverseOffers
-from master.core.agents.registration import AgentUnlinked, RegisterAgent
+from master.core.agents.registration import AgentConnectionLost, RegisterAgent
 from master.core.allocation.demand import RequestResources
 from master.core.decision_builder import Outcome
 from master.core.effects import Effect, SendAcknowledge, SendLaunch
 from master.core.frameworks.lifecycle import (
-    FrameworkUnlinked,
+    FrameworkConnectionLost,
     LeaveFramework,
     SubscribeFramework,
     TeardownFramework,
@@ -46,13 +46,9 @@ from protocol.messages.values import TaskState, TaskStatus, Verdict, Volume
 from protocol.model.ids import AgentId, FrameworkId, TaskId, task_key
 from protocol.model.task import TERMINAL
 from protocol.support.decision import Refused
-from tests.scripts.duties import Duties
+from tests.scripts.drain_commands import Duties
 from tests.scripts.names import Names, tell
-from tests.scripts.reserving import Reserving, mounts_of, reserving_part, static_of, stray_of
-from tests.scripts.shares import Shares
-from tests.scripts.show import show
-from tests.scripts.transacting import Transacting
-from tests.scripts.words import (
+from tests.scripts.parsing import (
     Options,
     able,
     describe,
@@ -63,6 +59,16 @@ from tests.scripts.words import (
     resources_of,
     revocable_of,
 )
+from tests.scripts.reservation_commands import (
+    Reserving,
+    mounts_of,
+    reserving_part,
+    static_of,
+    stray_of,
+)
+from tests.scripts.role_commands import Shares
+from tests.scripts.show import show
+from tests.scripts.transaction_commands import Transacting
 from tests.unit.master.leader import Leader
 
 
@@ -150,10 +156,10 @@ class Script(Duties, Reserving, Shares, Transacting):
         """unlink NAME [link=N]: by default the newest link it has."""
         if words[0] in self.agents:
             link = int(options.get("link", self.agents[words[0]].link))
-            self.submit(AgentUnlinked(AgentId(words[0]), link))
+            self.submit(AgentConnectionLost(AgentId(words[0]), link))
         else:
             link = int(options.get("link", self.frameworks[words[0]].link))
-            self.submit(FrameworkUnlinked(self._framework_id(words[0]), link))
+            self.submit(FrameworkConnectionLost(self._framework_id(words[0]), link))
 
     def do_allocate(self, words: list[str], options: Options) -> None:
         """allocate: time for one allocation pass."""

@@ -3,12 +3,13 @@
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
-from master.core.decision_builder import Outcome, Said
+from master.core.decision_builder import OperatorReply, Outcome
 from master.core.effects import (
-    AnswerAgent,
+    ConfirmRegistration,
     Effect,
     EvictFramework,
     KeepVolumes,
+    LogGuardState,
     RefuseAgent,
     RemoveVolumes,
     SendAcknowledge,
@@ -18,12 +19,11 @@ from master.core.effects import (
     SendLaunch,
     SendOffers,
     SendOperations,
-    SendRecalls,
+    SendPreemptionNotices,
     SendRescinded,
     SendResize,
     SendUpdates,
     SendView,
-    TellHeld,
 )
 from protocol.messages.framework import Offer, Subscribed, Transacted
 from protocol.messages.values import TaskStatus
@@ -67,7 +67,7 @@ def tell(names: Names, outcome: Outcome) -> Iterator[str]:
     if isinstance(outcome.reply, Subscribed):
         tasks = [f" {each.task_id}={each.state.name}" for each in outcome.reply.tasks]
         yield f"subscribed {names.framework(outcome.reply.framework_id)}{''.join(tasks)}"
-    if isinstance(outcome.reply, Said):
+    if isinstance(outcome.reply, OperatorReply):
         yield f"said {outcome.reply.text}"
     if isinstance(outcome.reply, Transacted):
         yield "committed" if outcome.reply.is_committed else "not committed"
@@ -97,7 +97,7 @@ def tell_effect(names: Names, effect: Effect) -> Iterator[str]:
         case SendInverseRescinded():
             ids = " ".join(effect.offers)
             yield f"rescind inverse {names.framework(effect.framework_id)} {ids}"
-        case SendRecalls():
+        case SendPreemptionNotices():
             for recall in effect.recalls:
                 to = f"{names.framework(effect.framework_id)} {recall.agent_id}"
                 grace = f"grace={recall.grace_ns // 10**9}s"
@@ -120,7 +120,7 @@ def tell_effect(names: Names, effect: Effect) -> Iterator[str]:
         case EvictFramework():
             text = names.translate(effect.text)
             yield f"evict {names.framework(effect.framework_id)} {effect.reason}: {text}"
-        case TellHeld():
+        case LogGuardState():
             zones = [
                 f"{'all' if z.is_all else z.name or 'others'} {z.absent}/{z.known}"
                 for z in effect.zones
@@ -139,7 +139,7 @@ def _tell_agent(names: Names, effect: Effect) -> Iterator[str]:
                 yield f"{verb} {effect.agent_id} {volume.id} number {volume.number} {size}"
         case RefuseAgent():
             yield f"refuse {effect.agent_id} {effect.reason}: {effect.text}"
-        case AnswerAgent():
+        case ConfirmRegistration():
             yield f"registered {effect.agent_id}"
         case _:
             yield from _tell_order(names, effect)

@@ -3,9 +3,14 @@
 from dataclasses import dataclass
 
 from master.core.agents.drain_safety import check_needed, check_volumes
-from master.core.agents.inverse_offers import ask_soon
-from master.core.agents.registration import discount, draft_removal, refusal_of_gone, refuse_gone
-from master.core.decision_builder import Draft, Outcome
+from master.core.agents.inverse_offers import refresh_inverse_offers
+from master.core.agents.registration import (
+    add_removal,
+    refusal_of_gone,
+    refuse_gone,
+    subtract_capacity,
+)
+from master.core.decision_builder import DecisionBuilder, Outcome
 from master.core.effects import RefuseAgent
 from master.core.events import (
     AgentActivated,
@@ -19,8 +24,8 @@ from master.core.reasons import Reason
 from master.core.records import Agent, Declaration, Drain, Task
 from master.core.settings import DAY_NS, SECOND_NS, Settings
 from master.core.state import State
-from master.core.tasks.lifecycle import want_dead
-from master.core.timers import AlarmKind
+from master.core.tasks.lifecycle import request_kill
+from master.core.timers import TimerKind
 from master.core.validation import check_duration, check_texts
 from protocol.messages.values import TaskReason
 from protocol.model.ids import AgentId
@@ -93,10 +98,10 @@ def decide_deactivate(
     was_needed = check_needed(state, (agent.id,), is_forced=command.is_forced)
     if isinstance(was_needed, Refused):
         return was_needed
-    draft = Draft(now_ns, settings)
-    draft.events.append(AgentDeactivated(agent.id, command.by, was_needed))
-    _close_all(draft, state, agent)
-    return draft.decision()
+    builder = DecisionBuilder(now_ns, settings)
+    builder.events.append(AgentDeactivated(agent.id, command.by, was_needed))
+    _close_all(builder, state, agent)
+    return builder.decision()
 
 
 def decide_activate(
@@ -108,11 +113,11 @@ def decide_activate(
         return agent
     if agent.is_active:
         return Decision()
-    draft = Draft(now_ns, settings)
-    draft.events.append(AgentActivated(agent.id, command.by))
-    ask_soon(draft, agent.id)
-    draft.touch(agent.id)
-    return draft.decision()
+    builder = DecisionBuilder(now_ns, settings)
+    builder.events.append(AgentActivated(agent.id, command.by))
+    refresh_inverse_offers(builder, agent.id)
+    builder.mark_dirty(agent.id)
+    return builder.decision()
 
 
 def decide_drain(state: State, command: DrainAgent, now_ns: int, settings: Settings) -> Outcome:
@@ -134,8 +139,8 @@ def decide_drain(state: State, command: DrainAgent, now_ns: int, settings: Setti
     had_data = command.marks_gone and check_volumes(agent, is_forced=command.is_forced)
     if isinstance(had_data, Refused):
         return had_data
-    draft = Draft(now_ns, settings)
-    draft.events.append(
+    builder = DecisionBuilder(now_ns, settings)
+    builder.events.append(
         DrainBegun(
             agent_id=agent.id,
             by=command.by,
@@ -145,11 +150,11 @@ def decide_drain(state: State, command: DrainAgent, now_ns: int, settings: Setti
             is_forced=was_needed or had_data,
         )
     )
-    _close_all(draft, state, agent)
-    draft.alarm(AlarmKind.AGENT_DRAIN, (agent.id,), 0)
+    _close_all(builder, state, agent)
+    builder.set_timer(TimerKind.AGENT_DRAIN, (agent.id,), 0)
     if command.deadline_ns:
-        ask_soon(draft, agent.id)
-    return draft.decision()
+        refresh_inverse_offers(builder, agent.id)
+    return builder.decision()
 
 
 def decide_gone(state: State, command: DeclareGone, now_ns: int, settings: Settings) -> Outcome:
@@ -182,9 +187,9 @@ def decide_gone(state: State, command: DeclareGone, now_ns: int, settings: Setti
     had_data = check_volumes(agent, is_forced=command.is_forced)
     if isinstance(had_data, Refused):
         return had_data
-    draft = Draft(now_ns, settings)
-    _draft_gone(draft, state, agent, command.by)
-    return draft.decision()
+    builder = DecisionBuilder(now_ns, settings)
+    _declare_gone(builder, state, agent, command.by)
+    return builder.decision()
 
 
 def _time_to_return(state: State, agent: Agent, now_ns: int, settings: Settings) -> int:
@@ -194,18 +199,18 @@ def _time_to_return(state: State, agent: Agent, now_ns: int, settings: Settings)
     return state.taken_over_ns + settings.agent_timeout_ns - now_ns
 
 
-def ring_drain(draft: Draft, state: State, key: tuple[str, ...]) -> None:
-    """Kill the remaining tasks in batches at the deadline, and finish a drain that has none left."""
+def on_drain_timer(builder: DecisionBuilder, state: State, key: tuple[str, ...]) -> None:
+    """Kill the remaining tasks in batches at the deadline, or finish an empty drain."""
     agent = state.agents.get(AgentId(key[0]))
     if agent is None or agent.drain is None:
         return
     drain = agent.drain
     if not agent.tasks:
         if drain.marks_gone and not agent.gone:
-            _draft_gone(draft, state, agent, drain.by)
+            _declare_gone(builder, state, agent, drain.by)
         return
-    if drain.kill_ns > draft.now_ns:
-        draft.alarm(AlarmKind.AGENT_DRAIN, key, drain.kill_ns - draft.now_ns)
+    if drain.kill_ns > builder.now_ns:
+        builder.set_timer(TimerKind.AGENT_DRAIN, key, drain.kill_ns - builder.now_ns)
         return
     killed = 0
     for task_key in agent.tasks:
@@ -213,9 +218,9 @@ def ring_drain(draft: Draft, state: State, key: tuple[str, ...]) -> None:
         grace_ns = _grace_of(task, drain)
         if task.kill is None or task.kill.grace_ns != grace_ns:
             if killed == KILLS_MAX:
-                draft.alarm(AlarmKind.AGENT_DRAIN, key, 0)
+                builder.set_timer(TimerKind.AGENT_DRAIN, key, 0)
                 return
-            want_dead(draft, state, task, TaskReason.AGENT_DRAINING, grace_ns)
+            request_kill(builder, state, task, TaskReason.AGENT_DRAINING, grace_ns)
             killed += 1
 
 
@@ -240,19 +245,19 @@ def apply_agent_declared_gone(state: State, event: AgentDeclaredGone) -> None:
     agent.gone = Declaration(event.by, state.now_ns)
     if not agent.is_unreachable:
         agent.is_unreachable, agent.unreachable_ns = True, state.now_ns
-        discount(state, agent)
+        subtract_capacity(state, agent)
         state.soft.ledger = None
 
 
-def _draft_gone(draft: Draft, state: State, agent: Agent, by: str) -> None:
-    declaration = Declaration(by, draft.now_ns)
+def _declare_gone(builder: DecisionBuilder, state: State, agent: Agent, by: str) -> None:
+    declaration = Declaration(by, builder.now_ns)
     if agent.id in state.soft.agent_links:
         refusal = refusal_of_gone(agent.id, declaration)
-        draft.soft.append(AgentDetached(agent.id))
-        draft.greetings.append(RefuseAgent(agent.id, refusal.reason.name, refusal.text))
-    draft.soft.append(AgentHandled(agent.id))
-    draft.events.append(AgentDeclaredGone(agent.id, by))
-    draft_removal(draft, state, agent, declaration)
+        builder.soft.append(AgentDetached(agent.id))
+        builder.session_effects.append(RefuseAgent(agent.id, refusal.reason.name, refusal.text))
+    builder.soft.append(AgentHandled(agent.id))
+    builder.events.append(AgentDeclaredGone(agent.id, by))
+    add_removal(builder, state, agent, declaration)
 
 
 def _find(state: State, command: DeactivateAgent | ActivateAgent | DrainAgent) -> Agent | Refused:
@@ -268,9 +273,9 @@ def _unknown(agent_id: str) -> Refused:
     return Refused(Reason.UNKNOWN_AGENT, f"agent {agent_id[:140]!r} is not known")
 
 
-def _close_all(draft: Draft, state: State, agent: Agent) -> None:
+def _close_all(builder: DecisionBuilder, state: State, agent: Agent) -> None:
     offer_ids = tuple(state.soft.offers_by_agent.get(agent.id, ()))
-    close_offers(draft, state, offer_ids, is_told=True)
+    close_offers(builder, state, offer_ids, send_rescind=True)
 
 
 def _grace_of(task: Task, drain: Drain) -> int:

@@ -7,10 +7,10 @@ records the override and the operator's name.
 
 from collections.abc import Iterable, Iterator
 
-from master.allocator.quota_tracker import Rations
+from master.allocator.quota_tracker import QuotaTracker
 from master.core.reasons import Reason
 from master.core.records import Agent, Window
-from master.core.roles.guarantees import tell_broken
+from master.core.roles.guarantees import describe_broken_guarantee
 from master.core.state import State, charge, charge_role
 from protocol.model.ids import AgentId
 from protocol.support.decision import Refused
@@ -52,12 +52,12 @@ def need_of(state: State, leaving: Iterable[AgentId], span: Span = NOW) -> str:
     """Describe why the cluster needs these agents, or return "" if it does not."""
     names = dict.fromkeys(leaving)
     serving = list(_serving(state, span))
-    going = [agent for agent in serving if agent.id in names]
-    if not going:
+    departing = [agent for agent in serving if agent.id in names]
+    if not departing:
         return ""
-    if len(going) == len(serving):
-        return f"no active agent would remain: {_describe(going)}"
-    return _find_broken(state, going, [agent for agent in serving if agent.id not in names])
+    if len(departing) == len(serving):
+        return f"no active agent would remain: {_describe(departing)}"
+    return _find_broken(state, departing, [agent for agent in serving if agent.id not in names])
 
 
 def _serving(state: State, span: Span) -> Iterator[Agent]:
@@ -75,13 +75,15 @@ def _overlaps(window: Window, span: Span) -> bool:
     return begins_before and (not window.end_ns or from_ns < window.end_ns)
 
 
-def _find_broken(state: State, going: list[Agent], staying: list[Agent]) -> str:
+def _find_broken(state: State, departing: list[Agent], staying: list[Agent]) -> str:
     """Describe a guarantee that would break, ignoring resources that are already overcommitted."""
     if not state.quotas:
         return ""
-    in_vain = _shortage_on(state, [*going, *staying])
+    already_short = _shortage_on(state, [*departing, *staying])
     short = _shortage_on(state, staying)
-    return tell_broken(state.quotas, {name: short[name] for name in short.keys() - in_vain.keys()})
+    return describe_broken_guarantee(
+        state.quotas, {name: short[name] for name in short.keys() - already_short.keys()}
+    )
 
 
 def _shortage_on(state: State, agents: list[Agent]) -> dict[str, int]:
@@ -92,7 +94,7 @@ def _shortage_on(state: State, agents: list[Agent]) -> dict[str, int]:
         charge(capacity, agent.total.quantities)
         for known in agent.reservations.values():
             charge_role(reserved, known.role, known.resources.quantities)
-    return Rations(state.quotas, reserved, capacity).shortage()
+    return QuotaTracker(state.quotas, reserved, capacity).shortage()
 
 
 def _describe(agents: list[Agent]) -> str:

@@ -13,9 +13,9 @@ while the other zones are healthy, the master treats it as a zone outage and doe
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
 
-from master.core.agents.registration import draft_removal, draft_unreachable
-from master.core.decision_builder import Draft, Outcome
-from master.core.effects import TellHeld
+from master.core.agents.registration import add_removal, mark_unreachable
+from master.core.decision_builder import DecisionBuilder, Outcome
+from master.core.effects import LogGuardState
 from master.core.events import GuardLifted
 from master.core.leader_state import (
     AgentHandled,
@@ -27,7 +27,7 @@ from master.core.leader_state import (
 from master.core.records import Agent, Zone
 from master.core.settings import DAY_NS, Settings
 from master.core.state import State
-from master.core.timers import AlarmKind
+from master.core.timers import TimerKind
 from master.core.validation import check_duration, check_texts
 from protocol.messages.operator import GuardView, ZoneView
 from protocol.model.ids import AgentId
@@ -54,14 +54,14 @@ def decide_lift(state: State, command: LiftGuard, now_ns: int, settings: Setting
     )
     if refused:
         return refused
-    draft = Draft(now_ns, settings)
-    draft.events.append(GuardLifted(command.by, now_ns + command.duration_ns))
+    builder = DecisionBuilder(now_ns, settings)
+    builder.events.append(GuardLifted(command.by, now_ns + command.duration_ns))
     if state.soft.overdue or state.soft.held:
-        draft.alarm(AlarmKind.ABSENCE, (), 0)
-    return draft.decision()
+        builder.set_timer(TimerKind.FAILURE_GUARD, (), 0)
+    return builder.decision()
 
 
-def survey(
+def evaluate_guard(
     state: State, settings: Settings, now_ns: int, past: Collection[AgentId] = ()
 ) -> tuple[Zone, ...]:
     """Return the guard's status for the whole cluster, then for each zone if zones are in use.
@@ -79,14 +79,14 @@ def survey(
             count[0] += 1
             count[1] += not is_there
     is_guarded = state.guard_lifted_ns <= now_ns
-    is_ailing = is_guarded and _is_ailing(counts, settings)
+    is_mass_failure = is_guarded and _is_mass_failure(counts, settings)
     known, absent = (sum(count[each] for count in counts.values()) for each in (0, 1))
-    zones = [Zone("", known, absent, is_ailing, is_all=True)]
+    zones = [Zone("", known, absent, is_mass_failure, is_all=True)]
     is_zoned = any(counts)  # At least one agent has a zone name.
     for name, (known, absent) in counts.items() if is_zoned else ():
         is_part = absent >= settings.absent_min and not (name and absent == known)
-        is_held = is_guarded and is_part and _is_much(known, absent, settings)
-        zones.append(Zone(name, known, absent, is_ailing or is_held))
+        is_held = is_guarded and is_part and _exceeds_threshold(known, absent, settings)
+        zones.append(Zone(name, known, absent, is_mass_failure or is_held))
     return tuple(zones)
 
 
@@ -98,7 +98,7 @@ def held_of(zones: tuple[Zone, ...]) -> tuple[Zone, ...]:
 
 def view_guard(state: State, settings: Settings, now_ns: int) -> GuardView:
     """Return the guard's status for operators."""
-    zones = survey(state, settings, now_ns)
+    zones = evaluate_guard(state, settings, now_ns)
     is_lifted = state.guard_lifted_ns > now_ns
     return GuardView(
         zones=tuple(ZoneView(z.name, z.known, z.absent, z.is_held, z.is_all) for z in zones),
@@ -107,85 +107,87 @@ def view_guard(state: State, settings: Settings, now_ns: int) -> GuardView:
     )
 
 
-def ring_silent(draft: Draft, state: State, key: tuple[str, ...]) -> None:
+def on_agent_timeout(builder: DecisionBuilder, state: State, key: tuple[str, ...]) -> None:
     """Queue an agent whose timeout expired to be marked unreachable."""
     agent = state.agents.get(AgentId(key[0]))
     if agent is not None and agent.id not in state.soft.agent_links and not agent.is_unreachable:
-        draft.soft.append(AgentOverdue(agent.id))
-        draft.alarm(AlarmKind.ABSENCE, (), 0)
+        builder.soft.append(AgentOverdue(agent.id))
+        builder.set_timer(TimerKind.FAILURE_GUARD, (), 0)
 
 
-def ring_removal(draft: Draft, state: State, key: tuple[str, ...]) -> None:
+def on_removal_timer(builder: DecisionBuilder, state: State, key: tuple[str, ...]) -> None:
     """Queue an unreachable agent for removal. Remove an agent that was declared gone at once."""
     agent = state.agents.get(AgentId(key[0]))
     if agent is None or agent.id in state.soft.agent_links:
         return
     if agent.gone:
-        draft_removal(draft, state, agent)
+        add_removal(builder, state, agent)
     else:
-        draft.soft.append(AgentOverdue(agent.id))
-        draft.alarm(AlarmKind.ABSENCE, (), 0)
+        builder.soft.append(AgentOverdue(agent.id))
+        builder.set_timer(TimerKind.FAILURE_GUARD, (), 0)
 
 
-def ring_absence(draft: Draft, state: State, key: tuple[str, ...]) -> None:
+def on_guard_timer(builder: DecisionBuilder, state: State, key: tuple[str, ...]) -> None:
     """Process overdue agents as far as the guard and the rate limit allow; log guard changes."""
-    settings, soft = draft.settings, state.soft
-    held = held_of(survey(state, settings, draft.now_ns))
+    settings, soft = builder.settings, state.soft
+    held = held_of(evaluate_guard(state, settings, builder.now_ns))
     if [(each.is_all, each.name) for each in held] != [(z.is_all, z.name) for z in soft.held]:
-        draft.notices.append(TellHeld(held))
-    draft.soft.append(ZonesHeld(held))
+        builder.guard_notices.append(LogGuardState(held))
+    builder.soft.append(ZonesHeld(held))
     counted_ns = soft.removals_counted_ns
-    for agent in _willing(draft, state, held):
-        counted_ns = max(counted_ns, draft.now_ns)
-        if counted_ns > draft.now_ns + settings.removal_interval_ns * (settings.removals_burst - 1):
-            draft.alarm(AlarmKind.ABSENCE, (), settings.removal_interval_ns)
+    for agent in _releasable(builder, state, held):
+        counted_ns = max(counted_ns, builder.now_ns)
+        if counted_ns > builder.now_ns + settings.removal_interval_ns * (
+            settings.removals_burst - 1
+        ):
+            builder.set_timer(TimerKind.FAILURE_GUARD, (), settings.removal_interval_ns)
             break
-        if len(draft.events) >= settings.tick_events_max:
-            draft.alarm(AlarmKind.ABSENCE, (), 0)
+        if len(builder.events) >= settings.tick_events_max:
+            builder.set_timer(TimerKind.FAILURE_GUARD, (), 0)
             break
-        give_up = draft_removal if agent.is_unreachable else draft_unreachable
-        if not give_up(draft, state, agent):
-            draft.alarm(AlarmKind.ABSENCE, (), 0)
+        process = add_removal if agent.is_unreachable else mark_unreachable
+        if not process(builder, state, agent):
+            builder.set_timer(TimerKind.FAILURE_GUARD, (), 0)
             break
         counted_ns += settings.removal_interval_ns
-        draft.soft.append(AgentHandled(agent.id))
+        builder.soft.append(AgentHandled(agent.id))
     else:
         if held:
-            draft.alarm(AlarmKind.ABSENCE, (), settings.absence_look_ns)
-    draft.soft.append(RemovalsCounted(counted_ns))
+            builder.set_timer(TimerKind.FAILURE_GUARD, (), settings.guard_check_interval_ns)
+    builder.soft.append(RemovalsCounted(counted_ns))
 
 
 def apply_guard_lifted(state: State, event: GuardLifted) -> None:
     state.guard_lifted_ns = event.until_ns
 
 
-def _willing(draft: Draft, state: State, held: tuple[Zone, ...]) -> list[Agent]:
+def _releasable(builder: DecisionBuilder, state: State, held: tuple[Zone, ...]) -> list[Agent]:
     """Return the overdue agents that may be processed now.
 
     An agent that the guard releases gets another full timeout. An agent that disconnects long after
     the held ones is an independent failure, so it is evaluated without them.
     """
-    settings, soft = draft.settings, state.soft
-    since_ns = draft.now_ns - settings.absence_window_ns
+    settings, soft = builder.settings, state.soft
+    since_ns = builder.now_ns - settings.absence_window_ns
     past = {each: None for each, held_ns in soft.overdue.items() if 0 < held_ns < since_ns}
-    lately = held_of(survey(state, settings, draft.now_ns, past)) if past else held
+    lately = held_of(evaluate_guard(state, settings, builder.now_ns, past)) if past else held
     is_held, is_held_lately = (_guard_of(zones, settings) for zones in (held, lately))
-    willing: list[Agent] = []
+    releasable: list[Agent] = []
     newly: list[AgentId] = []
     for agent_id, held_ns in soft.overdue.items():
         agent = state.agents[agent_id]
         if is_held(agent) and (held_ns or is_held_lately(agent)):
             if not held_ns:
                 newly.append(agent_id)
-        elif held_ns and state.guard_lifted_ns <= draft.now_ns and not agent.drain:
-            kind = AlarmKind.AGENT_REMOVAL if agent.is_unreachable else AlarmKind.AGENT_SILENT
-            draft.alarm(kind, (agent_id,), settings.agent_timeout_ns)
-            draft.soft.append(AgentHandled(agent_id))
+        elif held_ns and state.guard_lifted_ns <= builder.now_ns and not agent.drain:
+            kind = TimerKind.AGENT_REMOVAL if agent.is_unreachable else TimerKind.AGENT_TIMEOUT
+            builder.set_timer(kind, (agent_id,), settings.agent_timeout_ns)
+            builder.soft.append(AgentHandled(agent_id))
         else:
-            willing.append(agent)
+            releasable.append(agent)
     if newly:
-        draft.soft.append(AgentsHeld(tuple(newly), draft.now_ns))
-    return willing
+        builder.soft.append(AgentsHeld(tuple(newly), builder.now_ns))
+    return releasable
 
 
 def _guard_of(held: tuple[Zone, ...], settings: Settings) -> Callable[[Agent], bool]:
@@ -195,7 +197,7 @@ def _guard_of(held: tuple[Zone, ...], settings: Settings) -> Callable[[Agent], b
     return lambda agent: not agent.drain and (is_all or _zone_of(agent, settings) in names)
 
 
-def _is_ailing(counts: dict[str, list[int]], settings: Settings) -> bool:
+def _is_mass_failure(counts: dict[str, list[int]], settings: Settings) -> bool:
     """Return whether so many agents are disconnected that the guard trips for the whole cluster.
 
     The loss of one entire zone is discounted, because services are spread over zones for that case.
@@ -203,13 +205,15 @@ def _is_ailing(counts: dict[str, list[int]], settings: Settings) -> bool:
     """
     known, absent = (sum(count[each] for count in counts.values()) for each in (0, 1))
     if absent == known:
-        return known > 1 and _is_much(known, absent, settings)
+        return known > 1 and _exceeds_threshold(known, absent, settings)
     wholes = (known for name, (known, absent) in counts.items() if name and absent == known)
     whole = max(wholes, default=0)
-    return absent >= settings.absent_min and _is_much(known - whole, absent - whole, settings)
+    return absent >= settings.absent_min and _exceeds_threshold(
+        known - whole, absent - whole, settings
+    )
 
 
-def _is_much(known: int, absent: int, settings: Settings) -> bool:
+def _exceeds_threshold(known: int, absent: int, settings: Settings) -> bool:
     return absent * FRACTION_UNITS > known * settings.absent_milli_max
 
 

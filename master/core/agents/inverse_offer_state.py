@@ -25,7 +25,7 @@ class Inverse:
 
 
 @dataclass(slots=True)
-class Asked:
+class InverseOfferState:
     """The open inverse offers, at most one per framework and agent."""
 
     inverse: dict[OfferId, Inverse] = field(default_factory=dict)
@@ -55,17 +55,17 @@ class InverseClosed:
 
 
 @dataclass(frozen=True, slots=True)
-class TakerKnown:
+class InverseSupportSet:
     """Records whether a connected framework accepts inverse offers."""
 
     framework_id: FrameworkId
     takes_inverse: bool
 
 
-AskedEvent: TypeAlias = InverseMade | InverseAnswered | InverseClosed | TakerKnown
+InverseOfferEvent: TypeAlias = InverseMade | InverseAnswered | InverseClosed | InverseSupportSet
 
 
-def apply_inverse_made(asked: Asked, event: InverseMade) -> None:
+def apply_inverse_made(asked: InverseOfferState, event: InverseMade) -> None:
     inverse = event.inverse
     of_agent = asked.by_agent.setdefault(inverse.agent_id, {})
     assert inverse.framework_id not in of_agent
@@ -74,7 +74,7 @@ def apply_inverse_made(asked: Asked, event: InverseMade) -> None:
     asked.made += 1
 
 
-def apply_inverse_answered(asked: Asked, event: InverseAnswered) -> None:
+def apply_inverse_answered(asked: InverseOfferState, event: InverseAnswered) -> None:
     inverse = asked.inverse[event.offer_id]
     asked.inverse[event.offer_id] = replace(
         inverse,
@@ -84,7 +84,7 @@ def apply_inverse_answered(asked: Asked, event: InverseAnswered) -> None:
     )
 
 
-def apply_inverse_closed(asked: Asked, event: InverseClosed) -> None:
+def apply_inverse_closed(asked: InverseOfferState, event: InverseClosed) -> None:
     inverse = asked.inverse.pop(event.offer_id)
     of_agent = asked.by_agent[inverse.agent_id]
     del of_agent[inverse.framework_id]
@@ -92,7 +92,7 @@ def apply_inverse_closed(asked: Asked, event: InverseClosed) -> None:
         del asked.by_agent[inverse.agent_id]
 
 
-def apply_taker_known(asked: Asked, event: TakerKnown) -> None:
+def apply_inverse_support_set(asked: InverseOfferState, event: InverseSupportSet) -> None:
     """Update the framework's support and close its inverse offers, so that they are sent again."""
     if event.takes_inverse:
         asked.takers[event.framework_id] = None
@@ -103,9 +103,9 @@ def apply_taker_known(asked: Asked, event: TakerKnown) -> None:
             apply_inverse_closed(asked, InverseClosed(inverse.id))
 
 
-APPLY: dict[type, Callable[[Asked, Any], None]] = {
+APPLY: dict[type, Callable[[InverseOfferState, Any], None]] = {
     InverseMade: apply_inverse_made,
     InverseAnswered: apply_inverse_answered,
     InverseClosed: apply_inverse_closed,
-    TakerKnown: apply_taker_known,
+    InverseSupportSet: apply_inverse_support_set,
 }

@@ -3,15 +3,15 @@
 from dataclasses import dataclass
 
 from master.core.agents.drain_safety import check_needed
-from master.core.agents.inverse_offers import answers_of, ask_soon
-from master.core.decision_builder import Draft, Outcome
+from master.core.agents.inverse_offers import answers_of, refresh_inverse_offers
+from master.core.decision_builder import DecisionBuilder, Outcome
 from master.core.events import WindowBegun, WindowEnded, WindowScheduled
 from master.core.offers.offers import close_offers
 from master.core.reasons import Reason
 from master.core.records import Drain, Window
 from master.core.settings import DAY_NS, Settings
 from master.core.state import State
-from master.core.timers import AlarmKind
+from master.core.timers import TimerKind
 from master.core.validation import check_count, check_duration, check_texts
 from protocol.messages.operator import WindowView
 from protocol.model.ids import AgentId, check_id
@@ -57,8 +57,8 @@ def decide_schedule(
     known = state.windows.get(command.name)
     agents = tuple(map(AgentId, dict.fromkeys(command.agents)))
     if known is not None:
-        said = (known.agents, known.start_ns, known.end_ns, known.grace_ns)
-        if said == (agents, command.start_ns, command.end_ns, command.grace_ns):
+        scheduled = (known.agents, known.start_ns, known.end_ns, known.grace_ns)
+        if scheduled == (agents, command.start_ns, command.end_ns, command.grace_ns):
             return Decision()
         text = f"window {command.name} is already scheduled: end it first, or use another name"
         return Refused(Reason.WINDOW_EXISTS, text)
@@ -66,8 +66,8 @@ def decide_schedule(
     was_needed = check_needed(state, agents, span, is_forced=command.is_forced)
     if isinstance(was_needed, Refused):
         return was_needed
-    draft = Draft(now_ns, settings)
-    draft.events.append(
+    builder = DecisionBuilder(now_ns, settings)
+    builder.events.append(
         WindowScheduled(
             name=command.name,
             agents=agents,
@@ -78,9 +78,9 @@ def decide_schedule(
             is_forced=was_needed,
         )
     )
-    draft.alarm(AlarmKind.WINDOW, (command.name,), max(0, command.start_ns - now_ns))
-    _announce(draft, state, agents)
-    return draft.decision()
+    builder.set_timer(TimerKind.WINDOW, (command.name,), max(0, command.start_ns - now_ns))
+    _announce(builder, state, agents)
+    return builder.decision()
 
 
 def decide_end(state: State, command: EndWindow, now_ns: int, settings: Settings) -> Outcome:
@@ -91,38 +91,38 @@ def decide_end(state: State, command: EndWindow, now_ns: int, settings: Settings
         return Refused(Reason.UNKNOWN_WINDOW, text)
     if refused := check_texts((("operator", command.by),)):
         return refused
-    draft = Draft(now_ns, settings)
-    _draft_end(draft, state, window, command.by)
-    return draft.decision()
+    builder = DecisionBuilder(now_ns, settings)
+    _end_window(builder, state, window, command.by)
+    return builder.decision()
 
 
-def window_alarm(window: Window, now_ns: int) -> int:
+def window_timer_ns(window: Window, now_ns: int) -> int:
     """Return the time until the window starts or ends, or -1 if it has begun and is open-ended."""
     if not window.is_begun:
         return max(0, window.start_ns - now_ns)
     return max(0, window.end_ns - now_ns) if window.end_ns else -1
 
 
-def ring_window(draft: Draft, state: State, key: tuple[str, ...]) -> None:
+def on_window_timer(builder: DecisionBuilder, state: State, key: tuple[str, ...]) -> None:
     """Start or end the window when it is due."""
     window = state.windows.get(key[0])
     if window is None:
         return
     if window.is_begun:
-        if 0 < window.end_ns <= draft.now_ns:
-            _draft_end(draft, state, window, "")
+        if 0 < window.end_ns <= builder.now_ns:
+            _end_window(builder, state, window, "")
         return
-    if window.start_ns > draft.now_ns:
-        draft.alarm(AlarmKind.WINDOW, key, window.start_ns - draft.now_ns)
+    if window.start_ns > builder.now_ns:
+        builder.set_timer(TimerKind.WINDOW, key, window.start_ns - builder.now_ns)
         return
-    draft.events.append(WindowBegun(window.name))
+    builder.events.append(WindowBegun(window.name))
     for agent_id in window.agents:
         if agent_id in state.agents:
             offer_ids = tuple(state.soft.offers_by_agent.get(agent_id, ()))
-            close_offers(draft, state, offer_ids, is_told=True)
-            draft.alarm(AlarmKind.AGENT_DRAIN, (agent_id,), 0)
+            close_offers(builder, state, offer_ids, send_rescind=True)
+            builder.set_timer(TimerKind.AGENT_DRAIN, (agent_id,), 0)
     if window.end_ns:
-        draft.alarm(AlarmKind.WINDOW, key, max(0, window.end_ns - draft.now_ns))
+        builder.set_timer(TimerKind.WINDOW, key, max(0, window.end_ns - builder.now_ns))
 
 
 def view_window(state: State, window: Window) -> WindowView:
@@ -130,13 +130,7 @@ def view_window(state: State, window: Window) -> WindowView:
     agents = [state.agents[each] for each in window.agents if each in state.agents]
     answers = [answers_of(state, agent.id) for agent in agents]
     asked, accepted, declined = (
-        (sum(each) for each in zip(*answers, strict=True))
-        if answers
-        else (
-            0,
-            0,
-            0,
-        )
+        (sum(each) for each in zip(*answers, strict=True)) if answers else (0, 0, 0)
     )
     return WindowView(
         name=window.name,
@@ -198,8 +192,8 @@ def apply_window_ended(state: State, event: WindowEnded) -> None:
 def _check(
     state: State, command: ScheduleWindow, now_ns: int, settings: Settings
 ) -> Refused | None:
-    if fault := check_id(command.name):
-        return Refused(Reason.BAD_ID, f"window {command.name[:140]!r}: {fault}")
+    if error := check_id(command.name):
+        return Refused(Reason.BAD_ID, f"window {command.name[:140]!r}: {error}")
     if not command.agents:
         return Refused(Reason.UNKNOWN_AGENT, f"window {command.name} has no agents")
     refused = (
@@ -225,15 +219,15 @@ def _check(
     return None
 
 
-def _draft_end(draft: Draft, state: State, window: Window, by: str) -> None:
-    draft.events.append(WindowEnded(window.name, by))
-    _announce(draft, state, window.agents)
+def _end_window(builder: DecisionBuilder, state: State, window: Window, by: str) -> None:
+    builder.events.append(WindowEnded(window.name, by))
+    _announce(builder, state, window.agents)
 
 
-def _announce(draft: Draft, state: State, agents: tuple[AgentId, ...]) -> None:
+def _announce(builder: DecisionBuilder, state: State, agents: tuple[AgentId, ...]) -> None:
     """Replace the agents' offers, which carry the unavailability, and refresh inverse offers."""
     for agent_id in agents:
         offer_ids = tuple(state.soft.offers_by_agent.get(agent_id, ()))
-        close_offers(draft, state, offer_ids, is_told=True)
-        ask_soon(draft, agent_id)
-    draft.touch(*agents)
+        close_offers(builder, state, offer_ids, send_rescind=True)
+        refresh_inverse_offers(builder, agent_id)
+    builder.mark_dirty(*agents)

@@ -3,21 +3,21 @@
 from dataclasses import dataclass
 
 from master.core.agents.reregistration_check import check_fit, used_of
-from master.core.decision_builder import Draft, Outcome, ToBeContinued
-from master.core.effects import AnswerAgent
+from master.core.decision_builder import DecisionBuilder, Outcome, ToBeContinued
+from master.core.effects import ConfirmRegistration
 from master.core.events import AgentAdmitted, AgentRemoved, AgentUnreachable
 from master.core.leader_state import AgentAttached, AgentDetached
 from master.core.offers.offers import close_offers
 from master.core.reasons import Reason
 from master.core.records import Agent, Declaration, Task
 from master.core.reservations.operations import end_operation
-from master.core.reservations.tree import settle
-from master.core.reservations.volumes import await_volumes, draft_adopted, strays_of
+from master.core.reservations.tree import rebuild_reservations
+from master.core.reservations.volumes import adopt_volumes, schedule_volume_retries, unknown_volumes
 from master.core.settings import Settings
 from master.core.state import State, charge, charge_role, credit, credit_role
-from master.core.tasks.agent_commands import order_kill, order_launch, order_resize
-from master.core.tasks.status_transitions import Telling
-from master.core.timers import AlarmKind
+from master.core.tasks.agent_commands import send_kill, send_launch, send_resize
+from master.core.tasks.status_transitions import StatusRecorder
+from master.core.timers import TimerKind
 from master.core.validation import check_count, check_registration
 from protocol.messages.agent import AgentRegistered
 from protocol.messages.agent import RegisterAgent as Registration
@@ -31,7 +31,7 @@ GONE_MAX = 10_000  # Gone agent ids kept on record. `apply` uses the limit, so i
 
 @dataclass(frozen=True, slots=True)
 class RegisterAgent:
-    """An agent registers on a connection. The effect `AnswerAgent` confirms it.
+    """An agent registers on a connection. The effect `ConfirmRegistration` confirms it.
 
     `link` is the unique number that the RPC layer gave to the connection.
     """
@@ -42,7 +42,7 @@ class RegisterAgent:
 
 
 @dataclass(frozen=True, slots=True)
-class AgentUnlinked:
+class AgentConnectionLost:
     """An agent's connection closed. Ignored if a newer connection has replaced it."""
 
     agent_id: AgentId
@@ -70,25 +70,27 @@ def decide_register(
     if refused:
         return refused
     agent = state.agents.get(agent_id)
-    draft = Draft(now_ns, settings)
-    telling = Telling(draft, state)
-    remaining = _compare(draft, telling, state, register)
-    if telling.is_full:
-        return draft.decision(ToBeContinued())
+    builder = DecisionBuilder(now_ns, settings)
+    recorder = StatusRecorder(builder, state)
+    remaining = _reconcile_tasks(builder, recorder, state, register)
+    if recorder.is_full:
+        return builder.decision(ToBeContinued())
     # Revocable tasks need not fit, because they can be revoked.
     staying = [task for task in remaining if not task.is_revocable]
     admitted = _admission(command)
-    is_news = agent is None or agent.is_unreachable or _admission_of(agent) != admitted
-    if is_news and (refused := check_fit(agent, register, staying)):
+    has_changed = agent is None or agent.is_unreachable or _admission_of(agent) != admitted
+    if has_changed and (refused := check_fit(agent, register, staying)):
         return refused
-    draft.greetings.append(AnswerAgent(agent_id, AgentRegistered(agent_id), command.link))
-    if is_news:
+    builder.session_effects.append(
+        ConfirmRegistration(agent_id, AgentRegistered(agent_id), command.link)
+    )
+    if has_changed:
         # Admit after the task updates, so that tasks which have ended need not fit.
-        draft.events.append(admitted)
+        builder.events.append(admitted)
         offer_ids = tuple(state.soft.offers_by_agent.get(agent_id, ()))
-        close_offers(draft, state, offer_ids, is_told=True)
-    _draft_volumes(draft, state, register, staying)
-    draft.soft.append(
+        close_offers(builder, state, offer_ids, send_rescind=True)
+    _reconcile_volumes(builder, state, register, staying)
+    builder.soft.append(
         AgentAttached(
             agent_id=agent_id,
             link=command.link,
@@ -98,41 +100,41 @@ def decide_register(
             estimates=register.estimates,
         )
     )
-    draft.touch(agent_id)
-    return draft.decision()
+    builder.mark_dirty(agent_id)
+    return builder.decision()
 
 
-def decide_unlinked(
-    state: State, command: AgentUnlinked, now_ns: int, settings: Settings
+def decide_connection_lost(
+    state: State, command: AgentConnectionLost, now_ns: int, settings: Settings
 ) -> Outcome:
     """Rescind the agent's offers and start its timeout."""
     agent_id = command.agent_id
     if state.soft.agent_links.get(agent_id) != command.link:
         return Decision()
-    draft = Draft(now_ns, settings)
+    builder = DecisionBuilder(now_ns, settings)
     offer_ids = tuple(state.soft.offers_by_agent.get(agent_id, ()))
-    close_offers(draft, state, offer_ids, is_told=True)
-    draft.soft.append(AgentDetached(agent_id))
-    draft.alarm(AlarmKind.AGENT_SILENT, (agent_id,), settings.agent_timeout_ns)
-    return draft.decision()
+    close_offers(builder, state, offer_ids, send_rescind=True)
+    builder.soft.append(AgentDetached(agent_id))
+    builder.set_timer(TimerKind.AGENT_TIMEOUT, (agent_id,), settings.agent_timeout_ns)
+    return builder.decision()
 
 
-def draft_unreachable(draft: Draft, state: State, agent: Agent) -> bool:
+def mark_unreachable(builder: DecisionBuilder, state: State, agent: Agent) -> bool:
     """Report the agent's tasks UNREACHABLE, then mark the agent unreachable.
 
     Returns False if the updates exceed one decision. The caller must then call it again.
     """
     text = f"agent {agent.id} did not reconnect within the agent timeout"
     reason = TaskReason.AGENT_UNREACHABLE
-    if not _assume_all(draft, state, agent, TaskState.UNREACHABLE, reason=reason, text=text):
+    if not _transition_all(builder, state, agent, TaskState.UNREACHABLE, reason=reason, text=text):
         return False
-    draft.events.append(AgentUnreachable(agent.id))
-    draft.alarm(AlarmKind.AGENT_REMOVAL, (agent.id,), draft.settings.agent_removal_ns)
+    builder.events.append(AgentUnreachable(agent.id))
+    builder.set_timer(TimerKind.AGENT_REMOVAL, (agent.id,), builder.settings.agent_removal_ns)
     return True
 
 
-def draft_removal(
-    draft: Draft, state: State, agent: Agent, declaration: Declaration | None = None
+def add_removal(
+    builder: DecisionBuilder, state: State, agent: Agent, declaration: Declaration | None = None
 ) -> bool:
     """Report the agent's tasks GONE and remove it. If it registers again, its tasks are killed.
 
@@ -145,12 +147,12 @@ def draft_removal(
         reason = TaskReason.AGENT_GONE
     else:
         text, reason = f"agent {agent.id} never reconnected", TaskReason.AGENT_REMOVED
-    if not _assume_all(draft, state, agent, TaskState.GONE, reason=reason, text=text):
-        draft.alarm(AlarmKind.AGENT_REMOVAL, (agent.id,), 0)
+    if not _transition_all(builder, state, agent, TaskState.GONE, reason=reason, text=text):
+        builder.set_timer(TimerKind.AGENT_REMOVAL, (agent.id,), 0)
         return False
     for volume in agent.volumes.values():
-        end_operation(draft, state, volume.operation, agent.id, text)
-    draft.events.append(AgentRemoved(agent.id))
+        end_operation(builder, state, volume.operation, agent.id, text)
+    builder.events.append(AgentRemoved(agent.id))
     return True
 
 
@@ -185,11 +187,11 @@ def apply_agent_admitted(state: State, event: AgentAdmitted) -> None:
         isolation=event.isolation,
         registered_ns=state.now_ns,
         reserved=event.reserved,
-        reservations=settle(known, event.resources, event.reserved),
+        reservations=rebuild_reservations(known, event.resources, event.reserved),
     )
     if known is not None:
         if not known.is_unreachable:
-            discount(state, known)
+            subtract_capacity(state, known)
         agent.registered_ns = known.registered_ns
         agent.allocated, agent.tasks = known.allocated, known.tasks
         agent.borrowed = known.borrowed
@@ -208,7 +210,7 @@ def apply_agent_unreachable(state: State, event: AgentUnreachable) -> None:
     agent = state.agents[AgentId(event.agent_id)]
     assert not agent.is_unreachable
     agent.is_unreachable, agent.unreachable_ns = True, state.now_ns
-    discount(state, agent)
+    subtract_capacity(state, agent)
     state.soft.ledger = None
 
 
@@ -224,7 +226,7 @@ def apply_agent_removed(state: State, event: AgentRemoved) -> None:
             del state.gone[next(iter(state.gone))]
 
 
-def discount(state: State, agent: Agent) -> None:
+def subtract_capacity(state: State, agent: Agent) -> None:
     """Subtract the agent's capacity and reservations from the cluster totals."""
     credit(state.capacity, agent.total.quantities)
     for each in agent.reservations.values():
@@ -242,19 +244,23 @@ def _check_known(state: State, command: RegisterAgent, settings: Settings) -> Re
     return None
 
 
-def _draft_volumes(draft: Draft, state: State, register: Registration, tasks: list[Task]) -> None:
+def _reconcile_volumes(
+    builder: DecisionBuilder, state: State, register: Registration, tasks: list[Task]
+) -> None:
     """Resend pending volume changes, and adopt the agent's volumes that the master lacks."""
     agent_id = AgentId(register.agent_id)
     agent = state.agents.get(agent_id)
     if agent is not None:
-        await_volumes(draft, agent)
-    if strays := strays_of(agent, register.volumes):
-        close_offers(draft, state, state.soft.offers_by_agent.get(agent_id, ()), is_told=True)
-        reservations = settle(agent, register.resources, register.reserved)
+        schedule_volume_retries(builder, agent)
+    if strays := unknown_volumes(agent, register.volumes):
+        close_offers(
+            builder, state, state.soft.offers_by_agent.get(agent_id, ()), send_rescind=True
+        )
+        reservations = rebuild_reservations(agent, register.resources, register.reserved)
         free = register.resources - used_of(agent, tasks, "")
         for each in reservations.values():
             free = free - each.resources
-        draft_adopted(draft, agent_id, strays, free)
+        adopt_volumes(builder, agent_id, strays, free)
 
 
 def _admission(command: RegisterAgent) -> AgentAdmitted:
@@ -289,53 +295,61 @@ def _admission_of(agent: Agent) -> AgentAdmitted:
     )
 
 
-def _assume_all(
-    draft: Draft, state: State, agent: Agent, assumed: TaskState, *, reason: TaskReason, text: str
+def _transition_all(
+    builder: DecisionBuilder,
+    state: State,
+    agent: Agent,
+    assumed: TaskState,
+    *,
+    reason: TaskReason,
+    text: str,
 ) -> bool:
     """Move all of the agent's tasks to a state. Returns False if some need another decision."""
-    telling = Telling(draft, state)
+    recorder = StatusRecorder(builder, state)
     for key in agent.tasks:
         task = state.tasks[key]
-        if telling.is_full:
+        if recorder.is_full:
             return False
         if task.status.state is not assumed:
-            telling.assume(task, assumed, reason, text)
+            recorder.infer(task, assumed, reason, text)
     return True
 
 
-def _compare(draft: Draft, telling: Telling, state: State, register: Registration) -> list[Task]:
+def _reconcile_tasks(
+    builder: DecisionBuilder, recorder: StatusRecorder, state: State, register: Registration
+) -> list[Task]:
     """Apply the reported statuses, resend pending commands and return the tasks still active."""
     agent_id = AgentId(register.agent_id)
     reported: dict[tuple[str, str, int], None] = {}
     for status in register.tasks:
         reported[status.framework_id, status.task_id, status.launch] = None
-        telling.hear(agent_id, status)
+        recorder.receive(agent_id, status)
     agent = state.agents.get(agent_id)
     tasks = [state.tasks[key] for key in agent.tasks] if agent else []
     for task in tasks:
-        if telling.is_full:
+        if recorder.is_full:
             break
         if (task.framework_id, task.task_id, task.launch) in reported:
-            _restore(telling, task)
-            if task.kill and telling.state_of(task) not in TERMINAL:
-                order_kill(draft, task, task.kill)
-            if task.resize and not telling.is_settled(task):
-                order_resize(draft, task, task.resize)
+            _restore(recorder, task)
+            if task.kill and recorder.state_of(task) not in TERMINAL:
+                send_kill(builder, task, task.kill)
+            if task.resize and not recorder.is_settled(task):
+                send_resize(builder, task, task.resize)
         elif task.reported is not TaskState.STAGING:
             text = f"agent {agent_id} reregistered without this task"
-            telling.assume(task, TaskState.GONE, TaskReason.AGENT_FORGOT, text)
+            recorder.infer(task, TaskState.GONE, TaskReason.AGENT_FORGOT, text)
         elif task.kill:
             # A launch sent on an older connection can no longer arrive, so the task never ran.
-            telling.assume(task, TaskState.KILLED, task.kill.reason, "it was never launched")
+            recorder.infer(task, TaskState.KILLED, task.kill.reason, "it was never launched")
         else:
-            _restore(telling, task)
-            order_launch(draft, state, task)
-    return [task for task in tasks if telling.state_of(task) not in TERMINAL]
+            _restore(recorder, task)
+            send_launch(builder, state, task)
+    return [task for task in tasks if recorder.state_of(task) not in TERMINAL]
 
 
-def _restore(telling: Telling, task: Task) -> None:
+def _restore(recorder: StatusRecorder, task: Task) -> None:
     """Restore an UNREACHABLE task's last reported state, unless the agent sent a newer one."""
-    if telling.state_of(task) is TaskState.UNREACHABLE:
+    if recorder.state_of(task) is TaskState.UNREACHABLE:
         text = f"agent {task.agent_id} reconnected"
-        reported = telling.progress_of(task).reported
-        telling.assume(task, reported, TaskReason.AGENT_RETURNED, text)
+        reported = recorder.progress_of(task).reported
+        recorder.infer(task, reported, TaskReason.AGENT_RETURNED, text)

@@ -3,7 +3,7 @@
 from master.core.reasons import Reason
 from master.core.records import Agent, Task
 from master.core.reservations.records import part_of
-from master.core.reservations.tree import settle
+from master.core.reservations.tree import rebuild_reservations
 from master.core.reservations.volume_events import check_whole
 from protocol.messages.agent import RegisterAgent as Registration
 from protocol.resources import Resources, format_resources, sum_resources
@@ -42,14 +42,14 @@ def _check_tasks(register: Registration, tasks: list[Task]) -> Refused | None:
 def _check_reserved(
     agent: Agent | None, register: Registration, tasks: list[Task]
 ) -> Refused | None:
-    """Refuse an agent whose resources or static reservations conflict with existing reservations."""
+    """Refuse an agent whose resources or static reservations conflict with existing ones."""
     for static in register.reserved:
         if refused := check_whole(register.agent_id, register.resources, static.resources):
             return refused
     try:
-        reservations = settle(agent, register.resources, register.reserved)
-    except ValueError as error:
-        fault = str(error)
+        reservations = rebuild_reservations(agent, register.resources, register.reserved)
+    except ValueError as exception:
+        error = str(exception)
     else:
         if not reservations:
             return None
@@ -57,14 +57,14 @@ def _check_reserved(
         for each in reservations.values():
             used = used_of(agent, tasks, each.id)
             if not each.resources.contains(used):
-                fault = f"{format_resources(used)} of reservation {each.id} is in use"
+                error = f"{format_resources(used)} of reservation {each.id} is in use"
                 break
             rest = rest - each.resources
         else:
             used = used_of(agent, tasks, "")
             if rest.contains(used):
                 return None
-            fault = f"{format_resources(used)} of its unreserved resources is in use"
+            error = f"{format_resources(used)} of its unreserved resources is in use"
     has = format_resources(register.resources)
-    text = f"agent {register.agent_id} has {has}, but {fault}"
+    text = f"agent {register.agent_id} has {has}, but {error}"
     return Refused(Reason.RESOURCES_IN_USE, text)

@@ -3,12 +3,12 @@
 from collections.abc import Iterable
 
 from master.core.allocation.demand_state import BackOffCleared, BackOffSet, back_off_of
-from master.core.allocation.dirty_agents import AllIdleTouched
-from master.core.decision_builder import Draft
+from master.core.allocation.dirty_agents import IdleAgentsDirty
+from master.core.decision_builder import DecisionBuilder
 from master.core.records import BackOff, Offer
 from master.core.settings import SECOND_NS
 from master.core.state import State
-from master.core.timers import AlarmKind
+from master.core.timers import TimerKind
 from protocol.model.ids import FrameworkId
 
 ROUNDS_FREE = 3  # Unused rounds allowed before the first pause. A few declines are normal.
@@ -21,7 +21,7 @@ def pause_ns(rounds: int) -> int:
     return min(SECOND_NS << min(beyond - 1, 8), PAUSE_NS_MAX) if beyond > 0 else 0
 
 
-def draft_wasted(draft: Draft, state: State, offers: Iterable[Offer]) -> None:
+def record_unused(builder: DecisionBuilder, state: State, offers: Iterable[Offer]) -> None:
     """Count a round of unused offers, and pause offers if there have been too many.
 
     Offers made before the last counted round belong to that round, so a framework may decline a
@@ -37,30 +37,34 @@ def draft_wasted(draft: Draft, state: State, offers: Iterable[Offer]) -> None:
             continue
         rounds = before.rounds + 1
         after_ns = pause_ns(rounds)
-        draft.soft.append(
+        builder.soft.append(
             BackOffSet(
                 framework_id,
                 role,
                 BackOff(
                     rounds=rounds,
-                    counted_ns=draft.now_ns,
-                    until_ns=draft.now_ns + after_ns,
+                    counted_ns=builder.now_ns,
+                    until_ns=builder.now_ns + after_ns,
                     revived_ns=before.revived_ns,
                     is_paused=after_ns > 0,
                 ),
             )
         )
         if after_ns:
-            draft.alarm(AlarmKind.BACK_OFF_ENDS, (framework_id, role), after_ns)
+            builder.set_timer(TimerKind.BACKOFF_EXPIRY, (framework_id, role), after_ns)
 
 
-def draft_used(draft: Draft, state: State, framework_id: FrameworkId, role: str) -> None:
+def reset_backoff(
+    builder: DecisionBuilder, state: State, framework_id: FrameworkId, role: str
+) -> None:
     """Reset the backoff, because the framework used an offer."""
     if back_off_of(state, framework_id, role) is not None:
-        draft.soft.append(BackOffCleared(framework_id, role))
+        builder.soft.append(BackOffCleared(framework_id, role))
 
 
-def draft_lifted(draft: Draft, state: State, framework_id: FrameworkId, role: str) -> bool:
+def try_end_pause(
+    builder: DecisionBuilder, state: State, framework_id: FrameworkId, role: str
+) -> bool:
     """End the pause on a revive. Returns True if the pause continues instead.
 
     It continues if the previous revive is more recent than the length of the pause. Otherwise a
@@ -69,18 +73,18 @@ def draft_lifted(draft: Draft, state: State, framework_id: FrameworkId, role: st
     before = back_off_of(state, framework_id, role)
     if before is None or not before.is_paused:
         return False
-    if draft.now_ns - before.revived_ns < pause_ns(before.rounds):
+    if builder.now_ns - before.revived_ns < pause_ns(before.rounds):
         return True
-    lifted = BackOff(before.rounds, before.counted_ns, draft.now_ns, draft.now_ns)
-    draft.soft.append(BackOffSet(framework_id, role, lifted))
+    lifted = BackOff(before.rounds, before.counted_ns, builder.now_ns, builder.now_ns)
+    builder.soft.append(BackOffSet(framework_id, role, lifted))
     return False
 
 
-def ring_back_off_ends(draft: Draft, state: State, key: tuple[str, ...]) -> None:
+def on_backoff_timer(builder: DecisionBuilder, state: State, key: tuple[str, ...]) -> None:
     """Resume offers to the framework when its pause has elapsed."""
     framework_id, role = FrameworkId(key[0]), key[1]
     before = back_off_of(state, framework_id, role)
-    if before is not None and before.is_paused and before.until_ns <= draft.now_ns:
+    if before is not None and before.is_paused and before.until_ns <= builder.now_ns:
         over = BackOff(before.rounds, before.counted_ns, before.until_ns, before.revived_ns)
-        draft.soft.append(BackOffSet(framework_id, role, over))
-        draft.soft.append(AllIdleTouched(draft.now_ns + draft.settings.allocation_delay_ns))
+        builder.soft.append(BackOffSet(framework_id, role, over))
+        builder.soft.append(IdleAgentsDirty(builder.now_ns + builder.settings.allocation_delay_ns))

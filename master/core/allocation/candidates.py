@@ -6,10 +6,10 @@ from dataclasses import replace
 from master.allocator.allocate import Grant, Supply
 from master.allocator.demand import NOTHING, Demand, Want, take
 from master.core.allocation.demand_state import demand_of
-from master.core.allocation.eligibility import Obstacle, obstacle_of, refused_of
+from master.core.allocation.eligibility import Obstacle, declined_of, obstacle_of
 from master.core.allocation.policies import policy_of
 from master.core.frameworks.filters import is_filtered
-from master.core.records import LENDING
+from master.core.records import REVOCABLE_SUFFIX
 from master.core.reservations.volume_events import disk
 from master.core.settings import Settings
 from master.core.state import State
@@ -17,14 +17,14 @@ from protocol.model.ids import AgentId, FrameworkId
 from protocol.resources import Resources, is_indivisible
 
 
-class Wishes:
+class Candidates:
     """Matches supplies against requests, decline filters, offer filters and minimum sizes.
 
     Grants reduce only this object's copy of the requests. The resulting offers update the state.
     """
 
     def __init__(self, state: State, settings: Settings, now_ns: int) -> None:
-        self.is_lending = False  # The current grants are revocable.
+        self.is_revocable = False  # The current grants are revocable.
         self._state = state
         self._settings = settings
         self._now_ns = now_ns
@@ -50,25 +50,25 @@ class Wishes:
         left = self._left.get((framework_id, role))
         if left is None:
             left = self._left[framework_id, role] = demand.left
-        taker = framework_id, role
-        most = self._part((demand, left), taker, supply, NOTHING)
+        claim = framework_id, role
+        most = self._part((demand, left), claim, supply, NOTHING)
         if most is None or not self._may_offer(framework_id, role, most):
             return None
-        return self._part((demand, left), taker, supply, step)
+        return self._part((demand, left), claim, supply, step)
 
     def grant(self, grant: Grant) -> None:
         left = self._left.get((grant.framework_id, grant.role))
         if left is not None:
-            place, count = self._taken
-            left[place] -= count
+            index, count = self._taken
+            left[index] -= count
 
     def is_refused(self, framework_id: str, role: str, part: Supply) -> bool:
         """Return whether a decline filter of the framework covers these resources."""
         known_as, agent_id = FrameworkId(framework_id), AgentId(part.agent_id)
         if known_as not in self._state.soft.refusals:
             return False
-        for name in (role, role + LENDING) if self.is_lending else (role,):
-            refused = refused_of(self._state, (known_as, name), agent_id, self._now_ns)
+        for name in (role, role + REVOCABLE_SUFFIX) if self.is_revocable else (role,):
+            refused = declined_of(self._state, (known_as, name), agent_id, self._now_ns)
             if refused is not None and refused.contains(part.everything + disk(part.volume_bytes)):
                 return True
         return False
@@ -101,8 +101,10 @@ class Wishes:
     ) -> Obstacle | None:
         """Return why the agent is ineligible for the request (None for no request), if it is."""
         agent = self._state.agents[AgentId(supply.agent_id)]
-        taker, is_opened = (FrameworkId(framework_id), role), bool(supply.reserved)
-        return obstacle_of(self._state, self._settings, taker, agent, want, is_opened=is_opened)
+        claim, has_reservation = (FrameworkId(framework_id), role), bool(supply.reserved)
+        return obstacle_of(
+            self._state, self._settings, claim, agent, want, has_reservation=has_reservation
+        )
 
     def _may_offer(self, framework_id: str, role: str, supply: Supply) -> bool:
         return (
@@ -114,7 +116,7 @@ class Wishes:
     def _part(
         self,
         asked: tuple[Demand, list[int]],
-        taker: tuple[str, str],
+        claim: tuple[str, str],
         supply: Supply,
         step: Mapping[str, int],
     ) -> Supply | None:
@@ -122,7 +124,7 @@ class Wishes:
 
         Reserved resources are used first, because other roles cannot use them.
         """
-        (demand, left), (framework_id, role) = asked, taker
+        (demand, left), (framework_id, role) = asked, claim
         amounts = supply.everything.quantities
 
         def may_serve(want: Want) -> bool:
@@ -131,9 +133,9 @@ class Wishes:
         taken = take(demand.wants, left, may_serve, amounts, step)
         if taken is None:
             return None
-        self._taken = place, count = taken
+        self._taken = index, count = taken
         caps = dict.fromkeys(amounts, 0)
-        for name, amount in demand.wants[place].amounts.items():
+        for name, amount in demand.wants[index].amounts.items():
             caps[name] = amounts[name] if is_indivisible(name) else count * amount
         caps["cpus"] = max(caps["cpus"], self._settings.cpus_min)
         caps["mem"] = max(caps["mem"], self._settings.memory_bytes_min)
@@ -141,11 +143,11 @@ class Wishes:
             caps[name] = max(caps.get(name, 0), amount)
         if not supply.reserved:
             return Supply(supply.agent_id, supply.resources.capped(caps))
-        stocks = []
-        for stock in supply.reserved:
-            part = stock.resources.capped(caps)
+        reserved_parts = []
+        for reserved_part in supply.reserved:
+            part = reserved_part.resources.capped(caps)
             for name, amount in part.quantities.items():
                 caps[name] -= amount
-            if part or stock.volumes:
-                stocks.append(replace(stock, resources=part))
-        return Supply(supply.agent_id, supply.resources.capped(caps), tuple(stocks))
+            if part or reserved_part.volumes:
+                reserved_parts.append(replace(reserved_part, resources=part))
+        return Supply(supply.agent_id, supply.resources.capped(caps), tuple(reserved_parts))

@@ -3,16 +3,16 @@
 from dataclasses import dataclass
 
 from master.allocator.demand import Demand, Want
-from master.core.allocation.cycle import draft_answer
+from master.core.allocation.cycle import serve_request
 from master.core.allocation.demand_state import DemandStated, cover_offers, demand_of
-from master.core.allocation.dirty_agents import AllIdleTouched
-from master.core.allocation.policies import await_reclaim, policy_of
-from master.core.decision_builder import Draft, Outcome
+from master.core.allocation.dirty_agents import IdleAgentsDirty
+from master.core.allocation.policies import policy_of, schedule_preemption
+from master.core.decision_builder import DecisionBuilder, Outcome
 from master.core.frameworks.filters import check_constraints, check_patterns
 from master.core.reasons import Reason
 from master.core.settings import Settings
 from master.core.state import State, find_framework
-from master.core.timers import AlarmKind
+from master.core.timers import TimerKind
 from master.core.validation import check_count
 from protocol.messages import framework as wire
 from protocol.model.ids import FrameworkId
@@ -56,19 +56,19 @@ def decide_request(
     if before is not None and before.is_same(demand):
         return Decision()
     cover_offers(state, framework.id, role, demand)
-    draft = Draft(now_ns, settings)
-    draft.soft.append(DemandStated(framework.id, role, demand))
+    builder = DecisionBuilder(now_ns, settings)
+    builder.soft.append(DemandStated(framework.id, role, demand))
     if role in framework.suppressed:
-        return draft.decision()
+        return builder.decision()
     if policy_of(state, role).is_open:
-        draft.soft.append(AllIdleTouched(now_ns))  # The role may have reservations to offer.
+        builder.soft.append(IdleAgentsDirty(now_ns))  # The role may have reservations to offer.
     else:
-        is_met = draft_answer(draft, state, framework.id, (role, demand))
+        is_met = serve_request(builder, state, framework.id, (role, demand))
         if not is_met:
-            draft.alarm(AlarmKind.DEMAND_WAITS, (), 0)
+            builder.set_timer(TimerKind.EARLY_RESCIND, (), 0)
         if wants and policy_of(state, role).reclaims:
-            await_reclaim(draft, state, settings.reclaim_delay_ns)
-    return draft.decision()
+            schedule_preemption(builder, state, settings.preemption_delay_ns)
+    return builder.decision()
 
 
 def _check_wants(wants: tuple[wire.Want, ...]) -> Refused | None:
@@ -79,13 +79,13 @@ def _check_wants(wants: tuple[wire.Want, ...]) -> Refused | None:
         return refused
     for number, each in enumerate(wants, start=1):
         amounts = amounts_of(each.amounts)
-        fault = check_quantities(amounts)
+        error = check_quantities(amounts)
         for name in ("cpus", "mem"):
-            fault = fault or (None if amounts.get(name) else f"no {name}; every task needs it")
+            error = error or (None if amounts.get(name) else f"no {name}; every task needs it")
         for name, amount in amounts.items():
-            fault = fault or (None if amount else f"{name} is 0; omit it")
-        if fault:
-            return Refused(Reason.BAD_RESOURCES, f"item {number} of the request: {fault}")
+            error = error or (None if amount else f"{name} is 0; omit it")
+        if error:
+            return Refused(Reason.BAD_RESOURCES, f"item {number} of the request: {error}")
         refused = check_count("tasks of one size", each.count, TASKS_MAX) or check_constraints(
             each.constraints
         )

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from typing import Any, TypeAlias
 
 from master.allocator.demand import Demand
-from master.core.records import Agent, BackOff, Offer, Reclaim
+from master.core.records import Agent, BackOff, Offer, Preemption
 from master.core.state import State, charge
 from protocol.messages.framework import OfferFilter
 from protocol.model.ids import AgentId, FrameworkId, TaskKey
@@ -48,20 +48,20 @@ class BackOffCleared:
 
 
 @dataclass(frozen=True, slots=True)
-class ReclaimBegun:
+class PreemptionBegun:
     task: TaskKey
-    reclaim: Reclaim
+    preemption: Preemption
 
 
 @dataclass(frozen=True, slots=True)
-class ReclaimEnded:
+class PreemptionEnded:
     """The task ended, or its resources are no longer needed."""
 
     task: TaskKey
 
 
 @dataclass(frozen=True, slots=True)
-class InterestsKnown:
+class FiltersUpdated:
     """The framework replaced its offer filters and dropped the roles in `left`."""
 
     framework_id: FrameworkId
@@ -69,20 +69,20 @@ class InterestsKnown:
     left: tuple[str, ...]
 
 
-StandingEvent: TypeAlias = (
+DemandEvent: TypeAlias = (
     DemandStated
     | DemandServed
     | BackOffSet
     | BackOffCleared
-    | ReclaimBegun
-    | ReclaimEnded
-    | InterestsKnown
+    | PreemptionBegun
+    | PreemptionEnded
+    | FiltersUpdated
 )
 
 
 def apply_demand_stated(state: State, event: DemandStated) -> None:
     state.soft.demands.setdefault(event.framework_id, {})[event.role] = event.demand
-    settle(state, event.framework_id, event.role)
+    _sync_allocator(state, event.framework_id, event.role)
 
 
 def apply_demand_served(state: State, event: DemandServed) -> None:
@@ -90,7 +90,7 @@ def apply_demand_served(state: State, event: DemandServed) -> None:
     if demand is not None:
         for each in event.tasks:
             demand.launched(each.quantities)
-        settle(state, event.framework_id, event.role)
+        _sync_allocator(state, event.framework_id, event.role)
 
 
 def apply_back_off_set(state: State, event: BackOffSet) -> None:
@@ -98,7 +98,7 @@ def apply_back_off_set(state: State, event: BackOffSet) -> None:
     if event.framework_id not in state.soft.framework_links:
         return
     state.soft.back_offs.setdefault(event.framework_id, {})[event.role] = event.back_off
-    settle(state, event.framework_id, event.role)
+    _sync_allocator(state, event.framework_id, event.role)
 
 
 def apply_back_off_cleared(state: State, event: BackOffCleared) -> None:
@@ -106,18 +106,18 @@ def apply_back_off_cleared(state: State, event: BackOffCleared) -> None:
     by_role.pop(event.role, None)
     if not by_role:
         state.soft.back_offs.pop(event.framework_id, None)
-    settle(state, event.framework_id, event.role)
+    _sync_allocator(state, event.framework_id, event.role)
 
 
-def apply_reclaim_begun(state: State, event: ReclaimBegun) -> None:
-    state.soft.reclaims[event.task] = event.reclaim
+def apply_preemption_begun(state: State, event: PreemptionBegun) -> None:
+    state.soft.reclaims[event.task] = event.preemption
 
 
-def apply_reclaim_ended(state: State, event: ReclaimEnded) -> None:
+def apply_preemption_ended(state: State, event: PreemptionEnded) -> None:
     state.soft.reclaims.pop(event.task, None)
 
 
-def apply_interests_known(state: State, event: InterestsKnown) -> None:
+def apply_filters_updated(state: State, event: FiltersUpdated) -> None:
     soft, framework_id = state.soft, event.framework_id
     soft.filters.pop(framework_id, None)
     if event.filters:
@@ -138,24 +138,24 @@ def cover_offers(state: State, framework_id: FrameworkId, role: str, demand: Dem
             demand.cover(offer.id, _agent_of(state, offer), offer.resources)
 
 
-def note_made(state: State, offer: Offer) -> None:
+def on_offer_made(state: State, offer: Offer) -> None:
     """Count a new offer towards its framework's request."""
     demand = demand_of(state, offer.framework_id, offer.role)
     if demand is not None:
         demand.cover(offer.id, _agent_of(state, offer), offer.resources)
-        settle(state, offer.framework_id, offer.role)
+        _sync_allocator(state, offer.framework_id, offer.role)
 
 
-def note_closed(state: State, offer: Offer) -> None:
+def on_offer_closed(state: State, offer: Offer) -> None:
     """Stop counting a closed offer towards its framework's request."""
     demand = demand_of(state, offer.framework_id, offer.role)
     if demand is not None:
         demand.uncover(offer.id)
-        settle(state, offer.framework_id, offer.role)
+        _sync_allocator(state, offer.framework_id, offer.role)
 
 
-def forget(state: State, framework_id: FrameworkId) -> None:
-    """Discard a framework's per-subscription state, which does not carry over to a new scheduler."""
+def clear_framework(state: State, framework_id: FrameworkId) -> None:
+    """Discard a framework's per-subscription state, which a new scheduler must restate."""
     state.soft.demands.pop(framework_id, None)
     state.soft.turns.pop(framework_id, None)
     state.soft.back_offs.pop(framework_id, None)
@@ -189,20 +189,20 @@ def wanted_by_role(state: State) -> dict[str, dict[str, int]]:
     return wanted
 
 
-def is_resting(state: State, framework_id: FrameworkId, role: str) -> bool:
+def is_paused(state: State, framework_id: FrameworkId, role: str) -> bool:
     """Return whether the allocator skips the framework: its request is met, or it is backed off."""
     demand = demand_of(state, framework_id, role)
     back_off = back_off_of(state, framework_id, role)
     return (demand is not None and demand.is_met) or (back_off is not None and back_off.is_paused)
 
 
-def settle(state: State, framework_id: FrameworkId, role: str) -> None:
+def _sync_allocator(state: State, framework_id: FrameworkId, role: str) -> None:
     """Pause or resume the framework in the cached allocator."""
     if state.soft.ledger is not None:
-        resting = is_resting(state, framework_id, role)
-        state.soft.ledger.rest(framework_id, role, is_resting=resting)
-        if state.soft.ledger.lent is not None:
-            state.soft.ledger.lent.rest(framework_id, role, is_resting=resting)
+        paused = is_paused(state, framework_id, role)
+        state.soft.ledger.set_paused(framework_id, role, is_paused=paused)
+        if state.soft.ledger.revocable is not None:
+            state.soft.ledger.revocable.set_paused(framework_id, role, is_paused=paused)
 
 
 def _agent_of(state: State, offer: Offer) -> tuple[AgentId, Agent]:
@@ -214,7 +214,7 @@ APPLY: dict[type, Callable[[State, Any], None]] = {
     DemandServed: apply_demand_served,
     BackOffSet: apply_back_off_set,
     BackOffCleared: apply_back_off_cleared,
-    ReclaimBegun: apply_reclaim_begun,
-    ReclaimEnded: apply_reclaim_ended,
-    InterestsKnown: apply_interests_known,
+    PreemptionBegun: apply_preemption_begun,
+    PreemptionEnded: apply_preemption_ended,
+    FiltersUpdated: apply_filters_updated,
 }

@@ -4,15 +4,15 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any, TypeAlias
 
-from master.core.offers.observers import note_change
-from master.core.state import Soft, State
-from master.core.timers import AlarmKind
+from master.core.offers.observers import record_agent_change
+from master.core.state import LeaderState, State
+from master.core.timers import TimerKind
 from protocol.model.ids import AgentId
 from protocol.resources import Resources
 
 
 @dataclass(frozen=True, slots=True)
-class AgentsTouched:
+class AgentsDirty:
     """A change to these agents may make an offer possible."""
 
     agent_ids: tuple[AgentId, ...]
@@ -20,14 +20,14 @@ class AgentsTouched:
 
 
 @dataclass(frozen=True, slots=True)
-class AllTouched:
+class AllAgentsDirty:
     """A framework's demand grew, so every agent must be examined."""
 
     pass_ns: int
 
 
 @dataclass(frozen=True, slots=True)
-class AllIdleTouched:
+class IdleAgentsDirty:
     """Resources that the last pass left idle may be wanted now."""
 
     pass_ns: int
@@ -47,44 +47,44 @@ class PassDone:
 
 
 @dataclass(frozen=True, slots=True)
-class BookingsTouched:
+class BookingsDirty:
     """The bookings changed, so every agent's reservations must be updated."""
 
     at_ns: int
 
 
 @dataclass(frozen=True, slots=True)
-class BookingsSeen:
+class BookingsUpdated:
     """The booked reservations of these agents are as complete as currently possible."""
 
     agent_ids: tuple[AgentId, ...]
 
 
-LookEvent: TypeAlias = (
-    AgentsTouched | AllTouched | AllIdleTouched | PassDone | BookingsTouched | BookingsSeen
+DirtyEvent: TypeAlias = (
+    AgentsDirty | AllAgentsDirty | IdleAgentsDirty | PassDone | BookingsDirty | BookingsUpdated
 )
 
 
-def apply_agents_touched(state: State, event: AgentsTouched) -> None:
+def apply_agents_dirty(state: State, event: AgentsDirty) -> None:
     for agent_id in event.agent_ids:
         state.soft.touched[agent_id] = None
-        note_change(state.soft, agent_id, event.pass_ns)
-    _call_pass(state.soft, event.pass_ns)
+        record_agent_change(state.soft, agent_id, event.pass_ns)
+    _schedule_pass(state.soft, event.pass_ns)
     if state.bookings:
         state.soft.unbooked |= dict.fromkeys(event.agent_ids)
-        _call_look(state.soft, event.pass_ns - 1)
+        _schedule_booking_update(state.soft, event.pass_ns - 1)
 
 
-def apply_all_touched(state: State, event: AllTouched) -> None:
+def apply_all_agents_dirty(state: State, event: AllAgentsDirty) -> None:
     for agent_id in state.soft.agent_links:
         state.soft.touched[agent_id] = None
-    _call_pass(state.soft, event.pass_ns)
+    _schedule_pass(state.soft, event.pass_ns)
 
 
-def apply_all_idle_touched(state: State, event: AllIdleTouched) -> None:
+def apply_idle_agents_dirty(state: State, event: IdleAgentsDirty) -> None:
     for agent_id in (*state.soft.idle, *state.soft.spare):
         state.soft.touched[agent_id] = None
-    _call_pass(state.soft, event.pass_ns)
+    _schedule_pass(state.soft, event.pass_ns)
 
 
 def apply_pass_done(state: State, event: PassDone) -> None:
@@ -99,34 +99,34 @@ def apply_pass_done(state: State, event: PassDone) -> None:
     soft.idle.update(event.idle)
 
 
-def apply_bookings_touched(state: State, event: BookingsTouched) -> None:
+def apply_bookings_dirty(state: State, event: BookingsDirty) -> None:
     state.soft.unbooked |= dict.fromkeys(state.agents)
-    _call_look(state.soft, event.at_ns)
+    _schedule_booking_update(state.soft, event.at_ns)
 
 
-def apply_bookings_seen(state: State, event: BookingsSeen) -> None:
+def apply_bookings_updated(state: State, event: BookingsUpdated) -> None:
     for agent_id in event.agent_ids:
         state.soft.unbooked.pop(agent_id, None)
 
 
-def _call_look(soft: Soft, at_ns: int) -> None:
+def _schedule_booking_update(soft: LeaderState, at_ns: int) -> None:
     """Schedule the booking update just before the pass that would offer the resources."""
-    subject = (AlarmKind.BOOKINGS_DUE, ())
+    subject = (TimerKind.BOOKINGS_DUE, ())
     if soft.unbooked:
         soft.alarms.set(*subject, min(at_ns, soft.alarms.wanted.get(subject, at_ns)))
 
 
-def _call_pass(soft: Soft, at_ns: int) -> None:
-    subject = (AlarmKind.ALLOCATION, ())
+def _schedule_pass(soft: LeaderState, at_ns: int) -> None:
+    subject = (TimerKind.ALLOCATION, ())
     if soft.touched:
         soft.alarms.set(*subject, min(at_ns, soft.alarms.wanted.get(subject, at_ns)))
 
 
 APPLY: dict[type, Callable[[State, Any], None]] = {
-    AgentsTouched: apply_agents_touched,
-    AllTouched: apply_all_touched,
-    AllIdleTouched: apply_all_idle_touched,
+    AgentsDirty: apply_agents_dirty,
+    AllAgentsDirty: apply_all_agents_dirty,
+    IdleAgentsDirty: apply_idle_agents_dirty,
     PassDone: apply_pass_done,
-    BookingsTouched: apply_bookings_touched,
-    BookingsSeen: apply_bookings_seen,
+    BookingsDirty: apply_bookings_dirty,
+    BookingsUpdated: apply_bookings_updated,
 }

@@ -8,7 +8,7 @@ from enum import Enum
 
 from master.allocator.demand import Want
 from master.core.allocation.regions import is_aware, is_remote
-from master.core.allocation.scarce import asks_for, do_ask_for, scarce_of
+from master.core.allocation.scarce import asks_for, filters_ask_for, scarce_of
 from master.core.frameworks.filters import is_filtered
 from master.core.records import Agent
 from master.core.settings import Settings
@@ -17,7 +17,7 @@ from protocol.constraints import is_admitted
 from protocol.model.ids import AgentId, FrameworkId
 from protocol.resources import Resources
 
-Taker = tuple[FrameworkId, str]  # A framework and one of its roles.
+FrameworkRole = tuple[FrameworkId, str]  # A framework and one of its roles.
 
 
 class Obstacle(Enum):
@@ -32,23 +32,22 @@ class Obstacle(Enum):
 def obstacle_of(
     state: State,
     settings: Settings,
-    taker: Taker,
+    claim: FrameworkRole,
     agent: Agent,
     want: Want | None,
     *,
-    is_opened: bool = False,
+    has_reservation: bool = False,
 ) -> Obstacle | None:
     """Return why the agent is ineligible, or None. `want` is None if the framework has no request.
 
-    `is_opened` means that the role has a reservation on the agent, which lifts the scarce-resource
-    restriction.
+    If the role `has_reservation` on the agent, the scarce-resource restriction does not apply.
     """
-    framework_id, role = taker
+    framework_id, role = claim
     filters = state.soft.filters.get(framework_id, ())
     constraints = () if want is None else want.constraints
-    if not is_opened and (scarce := scarce_of(agent, settings.scarce_resources)):
+    if not has_reservation and (scarce := scarce_of(agent, settings.scarce_resources)):
         is_asked_for = want is not None and asks_for(scarce, want.amounts)
-        if not (is_asked_for or do_ask_for(scarce, filters, role)):
+        if not (is_asked_for or filters_ask_for(scarce, filters, role)):
             return Obstacle.SCARCE
     if constraints and not is_admitted(constraints, agent.id, agent):
         return Obstacle.CONSTRAINED
@@ -59,8 +58,10 @@ def obstacle_of(
     return None
 
 
-def refused_of(state: State, taker: Taker, agent_id: AgentId, now_ns: int) -> Resources | None:
+def declined_of(
+    state: State, claim: FrameworkRole, agent_id: AgentId, now_ns: int
+) -> Resources | None:
     """Return the resources in the framework's unexpired decline filter for the agent, if any."""
-    framework_id, role = taker
+    framework_id, role = claim
     refusal = state.soft.refusals.get(framework_id, {}).get((role, agent_id))
     return refusal.resources if refusal is not None and refusal.until_ns > now_ns else None

@@ -4,14 +4,14 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
 from master.allocator.role_tree import lineage
-from master.core.allocation.dirty_agents import AllIdleTouched
-from master.core.decision_builder import Draft, Outcome
+from master.core.allocation.dirty_agents import IdleAgentsDirty
+from master.core.decision_builder import DecisionBuilder, Outcome
 from master.core.events import PolicySet
 from master.core.reasons import Reason
 from master.core.records import Policy
 from master.core.settings import Settings
 from master.core.state import State
-from master.core.timers import AlarmKind
+from master.core.timers import TimerKind
 from master.core.validation import check_count, check_role
 from protocol.model.quantities import amounts_of, check_quantities, listed_quantities
 from protocol.support.decision import Decision, Refused
@@ -38,8 +38,8 @@ def decide_policy(state: State, command: SetPolicy, now_ns: int, settings: Setti
     role = command.role
     if refused := check_role(role):
         return refused
-    if fault := check_quantities(command.least):
-        return Refused(Reason.BAD_RESOURCES, f"minimum offer of {role}: {fault}")
+    if error := check_quantities(command.least):
+        return Refused(Reason.BAD_RESOURCES, f"minimum offer of {role}: {error}")
     if not 1 <= command.sharers <= SHARERS_MAX:
         text = f"{command.sharers} sharers of an offer in {role}, 1 to {SHARERS_MAX} are allowed"
         return Refused(Reason.BAD_POLICY, text)
@@ -50,8 +50,8 @@ def decide_policy(state: State, command: SetPolicy, now_ns: int, settings: Setti
         refused := check_count("policies", len(state.policies) + 1, settings.roles_max)
     ):
         return refused
-    draft = Draft(now_ns, settings)
-    draft.events.append(
+    builder = DecisionBuilder(now_ns, settings)
+    builder.events.append(
         PolicySet(
             role=role,
             least=listed_quantities(command.least),
@@ -60,10 +60,10 @@ def decide_policy(state: State, command: SetPolicy, now_ns: int, settings: Setti
             reclaims=command.reclaims,
         )
     )
-    draft.soft.append(AllIdleTouched(now_ns + settings.allocation_delay_ns))
+    builder.soft.append(IdleAgentsDirty(now_ns + settings.allocation_delay_ns))
     if command.reclaims:
-        await_reclaim(draft, state, settings.reclaim_delay_ns)
-    return draft.decision()
+        schedule_preemption(builder, state, settings.preemption_delay_ns)
+    return builder.decision()
 
 
 def apply_policy_set(state: State, event: PolicySet) -> None:
@@ -75,10 +75,10 @@ def apply_policy_set(state: State, event: PolicySet) -> None:
         state.policies[event.role] = policy
 
 
-def await_reclaim(draft: Draft, state: State, after_ns: int) -> None:
+def schedule_preemption(builder: DecisionBuilder, state: State, after_ns: int) -> None:
     """Schedule a preemption round within `after_ns`, unless one is due sooner."""
-    due_ns = state.soft.alarms.wanted.get((AlarmKind.RECLAIM_DUE, ()), draft.now_ns + after_ns)
-    draft.alarm(AlarmKind.RECLAIM_DUE, (), max(0, min(after_ns, due_ns - draft.now_ns)))
+    due_ns = state.soft.alarms.wanted.get((TimerKind.PREEMPTION, ()), builder.now_ns + after_ns)
+    builder.set_timer(TimerKind.PREEMPTION, (), max(0, min(after_ns, due_ns - builder.now_ns)))
 
 
 def policy_of(state: State, role: str) -> Policy:

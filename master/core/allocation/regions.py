@@ -36,6 +36,8 @@ def is_aware(
     )
 
 
-def is_far(state: State, settings: Settings, seer: tuple[FrameworkId, str], agent: Agent) -> bool:
+def is_out_of_region(
+    state: State, settings: Settings, claim: tuple[FrameworkId, str], agent: Agent
+) -> bool:
     """Return whether the agent is remote and the framework is not region-aware in this role."""
-    return is_remote(agent, settings) and not is_aware(state, *seer)
+    return is_remote(agent, settings) and not is_aware(state, *claim)

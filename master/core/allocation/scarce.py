@@ -19,7 +19,7 @@ def asks_for(names: tuple[str, ...], amounts: Mapping[str, int]) -> bool:
     return not names or any(amounts.get(name) for name in names)
 
 
-def do_ask_for(names: tuple[str, ...], filters: Iterable[OfferFilter], role: str) -> bool:
+def filters_ask_for(names: tuple[str, ...], filters: Iterable[OfferFilter], role: str) -> bool:
     """Return whether an offer filter of the role requires a minimum of a named resource."""
     return any(
         asks_for(names, amounts_of(each.least)) for each in filters if each.role in ("", role)

@@ -28,7 +28,7 @@ def is_filtered(
     for each in filters:
         if each.role in ("", role):
             has_any = True
-            if _lets_through(each, agent, resources):
+            if _matches(each, agent, resources):
                 return False
     return has_any
 
@@ -55,8 +55,8 @@ def check_filters(filters: Sequence[OfferFilter], roles: Sequence[str]) -> Refus
         if each.role and each.role not in roles:
             text = f"a filter refers to role {each.role[:140]!r}, which the framework is not in"
             return Refused(Reason.NOT_ITS_ROLE, text)
-        if fault := check_quantities(amounts_of(each.least)):
-            return Refused(Reason.BAD_RESOURCES, f"a filter's minimum amounts: {fault}")
+        if error := check_quantities(amounts_of(each.least)):
+            return Refused(Reason.BAD_RESOURCES, f"a filter's minimum amounts: {error}")
         if refused := check_constraints(each.constraints):
             return refused
     return None
@@ -87,13 +87,13 @@ def check_constraints(constraints: Sequence[Constraint]) -> Refused | None:
         )
         if refused:
             return refused
-        if each.pattern and (fault := validate_pattern(each.pattern)):
-            text = f"pattern {each.pattern!r} for {each.attribute}: {fault}"
+        if each.pattern and (error := validate_pattern(each.pattern)):
+            text = f"pattern {each.pattern!r} for {each.attribute}: {error}"
             return Refused(Reason.BAD_NAME, text)
     return None
 
 
-def _lets_through(each: OfferFilter, agent: Agent, resources: Resources) -> bool:
+def _matches(each: OfferFilter, agent: Agent, resources: Resources) -> bool:
     if not is_admitted(each.constraints, agent.id, agent):
         return False
     amounts = resources.quantities

@@ -3,10 +3,10 @@
 from dataclasses import dataclass
 from itertools import islice
 
-from master.core.agents.inverse_offer_state import TakerKnown
-from master.core.agents.inverse_offers import ask_again
-from master.core.allocation.dirty_agents import AllTouched
-from master.core.decision_builder import Draft, Outcome
+from master.core.agents.inverse_offer_state import InverseSupportSet
+from master.core.agents.inverse_offers import refresh_for_framework
+from master.core.allocation.dirty_agents import AllAgentsDirty
+from master.core.decision_builder import DecisionBuilder, Outcome
 from master.core.effects import EvictFramework
 from master.core.events import (
     FrameworkDisconnected,
@@ -15,26 +15,31 @@ from master.core.events import (
     FrameworkSubscribed,
 )
 from master.core.frameworks.filters import check_filters
-from master.core.leader_state import AlarmSet, FrameworkAttached, FrameworkDetached, RefusalsCleared
+from master.core.leader_state import (
+    DeclineFiltersCleared,
+    FrameworkAttached,
+    FrameworkDetached,
+    TimerSet,
+)
 from master.core.offers.offers import close_offers
 from master.core.reasons import Reason
 from master.core.records import Framework, KillOrder
-from master.core.reservations.operations import remind_of_operations
-from master.core.reservations.reserve import await_framework
+from master.core.reservations.operations import schedule_operation_retries
+from master.core.reservations.reserve import schedule_framework_release
 from master.core.settings import SECOND_NS, Settings
 from master.core.state import State, find_framework
-from master.core.tasks.lifecycle import draft_answers
+from master.core.tasks.lifecycle import reconcile_page
 from master.core.tasks.status_updates import forget_removed, retire, trim_history
-from master.core.timers import AlarmKind
+from master.core.timers import TimerKind
 from master.core.validation import check_subscribe, check_texts
 from protocol.messages.framework import Subscribe, Subscribed
 from protocol.messages.values import TaskReason, TaskStatus
 from protocol.model.ids import FrameworkId, task_key
 from protocol.support.decision import Decision, Refused
 
-DOOMED_MAX = 2000  # Kills scheduled per decision when a framework is removed.
-REMINDED_MAX = 1000  # Unacknowledged updates resent per batch after a resubscription.
-REMINDED_NS = SECOND_NS // 10  # Interval between those batches.
+KILL_BATCH_MAX = 2000  # Kills scheduled per decision when a framework is removed.
+RESEND_BATCH_MAX = 1000  # Unacknowledged updates resent per batch after a resubscription.
+RESEND_INTERVAL_NS = SECOND_NS // 10  # Interval between those batches.
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,7 +55,7 @@ class SubscribeFramework:
 
 
 @dataclass(frozen=True, slots=True)
-class FrameworkUnlinked:
+class FrameworkConnectionLost:
     """A framework's connection closed. Ignored if a newer connection has replaced it."""
 
     framework_id: FrameworkId
@@ -93,16 +98,18 @@ def decide_subscribe(
     if isinstance(known, Refused):
         return known
     framework_id = known.id if known else FrameworkId(f"fw-{state.frameworks_next}")
-    draft = Draft(now_ns, settings)
+    builder = DecisionBuilder(now_ns, settings)
     link = state.soft.framework_links.get(framework_id)
     if link is not None:
         if link != command.link:
             text = f"a newer scheduler has subscribed as {framework_id}"
-            draft.greetings.append(EvictFramework(framework_id, Reason.REPLACED.name, text, link))
+            builder.session_effects.append(
+                EvictFramework(framework_id, Reason.REPLACED.name, text, link)
+            )
         # A new scheduler never saw these offers, so only the same connection gets rescinds.
         offer_ids = tuple(state.soft.offers_by_framework.get(framework_id, ()))
-        close_offers(draft, state, offer_ids, is_told=link == command.link)
-    draft.events.append(
+        close_offers(builder, state, offer_ids, send_rescind=link == command.link)
+    builder.events.append(
         FrameworkSubscribed(
             framework_id=framework_id,
             token=known.token if known else subscribe.token,
@@ -116,17 +123,17 @@ def decide_subscribe(
             epoch=subscribe.epoch,
         )
     )
-    draft.soft.append(_attachment(framework_id, command))
-    draft.soft.append(TakerKnown(framework_id, subscribe.takes_inverse))
-    draft.soft.append(RefusalsCleared(framework_id, known.roles if known else ()))
-    draft.soft.append(AllTouched(now_ns + settings.allocation_delay_ns))
+    builder.soft.append(_attachment(framework_id, command))
+    builder.soft.append(InverseSupportSet(framework_id, subscribe.takes_inverse))
+    builder.soft.append(DeclineFiltersCleared(framework_id, known.roles if known else ()))
+    builder.soft.append(AllAgentsDirty(now_ns + settings.allocation_delay_ns))
     statuses: list[TaskStatus] = []
     if known:
-        _send_again(draft, state, known)
-        statuses = draft_answers(draft, state, known)
+        _schedule_resends(builder, state, known)
+        statuses = reconcile_page(builder, state, known)
         if subscribe.takes_inverse:
-            ask_again(draft, state, known)
-    return draft.decision(Subscribed(subscribe.call, framework_id, tuple(statuses)))
+            refresh_for_framework(builder, state, known)
+    return builder.decision(Subscribed(subscribe.call, framework_id, tuple(statuses)))
 
 
 def _attachment(framework_id: FrameworkId, command: SubscribeFramework) -> FrameworkAttached:
@@ -140,22 +147,24 @@ def _attachment(framework_id: FrameworkId, command: SubscribeFramework) -> Frame
     )
 
 
-def decide_unlinked(
-    state: State, command: FrameworkUnlinked, now_ns: int, settings: Settings
+def decide_connection_lost(
+    state: State, command: FrameworkConnectionLost, now_ns: int, settings: Settings
 ) -> Outcome:
     """Release the framework's offers and start its failover timeout."""
     framework_id = command.framework_id
     if state.soft.framework_links.get(framework_id) != command.link:
         return Decision()
-    draft = Draft(now_ns, settings)
+    builder = DecisionBuilder(now_ns, settings)
     offer_ids = tuple(state.soft.offers_by_framework.get(framework_id, ()))
-    close_offers(draft, state, offer_ids, is_told=False)
-    draft.soft.append(FrameworkDetached(framework_id))
+    close_offers(builder, state, offer_ids, send_rescind=False)
+    builder.soft.append(FrameworkDetached(framework_id))
     framework = state.frameworks[framework_id]
     if not framework.is_removed:
-        draft.events.append(FrameworkDisconnected(framework_id))
-        draft.alarm(AlarmKind.FRAMEWORK_ABSENT, (framework_id,), framework.failover_timeout_ns)
-    return draft.decision()
+        builder.events.append(FrameworkDisconnected(framework_id))
+        builder.set_timer(
+            TimerKind.FAILOVER_TIMEOUT, (framework_id,), framework.failover_timeout_ns
+        )
+    return builder.decision()
 
 
 def decide_teardown(
@@ -170,13 +179,15 @@ def decide_teardown(
         return framework
     if refused := check_texts((("operator", command.by),)):
         return refused
-    draft = Draft(now_ns, settings)
+    builder = DecisionBuilder(now_ns, settings)
     by = f"torn down by {command.by}" if command.by else "torn down by its scheduler"
     link = state.soft.framework_links.get(framework.id)
     if link is not None and command.by:
-        draft.greetings.append(EvictFramework(framework.id, Reason.TORN_DOWN.name, by, link))
-    draft_removal(draft, state, framework, by)
-    return draft.decision()
+        builder.session_effects.append(
+            EvictFramework(framework.id, Reason.TORN_DOWN.name, by, link)
+        )
+    add_removal(builder, state, framework, by)
+    return builder.decision()
 
 
 def decide_leave(state: State, command: LeaveFramework, now_ns: int, settings: Settings) -> Outcome:
@@ -187,42 +198,42 @@ def decide_leave(state: State, command: LeaveFramework, now_ns: int, settings: S
     framework = find_framework(state, command.framework_id)
     if isinstance(framework, Refused):
         return framework
-    draft = Draft(now_ns, settings)
+    builder = DecisionBuilder(now_ns, settings)
     offer_ids = tuple(state.soft.offers_by_framework.get(framework.id, ()))
-    close_offers(draft, state, offer_ids, is_told=False)
-    draft.events.append(FrameworkLeft(framework.id))
+    close_offers(builder, state, offer_ids, send_rescind=False)
+    builder.events.append(FrameworkLeft(framework.id))
     if framework.live == 0:
-        draft.alarm(AlarmKind.FRAMEWORK_IDLE, (framework.id,), 0)
-    return draft.decision()
+        builder.set_timer(TimerKind.FRAMEWORK_IDLE, (framework.id,), 0)
+    return builder.decision()
 
 
-def draft_removal(draft: Draft, state: State, framework: Framework, reason: str) -> None:
+def add_removal(builder: DecisionBuilder, state: State, framework: Framework, reason: str) -> None:
     """Remove the framework. A timer sends the kills for its tasks in batches."""
     offer_ids = tuple(state.soft.offers_by_framework.get(framework.id, ()))
-    close_offers(draft, state, offer_ids, is_told=False)
-    draft.soft.append(RefusalsCleared(framework.id, framework.roles))
-    draft.soft.append(FrameworkDetached(framework.id))
-    draft.events.append(FrameworkRemoved(framework.id, reason))
-    await_framework(draft, state, framework.id)
-    draft.alarm(AlarmKind.TASKS_DOOMED, (framework.id, "0"), 0)
+    close_offers(builder, state, offer_ids, send_rescind=False)
+    builder.soft.append(DeclineFiltersCleared(framework.id, framework.roles))
+    builder.soft.append(FrameworkDetached(framework.id))
+    builder.events.append(FrameworkRemoved(framework.id, reason))
+    schedule_framework_release(builder, state, framework.id)
+    builder.set_timer(TimerKind.FRAMEWORK_KILLS, (framework.id, "0"), 0)
 
 
-def ring_tasks_doomed(draft: Draft, state: State, key: tuple[str, ...]) -> None:
+def on_framework_kills_timer(builder: DecisionBuilder, state: State, key: tuple[str, ...]) -> None:
     """Schedule kills for the next batch of a removed framework's tasks, in launch order."""
     framework, after = state.frameworks.get(FrameworkId(key[0])), int(key[1])
     if framework is None:
         return
     later = ((launch, task_id) for task_id, launch in framework.tasks.items() if launch > after)
-    doomed = tuple(islice(later, DOOMED_MAX))
-    for _, task_id in doomed:
-        draft.alarm(AlarmKind.KILL_UNANSWERED, (task_key(framework.id, task_id),), 0)
-    if len(doomed) == DOOMED_MAX:
-        draft.alarm(AlarmKind.TASKS_DOOMED, (framework.id, str(doomed[-1][0])), 0)
+    batch = tuple(islice(later, KILL_BATCH_MAX))
+    for _, task_id in batch:
+        builder.set_timer(TimerKind.KILL_RETRY, (task_key(framework.id, task_id),), 0)
+    if len(batch) == KILL_BATCH_MAX:
+        builder.set_timer(TimerKind.FRAMEWORK_KILLS, (framework.id, str(batch[-1][0])), 0)
 
 
-def absence_alarm(
+def failover_timer(
     framework: Framework, disconnected_ns: int, taken_over_ns: int, settings: Settings
-) -> AlarmSet:
+) -> TimerSet:
     """Return the failover timer that a new leader sets for a disconnected framework.
 
     A scheduler cannot reconnect while there is no leader, so it gets at least `framework_grace_ns`.
@@ -231,7 +242,7 @@ def absence_alarm(
         disconnected_ns + framework.failover_timeout_ns,
         taken_over_ns + settings.framework_grace_ns,
     )
-    return AlarmSet(AlarmKind.FRAMEWORK_ABSENT, (framework.id,), at_ns)
+    return TimerSet(TimerKind.FAILOVER_TIMEOUT, (framework.id,), at_ns)
 
 
 def apply_framework_subscribed(state: State, event: FrameworkSubscribed) -> None:
@@ -323,13 +334,13 @@ def _find_subscriber(
     return find_framework(state, framework_id)
 
 
-def _send_again(draft: Draft, state: State, framework: Framework) -> None:
+def _schedule_resends(builder: DecisionBuilder, state: State, framework: Framework) -> None:
     """Schedule all unacknowledged updates to be resent in batches, after the reply."""
-    remind_of_operations(draft, framework)
+    schedule_operation_retries(builder, framework)
     before = 0
     for task_id in framework.tasks:
         key = task_key(framework.id, task_id)
         if pending := state.tasks[key].pending:
-            after_ns = before // REMINDED_MAX * REMINDED_NS
-            draft.alarm(AlarmKind.UPDATE_UNANSWERED, (key,), after_ns)
+            after_ns = before // RESEND_BATCH_MAX * RESEND_INTERVAL_NS
+            builder.set_timer(TimerKind.UPDATE_RETRY, (key,), after_ns)
             before += len(pending)

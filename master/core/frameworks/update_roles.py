@@ -2,12 +2,12 @@
 
 from dataclasses import dataclass
 
-from master.core.allocation.demand_state import InterestsKnown
-from master.core.allocation.dirty_agents import AllTouched
-from master.core.decision_builder import Draft, Outcome
+from master.core.allocation.demand_state import FiltersUpdated
+from master.core.allocation.dirty_agents import AllAgentsDirty
+from master.core.decision_builder import DecisionBuilder, Outcome
 from master.core.events import RolesSet
 from master.core.frameworks.filters import check_filters
-from master.core.leader_state import RefusalsCleared
+from master.core.leader_state import DeclineFiltersCleared
 from master.core.offers.offers import close_offers
 from master.core.settings import Settings
 from master.core.state import State, find_framework
@@ -37,17 +37,17 @@ def decide_roles(state: State, command: SetRoles, now_ns: int, settings: Setting
     roles = tuple(dict.fromkeys(command.roles))
     if refused := check_roles(roles) or check_filters(command.filters, roles):
         return refused
-    draft = Draft(now_ns, settings)
+    builder = DecisionBuilder(now_ns, settings)
     left = tuple(role for role in framework.roles if role not in roles)
     offer_ids = state.soft.offers_by_framework.get(framework.id, ())
     void = [each for each in offer_ids if state.soft.offers[each].role in left]
-    close_offers(draft, state, void, is_told=True)
+    close_offers(builder, state, void, send_rescind=True)
     if roles != framework.roles:
-        draft.events.append(RolesSet(framework.id, roles))
-    draft.soft.append(RefusalsCleared(framework.id, left))
-    draft.soft.append(InterestsKnown(framework.id, command.filters, left))
-    draft.soft.append(AllTouched(now_ns + settings.allocation_delay_ns))
-    return draft.decision()
+        builder.events.append(RolesSet(framework.id, roles))
+    builder.soft.append(DeclineFiltersCleared(framework.id, left))
+    builder.soft.append(FiltersUpdated(framework.id, command.filters, left))
+    builder.soft.append(AllAgentsDirty(now_ns + settings.allocation_delay_ns))
+    return builder.decision()
 
 
 def apply_roles_set(state: State, event: RolesSet) -> None:

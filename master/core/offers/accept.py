@@ -5,7 +5,7 @@ from dataclasses import replace
 from typing import TypeAlias
 
 from master.allocator.role_tree import is_within
-from master.core.decision_builder import Draft, put
+from master.core.decision_builder import DecisionBuilder, put
 from master.core.events import (
     KillRequested,
     ResourcesUnreserved,
@@ -14,16 +14,16 @@ from master.core.events import (
     VolumeDoomed,
     VolumeResizing,
 )
-from master.core.offers.accept_resources import NOT_RESERVED, Lent
+from master.core.offers.accept_resources import NOT_RESERVED, RemainingResources
 from master.core.reasons import Reason
 from master.core.records import Agent, Framework, Offer
-from master.core.reservations.operations import check_operation, draft_operation, operation_key
+from master.core.reservations.operations import check_operation, operation_key, record_operation
 from master.core.reservations.records import Volume
 from master.core.reservations.tree import (
-    Maker,
+    Reserver,
+    add_reservation,
     check_dynamic,
     check_reserve,
-    draft_reserved,
     find_reservation,
     plan_reserve,
 )
@@ -33,18 +33,22 @@ from master.core.reservations.volume_events import (
     check_new,
     check_size,
     check_whole,
+    create_volume,
+    destroy_volume,
     disk,
-    draft_created,
-    draft_doomed,
-    draft_resized,
     find_volume,
+    resize_volume,
 )
-from master.core.roles.guarantees import Allowance
+from master.core.roles.guarantees import QuotaHeadroom
 from master.core.state import State
-from master.core.tasks.agent_commands import await_kill, await_launch, order_of
-from master.core.tasks.lifecycle import check_kills, draft_kill, find_task
-from master.core.tasks.validation import Roll, check_executor
-from master.core.validation import check_count, check_description, weigh_description
+from master.core.tasks.agent_commands import (
+    build_launch,
+    schedule_kill_retry,
+    schedule_launch_retry,
+)
+from master.core.tasks.lifecycle import check_kills, find_task, kill_or_report
+from master.core.tasks.validation import GroupValidator, check_executor
+from master.core.validation import check_count, check_description, estimate_description_bytes
 from protocol.messages.agent import Kill
 from protocol.messages.framework import (
     CreateVolume,
@@ -70,8 +74,8 @@ def check_isolation(description: TaskDescription, agent: Agent, user: str) -> Re
     `user` is the user that the task or its framework specifies, if any.
     """
     isolation = description.container.isolation
-    if fault := validate_isolation(isolation):
-        text = f"isolation of task {description.task_id}: {fault}"
+    if error := validate_isolation(isolation):
+        text = f"isolation of task {description.task_id}: {error}"
         return Refused(Reason.BAD_DESCRIPTION, text)
     allowed = permissions_of(agent.isolation)
     if forbidden := find_forbidden(description.container, allowed, user):
@@ -80,7 +84,7 @@ def check_isolation(description: TaskDescription, agent: Agent, user: str) -> Re
     return None
 
 
-# Events whose operation stays pending until the agent confirms it.
+# Events owner operation stays pending until the agent confirms it.
 WAITING = (VolumeCreated, VolumeResizing, VolumeDoomed)
 NamedOperation: TypeAlias = Reserve | Unreserve | CreateVolume | ResizeVolume | DestroyVolume
 
@@ -92,14 +96,14 @@ class Acceptance:
 
     def __init__(
         self,
-        draft: Draft,
+        builder: DecisionBuilder,
         state: State,
         framework: Framework,
         offers: Sequence[Offer],
         launched: dict[str, TaskLaunched] | None = None,
     ) -> None:
         """`launched` holds the earlier launches of the same decision. New ones are added to it."""
-        self._draft = draft
+        self._builder = builder
         self._state = state
         self._framework = framework
         self._offers = offers
@@ -107,17 +111,17 @@ class Acceptance:
         self._volumes_made = 0
         self._launched = {} if launched is None else launched
         self._bytes = 0
-        self._roll = Roll()
-        self._allowance = Allowance(state)
+        self._groups = GroupValidator()
+        self._headroom = QuotaHeadroom(state)
         self._agent = state.agents[offers[0].agent_id] if offers else None
-        self.left = Lent(self._agent, offers)
+        self.left = RemainingResources(self._agent, offers)
 
     @property
     def launched(self) -> tuple[Resources, ...]:
         """The resources of each launched task."""
         return tuple(event.description.resources for event in self._launched.values())
 
-    def fold(self, operation: Operation) -> Refused | None:
+    def apply(self, operation: Operation) -> Refused | None:
         """Validate one operation and add it to the decision.
 
         Refuses: NO_OFFERS, DUPLICATE_TASK, MAY_STILL_RUN, OVER_CLAIMED, TOO_MANY, BAD_DURATION,
@@ -128,23 +132,23 @@ class Acceptance:
                 return self._launch(operation)
             case KillTask():
                 return self._kill(operation)
-        name, settings = operation.operation_id, self._draft.settings
+        name, settings = operation.operation_id, self._builder.settings
         refused = check_operation(self._framework, name, self._operations, settings)
-        before = len(self._draft.events)
-        refused = refused or self._fold_named(operation)
+        before = len(self._builder.events)
+        refused = refused or self._apply_named(operation)
         if refused is None and name:
             self._operations[name] = None
-            waits = any(isinstance(each, WAITING) for each in self._draft.events[before:])
+            waits = any(isinstance(each, WAITING) for each in self._builder.events[before:])
             ended = OperationState.PENDING if waits else OperationState.FINISHED
             status = OperationStatus(name, self._framework.id, self._offers[0].agent_id, ended)
-            draft_operation(self._draft, self._state, status, is_known=False)
+            record_operation(self._builder, self._state, status, is_known=False)
         return refused
 
     def finish(self) -> Refused | None:
         """Check after the last operation that no task group is incomplete. Refuses: BAD_GROUP."""
-        return self._roll.close()
+        return self._groups.close()
 
-    def _fold_named(self, operation: NamedOperation) -> Refused | None:
+    def _apply_named(self, operation: NamedOperation) -> Refused | None:
         if self._agent is None:
             text = f"{type(operation).__name__} needs an offer, but the accept has none"
             return Refused(Reason.NO_OFFERS, text)
@@ -177,12 +181,14 @@ class Acceptance:
         user = description.user or self._framework.user
         if self._agent and (refused := check_isolation(description, self._agent, user)):
             return refused
-        if description.volumes and (fault := self.left.mount(description)):
-            text = f"task {description.task_id} cannot mount its volumes: {fault}"
+        if description.volumes and (error := self.left.mount(description)):
+            text = f"task {description.task_id} cannot mount its volumes: {error}"
             return Refused(Reason.UNKNOWN_VOLUME, text)
         draws = self.left.take(description.resources, operation.reservations)
         if draws is None:
-            lack = self.left.lack(f"task {description.task_id}", description.resources)
+            lack = self.left.describe_shortfall(
+                f"task {description.task_id}", description.resources
+            )
             if self.left.resources.contains(description.resources):
                 lack = f"the reservations named by task {description.task_id} are too small"
             return Refused(Reason.OVER_CLAIMED, lack)
@@ -197,10 +203,10 @@ class Acceptance:
             draws=draws,
         )
         self._launched[description.task_id] = event
-        self._draft.events.append(event)
-        order = order_of(self._framework, event.launch, event.role, description)
-        put(self._draft.launches, offer.agent_id, order)
-        await_launch(self._draft, task_key(self._framework.id, description.task_id))
+        self._builder.events.append(event)
+        order = build_launch(self._framework, event.launch, event.role, description)
+        put(self._builder.launches, offer.agent_id, order)
+        schedule_launch_retry(self._builder, task_key(self._framework.id, description.task_id))
         return None
 
     def _check_launch(self, operation: LaunchTask) -> Refused | None:
@@ -210,7 +216,7 @@ class Acceptance:
             text = f"task {task_id[:140]!r} needs an offer, but the accept has none"
             return Refused(Reason.NO_OFFERS, text)
         if refused := (
-            check_description(description, self._draft.settings) or self._roll.call(description)
+            check_description(description, self._builder.settings) or self._groups.add(description)
         ):
             return refused
         if task_id in self._launched:
@@ -223,34 +229,36 @@ class Acceptance:
             self._state, self._framework, self._offers[0].agent_id, self._launched, description
         ):
             return refused
-        self._bytes += weigh_description(description)
+        self._bytes += estimate_description_bytes(description)
         if refused := check_count("description bytes in one accept", self._bytes, BYTES_MAX):
             return refused
-        return self._check_room()
+        return self._check_task_limits()
 
     def _reserve(self, agent: Agent, operation: Reserve) -> Refused | None:
         known, framework = self.left.reservations, self._framework
-        maker = Maker(framework.principal, framework.id)
+        reserver = Reserver(framework.principal, framework.id)
         refused = (
-            check_reserve(operation, len(known), self._draft.settings)
+            check_reserve(operation, len(known), self._builder.settings)
             or self._check_role(operation.role)
             or (self._check_source(operation.source) if operation.source else None)
         )
-        event = refused or plan_reserve(agent, known, operation, maker, self._draft.now_ns)
+        event = refused or plan_reserve(agent, known, operation, reserver, self._builder.now_ns)
         if isinstance(event, Refused):
             return event
         wanted = operation.resources
         if not wanted and operation.reservation not in known:
             return Refused(Reason.BAD_RESOURCES, f"no resources to reserve for {operation.role}")
         if not self.left.part(operation.source).contains(wanted):
-            whose = f"reservation {event.reservation.id}"
-            return Refused(Reason.OVER_CLAIMED, self.left.lack(whose, wanted, operation.source))
+            owner = f"reservation {event.reservation.id}"
+            return Refused(
+                Reason.OVER_CLAIMED, self.left.describe_shortfall(owner, wanted, operation.source)
+            )
         before = known[operation.source].role if operation.source else self._offers[0].role
-        if refused := self._allowance.exceeds(operation.role, wanted, before):
+        if refused := self._headroom.exceeds(operation.role, wanted, before):
             return refused
-        self._allowance.charge(operation.role, wanted, before)
-        self.left.reserve(event, self._draft.now_ns)
-        draft_reserved(self._draft, event)
+        self._headroom.charge(operation.role, wanted, before)
+        self.left.reserve(event, self._builder.now_ns)
+        add_reservation(self._builder, event)
         return None
 
     def _unreserve(self, agent: Agent, operation: Unreserve) -> Refused | None:
@@ -259,7 +267,7 @@ class Acceptance:
         left = self.left.part(operation.reservation)
         wanted = operation.resources or left
         if not wanted or not left.contains(wanted):
-            lack = self.left.lack(
+            lack = self.left.describe_shortfall(
                 f"reservation {operation.reservation}", wanted, operation.reservation
             )
             return Refused(Reason.OVER_CLAIMED, lack)
@@ -267,7 +275,7 @@ class Acceptance:
             return refused
         event = ResourcesUnreserved(agent.id, operation.reservation, wanted)
         self.left.unreserve(event)
-        self._draft.events.append(event)
+        self._builder.events.append(event)
         return None
 
     def _create_volume(self, agent: Agent, operation: CreateVolume) -> Refused | None:
@@ -279,7 +287,7 @@ class Acceptance:
         name = operation.volume or f"v{number}"
         refused = (
             self._check_role(known.role)
-            or check_new(self._state, agent, self.left.names, name, self._draft.settings)
+            or check_new(self._state, agent, self.left.names, name, self._builder.settings)
             or check_size(name, size_bytes)
             or check_disk(agent, operation.disk, size_bytes)
             or self._check_left(name, source, disk(size_bytes, operation.disk))
@@ -299,7 +307,7 @@ class Acceptance:
         )
         self._volumes_made += 1
         key = operation_key(self._framework.id, operation.operation_id)
-        self.left.create(draft_created(self._draft, agent, volume, key))
+        self.left.create(create_volume(self._builder, agent, volume, key))
         return None
 
     def _resize_volume(self, agent: Agent, operation: ResizeVolume) -> Refused | None:
@@ -317,9 +325,9 @@ class Acceptance:
         )
         if refused:
             return refused
-        self.left.give(volume, more_bytes)
+        self.left.grow(volume, more_bytes)
         key = operation_key(self._framework.id, operation.operation_id)
-        draft_resized(self._draft, agent, volume, role, operation.size_bytes, key)
+        resize_volume(self._builder, agent, volume, role, operation.size_bytes, key)
         return None
 
     def _destroy_volume(self, agent: Agent, operation: DestroyVolume) -> Refused | None:
@@ -332,7 +340,7 @@ class Acceptance:
             return Refused(Reason.VOLUME_IN_USE, text)
         del self.left.volumes[volume.id]
         key = operation_key(self._framework.id, operation.operation_id)
-        draft_doomed(self._draft, agent, volume, role, key)
+        destroy_volume(self._builder, agent, volume, role, key)
         return None
 
     def _find_volume(self, agent: Agent, name: str, verb: str) -> tuple[Volume, str] | Refused:
@@ -347,7 +355,9 @@ class Acceptance:
     def _check_left(self, name: str, source: str, wanted: Resources) -> Refused | None:
         if self.left.part(source).contains(wanted):
             return None
-        return Refused(Reason.OVER_CLAIMED, self.left.lack(f"volume {name}", wanted, source))
+        return Refused(
+            Reason.OVER_CLAIMED, self.left.describe_shortfall(f"volume {name}", wanted, source)
+        )
 
     def _check_source(self, name: str) -> Refused | None:
         """Check that the framework may change a reservation: it is dynamic and within its roles."""
@@ -379,33 +389,33 @@ class Acceptance:
         )
         return Refused(Reason.MAY_STILL_RUN, text)
 
-    def _check_room(self) -> Refused | None:
-        settings, launched = self._draft.settings, len(self._launched)
-        for whose, count, count_max in (
+    def _check_task_limits(self) -> Refused | None:
+        settings, launched = self._builder.settings, len(self._launched)
+        for owner, count, count_max in (
             ("the framework", len(self._framework.tasks), settings.framework_tasks_max),
             ("the cluster", len(self._state.tasks), settings.tasks_max),
         ):
             if count + launched >= count_max:
-                text = f"{whose} has {count + launched} tasks, at most {count_max} are allowed"
+                text = f"{owner} has {count + launched} tasks, at most {count_max} are allowed"
                 return Refused(Reason.TOO_MANY, text)
         held = self._framework.description_bytes + self._bytes
-        what = "bytes in the framework's task descriptions"
-        return check_count(what, held, settings.framework_bytes_max)
+        subject = "bytes in the framework's task descriptions"
+        return check_count(subject, held, settings.framework_bytes_max)
 
     def _kill(self, operation: KillTask) -> Refused | None:
-        if refused := check_kills((operation,), self._draft.settings):
+        if refused := check_kills((operation,), self._builder.settings):
             return refused
         launched = self._launched.get(operation.task_id)
         if launched is None:
-            draft_kill(self._draft, self._state, self._framework, operation)
+            kill_or_report(self._builder, self._state, self._framework, operation)
             return None
         key = task_key(self._framework.id, operation.task_id)
         reason, grace_ns = TaskReason.KILLED_BY_FRAMEWORK, operation.grace_ns
-        self._draft.events.append(
+        self._builder.events.append(
             KillRequested(self._framework.id, operation.task_id, grace_ns, reason)
         )
         grace_ns = grace_ns or launched.description.kill_grace_ns
         kill = Kill(self._framework.id, operation.task_id, launched.launch, grace_ns, reason)
-        put(self._draft.kills, self._offers[0].agent_id, kill)
-        await_kill(self._draft, key)
+        put(self._builder.kills, self._offers[0].agent_id, kill)
+        schedule_kill_retry(self._builder, key)
         return None

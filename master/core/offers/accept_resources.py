@@ -15,7 +15,7 @@ from protocol.resources import EMPTY, Resources, format_amount, sum_resources
 NOT_RESERVED = "-"  # In a launch's list of reservations, selects unreserved resources only.
 
 
-class Lent:
+class RemainingResources:
     """The remaining resources, and copies of the reservations and volumes, during one accept."""
 
     def __init__(self, agent: Agent | None, offers: Sequence[Offer]) -> None:
@@ -30,7 +30,7 @@ class Lent:
         self._role = offers[0].role if offers else ""
         for offer in offers:
             for draw in offer.draws:
-                self._put(draw.reservation, draw.resources)
+                self._add(draw.reservation, draw.resources)
         self.volumes: dict[str, Volume] = {}  # Volumes that may be mounted or changed.
         self.names: dict[str, None] = {}  # Names of all of the agent's volumes.
         self.mounted: dict[str, None] = {}  # Volumes that tasks of this accept mount.
@@ -39,8 +39,8 @@ class Lent:
         if agent is not None:
             self.reservations = {name: replace(it) for name, it in agent.reservations.items()}
             self.names = dict.fromkeys(agent.volumes)
-            lent = dict.fromkeys(name for offer in offers for name in offer.volumes)
-            self.volumes = {name: replace(agent.volumes[name]) for name in lent}
+            offered = dict.fromkeys(name for offer in offers for name in offer.volumes)
+            self.volumes = {name: replace(agent.volumes[name]) for name in offered}
 
     @property
     def resources(self) -> Resources:
@@ -71,7 +71,7 @@ class Lent:
         if self.reserved:
             chosen = names or [each.id for each in depth_first(self.reservations)]
             for name in dict.fromkeys(chosen):
-                part = self.part(name) & rest if self._is_ours(name) else EMPTY
+                part = self.part(name) & rest if self._is_usable(name) else EMPTY
                 if part:
                     draws.append(Draw(name, part))
                     rest = rest - part
@@ -79,23 +79,23 @@ class Lent:
             return None
         self.unreserved = self.unreserved - rest
         for draw in draws:
-            self._put_off(draw.reservation, draw.resources)
+            self._subtract(draw.reservation, draw.resources)
         return tuple(draws)
 
     def reserve(self, event: ResourcesReserved, now_ns: int) -> None:
         """Move resources into a reservation."""
         told = event.reservation
-        self._put_off(event.source, told.resources)
+        self._subtract(event.source, told.resources)
         reserve(self.reservations, event, now_ns)
-        self._put(told.id, told.resources)
+        self._add(told.id, told.resources)
         self._gained.append(told.resources)
 
     def unreserve(self, event: ResourcesUnreserved) -> None:
         """Move resources out of a reservation."""
         parent = self.reservations[event.reservation].parent
-        self._put_off(event.reservation, event.resources)
+        self._subtract(event.reservation, event.resources)
         unreserve(self.reservations, event)
-        self._put(parent, event.resources)
+        self._add(parent, event.resources)
 
     def mount(self, description: TaskDescription) -> str | None:
         """Take the volumes that a task mounts. On failure, take none and return the error."""
@@ -105,7 +105,7 @@ class Lent:
             volume = self.volumes.get(each.volume) or of_group.get(each.volume)
             if volume is None:
                 return f"volume {each.volume[:140]!r} is not in the offers, or is already taken"
-            if not self._is_ours(volume.reservation):
+            if not self._is_usable(volume.reservation):
                 return f"volume {volume.id} belongs to {self.reservations[volume.reservation].role}"
         for each in mounts:
             self.mounted[each.volume] = None
@@ -115,15 +115,15 @@ class Lent:
 
     def create(self, volume: Volume) -> None:
         """Create a volume from reserved disk."""
-        self._put_off(volume.reservation, disk(volume.wanted_bytes, volume.disk))
+        self._subtract(volume.reservation, disk(volume.wanted_bytes, volume.disk))
         self.volumes[volume.id] = volume
         self.names[volume.id] = None
 
-    def give(self, volume: Volume, more_bytes: int) -> None:
+    def grow(self, volume: Volume, more_bytes: int) -> None:
         """Grow a volume with disk from its reservation."""
-        self._put_off(volume.reservation, disk(more_bytes, volume.disk))
+        self._subtract(volume.reservation, disk(more_bytes, volume.disk))
 
-    def lack(self, whose: str, wanted: Resources, source: str | None = None) -> str:
+    def describe_shortfall(self, owner: str, wanted: Resources, source: str | None = None) -> str:
         """Describe the shortfall in the offers as a whole, or in the reservation `source`."""
         left = self.resources if source is None else self.part(source)
         of = f"of reservation {source} in the offers" if source else "in the offers"
@@ -131,28 +131,28 @@ class Lent:
             rest = left.scalars.get(name, 0)
             if amount > rest:
                 return (
-                    f"{whose} requests {name} {format_amount(name, amount)}, "
+                    f"{owner} requests {name} {format_amount(name, amount)}, "
                     f"{format_amount(name, rest)} is left {of}"
                 )
         for name, spans in wanted.ranges.items():
             part = Resources(ranges={name: spans})
             if not left.contains(part):
                 ranges = ",".join(f"{first}-{last}" for first, last in spans[:8])
-                return f"{whose} requests {name} {ranges} that are not in the offers"
-        return f"{whose} requests items that are not in the offers"
+                return f"{owner} requests {name} {ranges} that are not in the offers"
+        return f"{owner} requests items that are not in the offers"
 
-    def _is_ours(self, name: str) -> bool:
-        """Return whether the offer's role may use a reservation. A new one may be for a sub-role."""
+    def _is_usable(self, name: str) -> bool:
+        """Return whether the offer's role may use a reservation. It may be for a sub-role."""
         known = self.reservations.get(name)
         return known is not None and is_within(self._role, known.role)
 
-    def _put(self, reservation: str, resources: Resources) -> None:
+    def _add(self, reservation: str, resources: Resources) -> None:
         if reservation:
             self.reserved[reservation] = self.part(reservation) + resources
         else:
             self.unreserved = self.unreserved + resources
 
-    def _put_off(self, reservation: str, resources: Resources) -> None:
+    def _subtract(self, reservation: str, resources: Resources) -> None:
         left = self.part(reservation) - resources
         if not reservation:
             self.unreserved = left

@@ -4,17 +4,17 @@ from collections.abc import Iterator, Sequence
 from itertools import islice
 
 from master.allocator.allocate import Grant, Supply
-from master.allocator.quota_tracker import Rations
-from master.core.allocation.candidates import Wishes
-from master.core.allocation.demand_state import back_off_of, demand_of, is_resting
+from master.allocator.quota_tracker import QuotaTracker
+from master.core.allocation.candidates import Candidates
+from master.core.allocation.demand_state import back_off_of, demand_of, is_paused
 from master.core.allocation.policies import policy_of
-from master.core.decision_builder import Draft
-from master.core.offers.offers import take_back
+from master.core.decision_builder import DecisionBuilder
+from master.core.offers.offers import rescind_unanswered
 from master.core.records import Offer
-from master.core.roles.revocable_pool import takes_only_lent
+from master.core.roles.revocable_pool import takes_only_revocable
 from master.core.settings import Settings
 from master.core.state import State, charged_by_role
-from master.core.timers import AlarmKind
+from master.core.timers import TimerKind
 from protocol.model.ids import FrameworkId
 
 OFFERS_MAX = 200  # Offers examined per tick, oldest first.
@@ -23,46 +23,49 @@ CLAIMS_MAX = 16  # Waiting frameworks considered per tick. Others follow as thes
 Claim = tuple[FrameworkId, str]
 
 
-def ring_demand_waits(draft: Draft, state: State, key: tuple[str, ...]) -> None:
+def on_early_rescind_timer(builder: DecisionBuilder, state: State, key: tuple[str, ...]) -> None:
     """Rescind unrequested offers that are held too long while another framework could use them."""
-    settings = draft.settings
+    settings = builder.settings
     waiting = list(islice(waiting_claims(state), CLAIMS_MAX))
     idle = sorted(idle_claims(state), key=lambda claim: back_off_of(state, *claim) is not None)
     idle = idle[:CLAIMS_MAX]
-    rations: Rations | None = None
+    quota_tracker: QuotaTracker | None = None
     if state.quotas:
-        rations = Rations(state.quotas, charged_by_role(state), state.capacity)
-    wishes = Wishes(state, settings, draft.now_ns)
-    looks_ns: list[int] = []
+        quota_tracker = QuotaTracker(state.quotas, charged_by_role(state), state.capacity)
+    candidates = Candidates(state, settings, builder.now_ns)
+    checks_ns: list[int] = []
     for offer in islice(state.soft.offers.values(), OFFERS_MAX):
         if offer.is_shared or demand_of(state, offer.framework_id, offer.role) is not None:
             continue  # The offer was requested, or it is shared and so blocks no other framework.
-        grant = find_taker(wishes, rations, offer, waiting)
+        grant = find_waiting_grant(candidates, quota_tracker, offer, waiting)
         if grant is not None:
-            yields_ns = time_of_yield(state, offer, settings.offer_yield_ns)
-        elif grant := find_taker(wishes, rations, offer, idle):
-            yields_ns = end_of_turn(state, offer, grant, settings)
+            yields_ns = yield_deadline_ns(state, offer, settings.offer_yield_ns)
+        elif grant := find_waiting_grant(candidates, quota_tracker, offer, idle):
+            yields_ns = starvation_deadline_ns(state, offer, grant, settings)
         else:
             if len(state.soft.framework_links) > 1:  # Another framework may start waiting later.
-                looks_ns.append(draft.now_ns + settings.offer_turn_ns)
+                checks_ns.append(builder.now_ns + settings.offer_turn_ns)
             continue
-        if yields_ns > draft.now_ns:
-            looks_ns.append(yields_ns)
+        if yields_ns > builder.now_ns:
+            checks_ns.append(yields_ns)
             continue
-        take_back(draft, state, offer)
+        rescind_unanswered(builder, state, offer)
         claim = FrameworkId(grant.framework_id), grant.role
         if claim in idle:
             idle.remove(claim)  # One offer is enough to end its starvation.
-        wishes.grant(grant)
-        if rations is not None:
-            rations.take_back(offer.role, offer.unreserved.quantities)
-            rations.charge(grant.role, grant.supply.resources.quantities)
-    if looks_ns:
-        draft.alarm(AlarmKind.DEMAND_WAITS, (), min(looks_ns) - draft.now_ns)
+        candidates.grant(grant)
+        if quota_tracker is not None:
+            quota_tracker.credit(offer.role, offer.unreserved.quantities)
+            quota_tracker.charge(grant.role, grant.supply.resources.quantities)
+    if checks_ns:
+        builder.set_timer(TimerKind.EARLY_RESCIND, (), min(checks_ns) - builder.now_ns)
 
 
-def find_taker(
-    wishes: Wishes, rations: Rations | None, offer: Offer, waiting: Sequence[Claim]
+def find_waiting_grant(
+    candidates: Candidates,
+    quota_tracker: QuotaTracker | None,
+    offer: Offer,
+    waiting: Sequence[Claim],
 ) -> Grant | None:
     """Return a grant from the offer to the first waiting framework that wants it within quota.
 
@@ -70,17 +73,17 @@ def find_taker(
     """
     supply = Supply(offer.agent_id, offer.unreserved)
     for framework_id, role in waiting:
-        part = wishes.part_for(framework_id, role, supply, {})
+        part = candidates.part_for(framework_id, role, supply, {})
         if part is None:
             continue
         amounts = part.resources.quantities
-        caps = rations.caps(role, amounts, is_owed=False) if rations is not None else {}
+        caps = quota_tracker.caps(role, amounts, is_owed=False) if quota_tracker is not None else {}
         if all(amount <= caps.get(name, amount) for name, amount in amounts.items()):
             return Grant(framework_id, role, part)
     return None
 
 
-def time_of_yield(state: State, offer: Offer, yield_ns: int) -> int:
+def yield_deadline_ns(state: State, offer: Offer, yield_ns: int) -> int:
     """Return when the offer must yield to another framework's request.
 
     The offer of a framework that left its previous offers unused yields immediately.
@@ -89,7 +92,7 @@ def time_of_yield(state: State, offer: Offer, yield_ns: int) -> int:
     return offer.made_ns if is_wasteful else offer.made_ns + yield_ns
 
 
-def end_of_turn(state: State, offer: Offer, grant: Grant, settings: Settings) -> int:
+def starvation_deadline_ns(state: State, offer: Offer, grant: Grant, settings: Settings) -> int:
     """Return when the offer must yield to a framework that holds no offers.
 
     The deadline is shorter if the holder left its previous offers unused, unless the waiting
@@ -106,22 +109,22 @@ def idle_claims(state: State) -> Iterator[Claim]:
     for framework_id in state.soft.framework_links:
         framework = state.frameworks[framework_id]
         is_idle = framework_id not in state.soft.offers_by_framework and not framework.has_left
-        if not is_idle or takes_only_lent(state, framework_id):
+        if not is_idle or takes_only_revocable(state, framework_id):
             continue
         for role in framework.roles:
-            is_shut = role in framework.suppressed or policy_of(state, role).is_open
-            never_said = demand_of(state, framework_id, role) is None
-            if never_said and not is_shut and not is_resting(state, framework_id, role):
+            is_excluded = role in framework.suppressed or policy_of(state, role).is_open
+            has_no_request = demand_of(state, framework_id, role) is None
+            if has_no_request and not is_excluded and not is_paused(state, framework_id, role):
                 yield framework_id, role
 
 
 def waiting_claims(state: State) -> Iterator[Claim]:
     """Yield the (framework, role) pairs whose requests exceed their offers."""
     for framework_id, by_role in state.soft.demands.items():
-        if takes_only_lent(state, framework_id):
+        if takes_only_revocable(state, framework_id):
             continue
-        silent = state.frameworks[framework_id].suppressed
+        suppressed = state.frameworks[framework_id].suppressed
         for role in by_role:
-            is_shut = role in silent or policy_of(state, role).is_open
-            if not is_shut and not is_resting(state, framework_id, role):
+            is_excluded = role in suppressed or policy_of(state, role).is_open
+            if not is_excluded and not is_paused(state, framework_id, role):
                 yield framework_id, role

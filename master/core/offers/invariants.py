@@ -2,12 +2,12 @@
 
 from copy import deepcopy
 
-from master.allocator.allocate import Ledger
+from master.allocator.allocate import Allocator
 from master.allocator.role_tree import is_within
-from master.core.allocation.cycle import open_ledger, supply_of
+from master.core.allocation.cycle import build_allocator, supply_of
 from master.core.settings import Settings
 from master.core.state import State, charge, charge_role
-from master.core.timers import AlarmKind
+from master.core.timers import TimerKind
 
 
 def check_offers(state: State) -> None:
@@ -21,17 +21,17 @@ def check_offers(state: State) -> None:
         assert offer.role in state.frameworks[offer.framework_id].roles
         assert offer.id in soft.offers_by_agent[offer.agent_id]
         assert offer.id in soft.offers_by_framework[offer.framework_id]
-        assert (AlarmKind.OFFER_OLD, (offer.id,)) in soft.alarms.wanted
+        assert (TimerKind.OFFER_TIMEOUT, (offer.id,)) in soft.alarms.wanted
         reservations = state.agents[offer.agent_id].reservations
         for draw in offer.draws:
             assert is_within(offer.role, reservations[draw.reservation].role), offer.id
             assert not reservations[draw.reservation].is_ending
             charge_role(drawn, offer.role, draw.resources.quantities)
         if offer.rival_of:
-            lent = soft.offers[offer.rival_of]
-            assert offer.id in soft.rivals[lent.id]
-            assert (lent.agent_id, lent.unreserved) == (offer.agent_id, offer.resources)
-            assert lent.rival_of is None
+            primary = soft.offers[offer.rival_of]
+            assert offer.id in soft.rivals[primary.id]
+            assert (primary.agent_id, primary.unreserved) == (offer.agent_id, offer.resources)
+            assert primary.rival_of is None
             assert not (offer.draws or offer.volumes), offer.id
         elif offer.resources and not offer.is_revocable:
             by_role = offered.setdefault(offer.framework_id, {})
@@ -46,20 +46,20 @@ def check_offers(state: State) -> None:
         assert all(index.values())
 
 
-def check_ledger(state: State, settings: Settings) -> None:
+def check_allocator(state: State, settings: Settings) -> None:
     """Check that the cached allocator matches one that is built from scratch."""
-    kept = state.soft.ledger
-    if kept is not None:
-        anew = open_ledger(state, settings)
-        assert _order_of(kept, settings) == _order_of(anew, settings)
-        assert kept.lacking() == anew.lacking()
-        assert (kept.lent is None) == (not state.soft.takers)
-        if kept.lent is not None:
-            assert anew.lent is not None
-            assert kept.lent.order() == anew.lent.order()
+    cached = state.soft.ledger
+    if cached is not None:
+        rebuilt = build_allocator(state, settings)
+        assert _order_of(cached, settings) == _order_of(rebuilt, settings)
+        assert cached.lacking() == rebuilt.lacking()
+        assert (cached.revocable is None) == (not state.soft.takers)
+        if cached.revocable is not None:
+            assert rebuilt.revocable is not None
+            assert cached.revocable.order() == rebuilt.revocable.order()
 
 
-def check_standing(state: State) -> None:
+def check_demand_state(state: State) -> None:
     """Check that per-framework state refers to connected frameworks and that `idle` is accurate."""
     soft = state.soft
     for framework_id, by_role in soft.demands.items():
@@ -73,13 +73,13 @@ def check_standing(state: State) -> None:
         assert framework_id in soft.framework_links
         for role, back_off in back_offs.items():
             assert role in state.frameworks[framework_id].roles
-            subject = (AlarmKind.BACK_OFF_ENDS, (framework_id, role))
+            subject = (TimerKind.BACKOFF_EXPIRY, (framework_id, role))
             assert not back_off.is_paused or subject in soft.alarms.wanted
-    assert not soft.reclaims or (AlarmKind.RECLAIM_DUE, ()) in soft.alarms.wanted
+    assert not soft.reclaims or (TimerKind.PREEMPTION, ()) in soft.alarms.wanted
     for (framework_id, role), observer in soft.observers.items():
         assert framework_id in soft.framework_links
         assert role in state.frameworks[framework_id].roles
-        assert not observer.pending or (AlarmKind.VIEWS_DUE, ()) in soft.alarms.wanted
+        assert not observer.pending or (TimerKind.VIEWS_DUE, ()) in soft.alarms.wanted
     for agent_id, resources in soft.idle.items():
         assert agent_id in soft.agent_links
         if agent_id not in soft.touched:
@@ -87,7 +87,7 @@ def check_standing(state: State) -> None:
             assert rest == resources, agent_id
 
 
-def _order_of(ledger: Ledger, settings: Settings) -> list[tuple[str, str]]:
+def _order_of(ledger: Allocator, settings: Settings) -> list[tuple[str, str]]:
     """Return the offer order, or only the sorted participants if the sorter is random."""
     if settings.sorter == "random":
         # Copy it, because iterating advances the random sequence.

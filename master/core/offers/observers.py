@@ -5,8 +5,8 @@ from dataclasses import dataclass
 from typing import Any, TypeAlias
 
 from master.core.records import Observer
-from master.core.state import Soft, State
-from master.core.timers import AlarmKind
+from master.core.state import LeaderState, State
+from master.core.timers import TimerKind
 from protocol.model.ids import AgentId, FrameworkId
 
 
@@ -56,18 +56,18 @@ def apply_placements_counted(state: State, event: PlacementsCounted) -> None:
     state.soft.placements_lost += event.lost
 
 
-def note_change(soft: Soft, agent_id: AgentId, at_ns: int) -> None:
+def record_agent_change(soft: LeaderState, agent_id: AgentId, at_ns: int) -> None:
     """Increment the agent's version and queue it for every observer."""
     if not soft.observers:
         return
     soft.versions[agent_id] = soft.versions.get(agent_id, 1) + 1
     for observer in soft.observers.values():
         observer.pending[agent_id] = None
-    subject = (AlarmKind.VIEWS_DUE, ())
+    subject = (TimerKind.VIEWS_DUE, ())
     soft.alarms.set(*subject, min(at_ns, soft.alarms.wanted.get(subject, at_ns)))
 
 
-def forget_observer(soft: Soft, framework_id: FrameworkId) -> None:
+def forget_observer(soft: LeaderState, framework_id: FrameworkId) -> None:
     """Stop sending cluster views to a framework."""
     for key in [key for key in soft.observers if key[0] == framework_id]:
         del soft.observers[key]

@@ -3,18 +3,18 @@
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
-from master.allocator.quota_tracker import Rations
+from master.allocator.quota_tracker import QuotaTracker
 from master.allocator.role_tree import lineage
-from master.core.allocation.backoff import draft_used, draft_wasted
+from master.core.allocation.backoff import record_unused, reset_backoff
 from master.core.allocation.demand_state import DemandServed, demand_of
-from master.core.allocation.dirty_agents import AllIdleTouched
-from master.core.decision_builder import Draft, Outcome, put
+from master.core.allocation.dirty_agents import IdleAgentsDirty
+from master.core.decision_builder import DecisionBuilder, Outcome, put
 from master.core.frameworks.call_dedup import CallMade, is_repeated
-from master.core.leader_state import AgentRefused, OfferClosed
+from master.core.leader_state import DeclineFilterSet, OfferClosed
 from master.core.offers.accept import Acceptance
 from master.core.offers.shared_offers import group_of
 from master.core.reasons import Reason
-from master.core.records import LENDING, Framework, Offer, Refusal
+from master.core.records import REVOCABLE_SUFFIX, DeclineFilter, Framework, Offer
 from master.core.reservations.volume_events import disk
 from master.core.roles.revocable_pool import excess_of
 from master.core.settings import Settings
@@ -71,25 +71,25 @@ def decide_accept(state: State, command: AcceptOffers, now_ns: int, settings: Se
         return Decision() if is_void and _is_done(state, framework, accept) else offers
     if refused := _check_revoked(state, offers):
         return refused
-    draft = Draft(now_ns, settings)
-    acceptance = Acceptance(draft, state, framework, offers)
+    builder = DecisionBuilder(now_ns, settings)
+    acceptance = Acceptance(builder, state, framework, offers)
     for operation in accept.operations:
-        if refused := acceptance.fold(operation):
+        if refused := acceptance.apply(operation):
             return refused
     if refused := acceptance.finish() or _check_limits(state, offers, acceptance.launched):
         return refused
-    _close_taken(draft, state, offers)
-    close_offers(draft, state, accept.offers, is_told=False)
+    _close_taken(builder, state, offers)
+    close_offers(builder, state, accept.offers, send_rescind=False)
     if offers and (tasks := acceptance.launched):
-        draft.soft.append(DemandServed(framework.id, offers[0].role, tasks))
+        builder.soft.append(DemandServed(framework.id, offers[0].role, tasks))
     if all(isinstance(each, KillTask) for each in accept.operations):
-        draft_wasted(draft, state, offers)
+        record_unused(builder, state, offers)
     elif offers:
-        draft_used(draft, state, framework.id, offers[0].role)
+        reset_backoff(builder, state, framework.id, offers[0].role)
     if offers:
-        draft.soft.append(CallMade(framework.id, accept.call, offers[0].id))
-        _refuse(draft, state, (offers[0], acceptance.left.refused), accept.refuse_ns)
-    return draft.decision()
+        builder.soft.append(CallMade(framework.id, accept.call, offers[0].id))
+        _install_filter(builder, state, (offers[0], acceptance.left.refused), accept.refuse_ns)
+    return builder.decision()
 
 
 def decide_decline(
@@ -118,18 +118,18 @@ def decide_decline(
     offers = _find_offers(state, command.framework_id, known or decline.offers, is_mixed=True)
     if isinstance(offers, Refused):
         return offers
-    draft = Draft(now_ns, settings)
-    close_offers(draft, state, known, is_told=False)
+    builder = DecisionBuilder(now_ns, settings)
+    close_offers(builder, state, known, send_rescind=False)
     for offer in offers:
         resources = offer.resources
         if offer.volumes:
             volumes = state.agents[offer.agent_id].volumes
             resources += disk(sum(volumes[name].held_bytes for name in offer.volumes))
-        _refuse(draft, state, (offer, resources), decline.refuse_ns)
+        _install_filter(builder, state, (offer, resources), decline.refuse_ns)
     if offers:
-        draft.soft.append(CallMade(framework.id, decline.call, offers[0].id))
-    draft_wasted(draft, state, offers)
-    return draft.decision()
+        builder.soft.append(CallMade(framework.id, decline.call, offers[0].id))
+    record_unused(builder, state, offers)
+    return builder.decision()
 
 
 def _is_done(state: State, framework: Framework, accept: Accept) -> bool:
@@ -145,13 +145,13 @@ def _is_done(state: State, framework: Framework, accept: Accept) -> bool:
     return bool(named) and all(each.operation_id in framework.operations for each in named)
 
 
-def _close_taken(draft: Draft, state: State, offers: Iterable[Offer]) -> None:
+def _close_taken(builder: DecisionBuilder, state: State, offers: Iterable[Offer]) -> None:
     """Rescind the other shared offers of the same resources, because the first accept wins."""
     for offer in offers:
-        for rival in group_of(state, offer):
-            if rival.id != offer.id:
-                draft.soft.append(OfferClosed(rival.id, is_taken=True))
-                put(draft.rescinded, rival.framework_id, rival.id)
+        for other in group_of(state, offer):
+            if other.id != offer.id:
+                builder.soft.append(OfferClosed(other.id, is_taken=True))
+                put(builder.rescinded, other.framework_id, other.id)
 
 
 def _check_revoked(state: State, offers: Sequence[Offer]) -> Refused | None:
@@ -175,12 +175,12 @@ def _check_limits(
     wanted: dict[str, int] = {}
     for each in launched:
         charge(wanted, each.quantities)
-    rations = Rations(state.quotas, held_by_role(state), state.capacity)
+    quota_tracker = QuotaTracker(state.quotas, held_by_role(state), state.capacity)
     for offer in offers:
-        lent = group_of(state, offer)[-1]  # The primary offer, which this accept closes.
-        rations.take_back(lent.role, lent.resources.quantities)
+        primary = group_of(state, offer)[-1]  # The primary offer, which this accept closes.
+        quota_tracker.credit(primary.role, primary.resources.quantities)
     for branch in lineage(offers[0].role):
-        quota, held = state.quotas.get(branch), rations.held(branch)
+        quota, held = state.quotas.get(branch), quota_tracker.held(branch)
         for name, limit in quota.limit.items() if quota else ():
             if held.get(name, 0) + wanted.get(name, 0) > limit:
                 text = f"{branch} would exceed its limit of {format_quantities({name: limit})}"
@@ -188,29 +188,31 @@ def _check_limits(
     return None
 
 
-def ring_offer_old(draft: Draft, state: State, key: tuple[str, ...]) -> None:
+def on_offer_timeout(builder: DecisionBuilder, state: State, key: tuple[str, ...]) -> None:
     """Rescind an offer that has timed out, and treat it as declined."""
-    take_back(draft, state, state.soft.offers[OfferId(key[0])])
+    rescind_unanswered(builder, state, state.soft.offers[OfferId(key[0])])
 
 
-def take_back(draft: Draft, state: State, offer: Offer) -> None:
+def rescind_unanswered(builder: DecisionBuilder, state: State, offer: Offer) -> None:
     """Rescind an offer that was held too long, and install the default decline filter."""
-    close_offers(draft, state, (offer.id,), is_told=True)
-    _refuse(draft, state, (offer, offer.resources), 0)
-    draft_wasted(draft, state, (offer,))
+    close_offers(builder, state, (offer.id,), send_rescind=True)
+    _install_filter(builder, state, (offer, offer.resources), 0)
+    record_unused(builder, state, (offer,))
 
 
-def close_offers(draft: Draft, state: State, offer_ids: Iterable[str], *, is_told: bool) -> None:
-    """Close the offers and mark their agents dirty. With `is_told`, send rescind messages."""
+def close_offers(
+    builder: DecisionBuilder, state: State, offer_ids: Iterable[str], *, send_rescind: bool
+) -> None:
+    """Close the offers and mark their agents dirty. With `send_rescind`, send rescind messages."""
     for offer_id in map(OfferId, offer_ids):
-        if offer_id in draft.closed:
+        if offer_id in builder.closed:
             continue  # Two timers of one tick may close the same offer.
-        draft.closed[offer_id] = None
+        builder.closed[offer_id] = None
         offer = state.soft.offers[offer_id]
-        draft.soft.append(OfferClosed(offer_id))
-        draft.touch(offer.agent_id)
-        if is_told and offer.framework_id in state.soft.framework_links:
-            put(draft.rescinded, offer.framework_id, offer_id)
+        builder.soft.append(OfferClosed(offer_id))
+        builder.mark_dirty(offer.agent_id)
+        if send_rescind and offer.framework_id in state.soft.framework_links:
+            put(builder.rescinded, offer.framework_id, offer_id)
 
 
 def _find_offers(
@@ -250,14 +252,18 @@ def _find_offers(
     return offers
 
 
-def _refuse(draft: Draft, state: State, refused: tuple[Offer, Resources], refuse_ns: int) -> None:
+def _install_filter(
+    builder: DecisionBuilder, state: State, refused: tuple[Offer, Resources], refuse_ns: int
+) -> None:
     """Install a decline filter for these resources of the offer's agent."""
     offer, resources = refused
     if resources:
-        until_ns = draft.now_ns + (refuse_ns or draft.settings.refuse_default_ns)
-        refusal = Refusal(resources, until_ns)
-        role = offer.role + LENDING if offer.is_revocable else offer.role
-        draft.soft.append(AgentRefused(offer.framework_id, role, offer.agent_id, refusal))
+        until_ns = builder.now_ns + (refuse_ns or builder.settings.refuse_default_ns)
+        refusal = DeclineFilter(resources, until_ns)
+        role = offer.role + REVOCABLE_SUFFIX if offer.is_revocable else offer.role
+        builder.soft.append(DeclineFilterSet(offer.framework_id, role, offer.agent_id, refusal))
         # Other agents may satisfy the request.
         if demand_of(state, offer.framework_id, offer.role) is not None:
-            draft.soft.append(AllIdleTouched(draft.now_ns + draft.settings.allocation_delay_ns))
+            builder.soft.append(
+                IdleAgentsDirty(builder.now_ns + builder.settings.allocation_delay_ns)
+            )

@@ -7,8 +7,8 @@ Only the primary may also contain reserved resources and volumes.
 from collections.abc import Iterable, Iterator
 from itertools import islice
 
-from master.allocator.allocate import Ledger, Supply
-from master.core.allocation.candidates import Wishes
+from master.allocator.allocate import Allocator, Supply
+from master.core.allocation.candidates import Candidates
 from master.core.allocation.policies import policy_of
 from master.core.records import Offer
 from master.core.state import State
@@ -24,7 +24,7 @@ def group_of(state: State, offer: Offer) -> tuple[Offer, ...]:
     return (*(soft.offers[each] for each in soft.rivals.get(holder.id, ())), holder)
 
 
-def open_to_rivals(state: State, agent_ids: Iterable[AgentId]) -> Iterator[tuple[Offer, int]]:
+def shareable_offers(state: State, agent_ids: Iterable[AgentId]) -> Iterator[tuple[Offer, int]]:
     """Yield the agents' primary offers that can be shared further, with their free slots."""
     if not any(policy.sharers > 1 for policy in state.policies.values()):
         return
@@ -44,8 +44,8 @@ def room_of(state: State, offer: Offer) -> int:
     return max(0, sharers - 1 - len(state.soft.rivals.get(offer.id, ())))
 
 
-def find_rivals(
-    state: State, ledger: Ledger, wishes: Wishes, offer: Offer, room: int
+def find_sharers(
+    state: State, ledger: Allocator, candidates: Candidates, offer: Offer, room: int
 ) -> list[tuple[FrameworkId, str]]:
     """Return up to `room` (framework, role) pairs that want the offer, in fair-share order."""
     holders = [each.framework_id for each in group_of(state, offer)]
@@ -55,25 +55,29 @@ def find_rivals(
     for role, framework_id in islice(ledger.in_order(), FRAMEWORKS_MAX):
         if len(found) == room:
             break
-        taker = FrameworkId(framework_id)
-        if taker not in holders and may_share(state, wishes, offer, (taker, role)):
-            holders.append(taker)
-            found.append((taker, role))
+        claim = FrameworkId(framework_id)
+        if claim not in holders and may_share(state, candidates, offer, (claim, role)):
+            holders.append(claim)
+            found.append((claim, role))
     return found
 
 
-def may_share(state: State, wishes: Wishes, offer: Offer, taker: tuple[FrameworkId, str]) -> bool:
+def may_share(
+    state: State, candidates: Candidates, offer: Offer, claim: tuple[FrameworkId, str]
+) -> bool:
     """Return whether the role allows shared offers and the framework wants part of this one."""
-    framework_id, role = taker
-    if policy_of(state, role).sharers < 2 or not wishes.is_worth_offering(offer.unreserved):
+    framework_id, role = claim
+    if policy_of(state, role).sharers < 2 or not candidates.is_worth_offering(offer.unreserved):
         return False
     supply = Supply(offer.agent_id, offer.unreserved)
-    return wishes.part_for(framework_id, role, supply, {}) is not None
+    return candidates.part_for(framework_id, role, supply, {}) is not None
 
 
-def rival_of(offer: Offer, offer_id: OfferId, taker: tuple[FrameworkId, str], now_ns: int) -> Offer:
+def duplicate_offer(
+    offer: Offer, offer_id: OfferId, claim: tuple[FrameworkId, str], now_ns: int
+) -> Offer:
     """Build a duplicate of the offer for another framework."""
-    framework_id, role = taker
+    framework_id, role = claim
     return Offer(
         id=offer_id,
         framework_id=framework_id,

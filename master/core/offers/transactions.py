@@ -8,12 +8,12 @@ from dataclasses import dataclass, field
 from itertools import islice
 
 from master.allocator.demand import Want
-from master.allocator.quota_tracker import Rations
+from master.allocator.quota_tracker import QuotaTracker
 from master.core.allocation.eligibility import Obstacle, obstacle_of
 from master.core.allocation.policies import policy_of
-from master.core.allocation.regions import is_far
+from master.core.allocation.regions import is_out_of_region
 from master.core.allocation.scarce import scarce_of
-from master.core.decision_builder import Draft, Outcome
+from master.core.decision_builder import DecisionBuilder, Outcome
 from master.core.effects import SendView
 from master.core.events import TaskLaunched
 from master.core.frameworks.call_dedup import CallMade, is_repeated
@@ -23,7 +23,7 @@ from master.core.reasons import Reason
 from master.core.records import Agent, Framework, Offer
 from master.core.settings import Settings
 from master.core.state import State, charge, charged_by_role, find_framework, free_of
-from master.core.timers import AlarmKind
+from master.core.timers import TimerKind
 from master.core.validation import OPERATIONS_MAX, check_count
 from protocol.messages.framework import (
     AgentState,
@@ -71,10 +71,10 @@ def decide_observe(
         return framework
     if framework.id not in state.soft.framework_links:
         return Decision()
-    draft = Draft(now_ns, settings)
-    draft.soft.append(ObserverSet(framework.id, command.observe.role))
-    draft.alarm(AlarmKind.VIEWS_DUE, (), 0)
-    return draft.decision()
+    builder = DecisionBuilder(now_ns, settings)
+    builder.soft.append(ObserverSet(framework.id, command.observe.role))
+    builder.set_timer(TimerKind.VIEWS_DUE, (), 0)
+    return builder.decision()
 
 
 def decide_transact(
@@ -95,9 +95,9 @@ def decide_transact(
     if refused := check_count("launches", launches, OPERATIONS_MAX):
         return refused
     tasks = (launch.task_id for each in transact.placements for launch in each.launches)
-    is_again = transact.is_again or is_repeated(state, framework.id, transact.call, tasks)
-    draft = Draft(now_ns, settings)
-    commit = _Commit(draft, state, framework, transact.role, is_again)
+    is_retry = transact.is_again or is_repeated(state, framework.id, transact.call, tasks)
+    builder = DecisionBuilder(now_ns, settings)
+    commit = _Transaction(builder, state, framework, transact.role, is_retry)
     conflicts = []
     for number, placement in enumerate(transact.placements):
         if conflict := commit.place(placement):
@@ -107,37 +107,37 @@ def decide_transact(
         counted = PlacementsCounted(0, len(conflicts))
         reply = Transacted(transact.call, False, tuple(conflicts))
         return Decision(soft=(counted,), reply=reply)
-    draft.soft.append(PlacementsCounted(made, len(conflicts)))
+    builder.soft.append(PlacementsCounted(made, len(conflicts)))
     if commit.launched:
-        draft.soft.append(CallMade(framework.id, transact.call, next(iter(commit.launched))))
-    return draft.decision(Transacted(transact.call, True, tuple(conflicts)))
+        builder.soft.append(CallMade(framework.id, transact.call, next(iter(commit.launched))))
+    return builder.decision(Transacted(transact.call, True, tuple(conflicts)))
 
 
-def ring_views_due(draft: Draft, state: State, key: tuple[str, ...]) -> None:
+def on_view_timer(builder: DecisionBuilder, state: State, key: tuple[str, ...]) -> None:
     """Send observers the current state of a batch of changed agents. The rest follow next tick."""
     room = VIEWS_AGENTS_MAX
     for (framework_id, role), observer in state.soft.observers.items():
         agent_ids = tuple(islice(observer.pending, min(room, VIEW_AGENTS_MAX)))
         if agent_ids:
             room -= len(agent_ids)
-            seer = (framework_id, role)
-            agents = tuple(state_of(state, each, draft.settings, seer) for each in agent_ids)
+            claim = (framework_id, role)
+            agents = tuple(state_of(state, each, builder.settings, claim) for each in agent_ids)
             view = ClusterView(role, agents, observer.is_first)
-            draft.views.append(SendView(framework_id, view))
-            draft.soft.append(ViewSent(framework_id, role, agent_ids))
+            builder.views.append(SendView(framework_id, view))
+            builder.soft.append(ViewSent(framework_id, role, agent_ids))
         if len(observer.pending) > len(agent_ids):
-            draft.alarm(AlarmKind.VIEWS_DUE, (), 0)
+            builder.set_timer(TimerKind.VIEWS_DUE, (), 0)
         if room <= 0:
             break
 
 
 def state_of(
-    state: State, agent_id: AgentId, settings: Settings, seer: tuple[FrameworkId, str]
+    state: State, agent_id: AgentId, settings: Settings, claim: tuple[FrameworkId, str]
 ) -> AgentState:
     """Return an agent's state as an observer sees it."""
     agent = state.agents.get(agent_id)
     is_there = agent_id in state.soft.agent_links
-    if agent is None or not is_there or is_far(state, settings, seer, agent):
+    if agent is None or not is_there or is_out_of_region(state, settings, claim, agent):
         return AgentState(agent_id)
     return AgentState(
         agent_id=agent_id,
@@ -150,22 +150,22 @@ def state_of(
 
 
 @dataclass(slots=True)
-class _Commit:
+class _Transaction:
     """Processes one transaction, tracking its launches so far."""
 
-    draft: Draft
+    builder: DecisionBuilder
     state: State
     framework: Framework
     role: str
-    is_again: bool
+    is_retry: bool
     launched: dict[str, TaskLaunched] = field(default_factory=dict)
     left: dict[AgentId, Resources] = field(default_factory=dict)
-    rations: Rations | None = None
+    quota_tracker: QuotaTracker | None = None
 
     def place(self, placement: Placement) -> Refused | None:
         """Launch all tasks of a placement, or launch none and return the conflict."""
         agent_id = AgentId(placement.agent_id)
-        if self.is_again and self._is_made(placement):
+        if self.is_retry and self._is_made(placement):
             return None
         if agent_id not in self.state.soft.agent_links:
             text = f"agent {agent_id[:140]!r} is not connected to the leader"
@@ -173,11 +173,11 @@ class _Commit:
         if not self.state.agents[agent_id].is_active:
             text = f"agent {agent_id} is deactivated or draining"
             return Refused(Reason.AGENT_DRAINING, text)
-        if refused := self._check_kept(self.state.agents[agent_id], placement):
+        if refused := self._check_eligible(self.state.agents[agent_id], placement):
             return refused
         version = self.state.soft.versions.get(agent_id, 1)
-        if placement.version and (placement.version != version or self.is_again):
-            now = "this is a retry" if self.is_again else f"it is now at version {version}"
+        if placement.version and (placement.version != version or self.is_retry):
+            now = "this is a retry" if self.is_retry else f"it is now at version {version}"
             text = (
                 f"the placement expects agent {agent_id} at version {placement.version}, but {now}"
             )
@@ -185,16 +185,16 @@ class _Commit:
         free = self.left.get(agent_id)
         if free is None:
             free = free_of(self.state, self.state.agents[agent_id])
-        trial = Draft(self.draft.now_ns, self.draft.settings)
-        lent = Offer(OfferId(""), self.framework.id, agent_id, self.role, free, trial.now_ns)
+        trial = DecisionBuilder(self.builder.now_ns, self.builder.settings)
+        offer = Offer(OfferId(""), self.framework.id, agent_id, self.role, free, trial.now_ns)
         known = dict(self.launched)
-        acceptance = Acceptance(trial, self.state, self.framework, (lent,), known)
+        acceptance = Acceptance(trial, self.state, self.framework, (offer,), known)
         for each in placement.launches:
-            if refused := acceptance.fold(LaunchTask(each)):
+            if refused := acceptance.apply(LaunchTask(each)):
                 return refused
         if refused := acceptance.finish() or self._check_quotas(placement):
             return refused
-        self._keep(trial, agent_id)
+        self._merge(trial, agent_id)
         self.launched, self.left[agent_id] = known, acceptance.left.unreserved
         return None
 
@@ -204,12 +204,12 @@ class _Commit:
         tasks = [self.state.tasks.get(key) for key in keys]
         return all(task is not None and task.agent_id == placement.agent_id for task in tasks)
 
-    def _check_kept(self, agent: Agent, placement: Placement) -> Refused | None:
+    def _check_eligible(self, agent: Agent, placement: Placement) -> Refused | None:
         """Apply the region and scarce-resource restrictions that also apply to offers."""
-        settings, taker = self.draft.settings, (self.framework.id, self.role)
+        settings, claim = self.builder.settings, (self.framework.id, self.role)
         for each in placement.launches:
             want = Want(each.resources.quantities, 1)
-            obstacle = obstacle_of(self.state, settings, taker, agent, want)
+            obstacle = obstacle_of(self.state, settings, claim, agent, want)
             if obstacle is Obstacle.OTHER_REGION:
                 text = f"agent {agent.id} is in another region; the framework is not region-aware"
                 return Refused(Reason.AGENT_KEPT, text)
@@ -223,24 +223,24 @@ class _Commit:
         state = self.state
         if not state.quotas:
             return None
-        if self.rations is None:
-            self.rations = Rations(state.quotas, charged_by_role(state), state.capacity)
+        if self.quota_tracker is None:
+            self.quota_tracker = QuotaTracker(state.quotas, charged_by_role(state), state.capacity)
         wanted: dict[str, int] = {}
         for each in placement.launches:
             charge(wanted, each.resources.quantities)
-        caps = self.rations.caps(self.role, wanted, is_owed=False)
+        caps = self.quota_tracker.caps(self.role, wanted, is_owed=False)
         for name, amount in wanted.items():
             if amount > caps.get(name, amount):
                 text = f"quotas leave {self.role} less {name} than the placement needs"
                 return Refused(Reason.QUOTA_EXCEEDED, text)
-        self.rations.charge(self.role, wanted)
+        self.quota_tracker.charge(self.role, wanted)
         return None
 
-    def _keep(self, trial: Draft, agent_id: AgentId) -> None:
-        self.draft.events += trial.events
-        self.draft.soft += trial.soft
-        self.draft.launches.setdefault(agent_id, []).extend(trial.launches.get(agent_id, ()))
-        self.draft.touch(agent_id)
+    def _merge(self, trial: DecisionBuilder, agent_id: AgentId) -> None:
+        self.builder.events += trial.events
+        self.builder.soft += trial.soft
+        self.builder.launches.setdefault(agent_id, []).extend(trial.launches.get(agent_id, ()))
+        self.builder.mark_dirty(agent_id)
 
 
 def _find_observer(state: State, framework_id: FrameworkId, role: str) -> Framework | Refused:

@@ -23,7 +23,7 @@ def phase_of(booking: Booking, now_ns: int) -> str:
     return ANNOUNCED if now_ns >= booking.begin_ns - booking.lead_ns else WAITING
 
 
-def next_turn_ns(booking: Booking, now_ns: int) -> int | None:
+def next_phase_ns(booking: Booking, now_ns: int) -> int | None:
     """Return the time of the booking's next phase change, or None if there is none."""
     turns = (booking.begin_ns - booking.lead_ns, booking.begin_ns, booking.end_ns)
     return min((turn for turn in turns if turn > now_ns), default=None)

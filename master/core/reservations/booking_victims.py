@@ -12,7 +12,7 @@ from protocol.messages.values import Booking
 from protocol.resources import Resources, sum_resources
 
 
-def in_the_way(state: State, agent: Agent, booking: Booking) -> Iterator[Task]:
+def conflicting_tasks(state: State, agent: Agent, booking: Booking) -> Iterator[Task]:
     """Return the tasks that would have to stop if the booking's window opened now."""
     offers = (each for each in offers_of(state, agent) if not each.rival_of)
     free = free_of(state, agent) + sum_resources(each.unreserved for each in offers)

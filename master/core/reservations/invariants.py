@@ -6,7 +6,7 @@ from master.core.reservations.operations import ENDED
 from master.core.reservations.tree import STATIC, children_of
 from master.core.reservations.volume_events import users_of
 from master.core.state import State, idle_of
-from master.core.timers import AlarmKind
+from master.core.timers import TimerKind
 from protocol.messages.values import OperationState
 from protocol.model.task import members_of
 from protocol.resources import sum_resources
@@ -41,19 +41,19 @@ def check_reservations(state: State, agent: Agent) -> None:
 def check_volumes(state: State, agent: Agent) -> None:
     """Check that every volume has reserved disk and only the users that it permits."""
     idle_of(state, agent)  # Raises if the volumes exceed the remainder of their reservations.
-    lent = [
+    offered = [
         name
         for offer_id in state.soft.offers_by_agent.get(agent.id, ())
         for name in state.soft.offers[offer_id].volumes
     ]
-    assert len(lent) == len(dict.fromkeys(lent)), agent.id
+    assert len(offered) == len(dict.fromkeys(offered)), agent.id
     for name, volume in agent.volumes.items():
         assert volume.id == name
         assert 0 < volume.number < state.volumes_next
         assert volume.wanted_bytes > 0
         assert volume.operation == "" or not volume.is_settled
         users = users_of(state, agent, name)
-        if name in lent:
+        if name in offered:
             assert volume.kept_bytes
             assert not volume.is_doomed
             assert volume.is_shared or not users, (agent.id, name)
@@ -64,7 +64,7 @@ def check_volumes(state: State, agent: Agent) -> None:
         role = agent.reservations[volume.reservation].role
         assert all(is_within(state.tasks[key].role, role) for key in users)
         if not volume.is_settled and agent.id in state.soft.keepers:
-            subject = (AlarmKind.VOLUME_UNANSWERED, (agent.id, name))
+            subject = (TimerKind.VOLUME_RETRY, (agent.id, name))
             assert subject in state.soft.alarms.wanted, (agent.id, name)
 
 
@@ -73,6 +73,6 @@ def check_operations(state: State, framework: Framework) -> None:
         assert (status.operation_id, status.framework_id) == (name, framework.id)
         assert status.state is not OperationState.UNKNOWN
         if status.state in ENDED and framework.id in state.soft.framework_links:
-            subject = (AlarmKind.OPERATION_UNANSWERED, (framework.id, name))
+            subject = (TimerKind.OPERATION_RETRY, (framework.id, name))
             assert subject in state.soft.alarms.wanted, (framework.id, name)
     assert not (framework.is_removed and framework.operations)

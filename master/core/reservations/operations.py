@@ -2,13 +2,13 @@
 
 from dataclasses import dataclass, replace
 
-from master.core.decision_builder import Draft, Outcome, put
+from master.core.decision_builder import DecisionBuilder, Outcome, put
 from master.core.events import OperationAcknowledged, OperationUpdated
 from master.core.reasons import Reason
 from master.core.records import Framework
 from master.core.settings import Settings
 from master.core.state import State, find_framework
-from master.core.timers import AlarmKind
+from master.core.timers import TimerKind
 from master.core.validation import RECONCILED_MAX, check_count
 from protocol.messages.values import OperationState, OperationStatus
 from protocol.model.ids import FrameworkId, TaskKey, check_id, split_key, task_key
@@ -62,32 +62,32 @@ def decide_reconcile_operations(
         return framework
     if refused := check_count("operations to reconcile", len(command.operations), RECONCILED_MAX):
         return refused
-    draft = Draft(now_ns, settings)
+    builder = DecisionBuilder(now_ns, settings)
     for name in command.operations or framework.operations:
         known = framework.operations.get(name)
         status = known or OperationStatus(name[:140], framework.id, stamp_ns=now_ns)
-        put(draft.errands.operations, framework.id, status)
-    return draft.decision()
+        put(builder.rare_effects.operations, framework.id, status)
+    return builder.decision()
 
 
 def check_operation(
-    framework: Framework, name: str, drafted: dict[str, None], settings: Settings
+    framework: Framework, name: str, pending: dict[str, None], settings: Settings
 ) -> Refused | None:
     """Check that an operation id is valid and unique among the unacknowledged operations."""
     if not name:
         return None
-    if fault := check_id(name):
-        return Refused(Reason.BAD_ID, f"operation id {name[:140]!r}: {fault}")
-    if name in framework.operations or name in drafted:
+    if error := check_id(name):
+        return Refused(Reason.BAD_ID, f"operation id {name[:140]!r}: {error}")
+    if name in framework.operations or name in pending:
         text = f"operation {name} already exists; acknowledge it, or use another id"
         return Refused(Reason.DUPLICATE_OPERATION, text)
-    count = len(framework.operations) + len(drafted) + 1
-    what = "pending or unacknowledged operations"
-    return check_count(what, count, settings.framework_operations_max)
+    count = len(framework.operations) + len(pending) + 1
+    subject = "pending or unacknowledged operations"
+    return check_count(subject, count, settings.framework_operations_max)
 
 
-def draft_operation(
-    draft: Draft, state: State, status: OperationStatus, *, is_known: bool = True
+def record_operation(
+    builder: DecisionBuilder, state: State, status: OperationStatus, *, is_known: bool = True
 ) -> None:
     """Record an operation's status, and send it if it is terminal.
 
@@ -98,20 +98,24 @@ def draft_operation(
         return
     if is_known and status.operation_id not in framework.operations:
         return
-    status = replace(status, message=status.message[:MESSAGE_CHARACTERS_MAX], stamp_ns=draft.now_ns)
-    draft.events.append(OperationUpdated(status))
+    status = replace(
+        status, message=status.message[:MESSAGE_CHARACTERS_MAX], stamp_ns=builder.now_ns
+    )
+    builder.events.append(OperationUpdated(status))
     if status.state in ENDED and framework.id in state.soft.framework_links:
-        put(draft.errands.operations, framework.id, status)
-        _await_acknowledgement(draft, framework.id, status.operation_id)
+        put(builder.rare_effects.operations, framework.id, status)
+        _schedule_retry(builder, framework.id, status.operation_id)
 
 
-def end_operation(draft: Draft, state: State, key: str, agent_id: str, fault: str = "") -> None:
+def end_operation(
+    builder: DecisionBuilder, state: State, key: str, agent_id: str, error: str = ""
+) -> None:
     """Finish the operation with this key (`framework/operation`). An empty key is ignored."""
     if key:
         framework_id, operation_id = split_key(TaskKey(key))
-        ended = OperationState.FAILED if fault else OperationState.FINISHED
-        status = OperationStatus(operation_id, framework_id, agent_id, ended, fault)
-        draft_operation(draft, state, status)
+        ended = OperationState.FAILED if error else OperationState.FINISHED
+        status = OperationStatus(operation_id, framework_id, agent_id, ended, error)
+        record_operation(builder, state, status)
 
 
 def operation_key(framework_id: str, operation_id: str) -> str:
@@ -119,19 +123,19 @@ def operation_key(framework_id: str, operation_id: str) -> str:
     return task_key(framework_id, operation_id) if operation_id else ""
 
 
-def remind_of_operations(draft: Draft, framework: Framework) -> None:
+def schedule_operation_retries(builder: DecisionBuilder, framework: Framework) -> None:
     """Schedule the unacknowledged terminal statuses to be resent to a resubscribed scheduler."""
     for name, status in framework.operations.items():
         if status.state in ENDED:
-            draft.alarm(AlarmKind.OPERATION_UNANSWERED, (framework.id, name), 0)
+            builder.set_timer(TimerKind.OPERATION_RETRY, (framework.id, name), 0)
 
 
-def ring_operation_unanswered(draft: Draft, state: State, key: tuple[str, ...]) -> None:
+def on_operation_retry(builder: DecisionBuilder, state: State, key: tuple[str, ...]) -> None:
     framework = state.frameworks.get(FrameworkId(key[0]))
     known = None if framework is None else framework.operations.get(key[1])
     if framework is not None and known is not None and framework.id in state.soft.framework_links:
-        put(draft.errands.operations, framework.id, known)
-        _await_acknowledgement(draft, framework.id, key[1])
+        put(builder.rare_effects.operations, framework.id, known)
+        _schedule_retry(builder, framework.id, key[1])
 
 
 def apply_operation_updated(state: State, event: OperationUpdated) -> None:
@@ -144,6 +148,6 @@ def apply_operation_acknowledged(state: State, event: OperationAcknowledged) -> 
     del state.frameworks[FrameworkId(event.framework_id)].operations[event.operation_id]
 
 
-def _await_acknowledgement(draft: Draft, framework_id: str, name: str) -> None:
+def _schedule_retry(builder: DecisionBuilder, framework_id: str, name: str) -> None:
     key = (framework_id, name)
-    draft.alarm(AlarmKind.OPERATION_UNANSWERED, key, draft.settings.update_resend_ns)
+    builder.set_timer(TimerKind.OPERATION_RETRY, key, builder.settings.update_resend_ns)

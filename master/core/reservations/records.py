@@ -25,7 +25,7 @@ class Reservation:
     made_ns: int = 0
     allocated: Resources = EMPTY  # The portion that tasks use.
 
-    def tell(self, resources: Resources) -> wire.Reservation:
+    def to_wire(self, resources: Resources) -> wire.Reservation:
         """Return the wire form, with the given resources."""
         return wire.Reservation(
             id=self.id,
@@ -82,7 +82,7 @@ class Volume:
             return VolumeState.CREATING
         return VolumeState.READY if self.is_settled else VolumeState.RESIZING
 
-    def tell(self, role: str) -> wire.Volume:
+    def to_wire(self, role: str) -> wire.Volume:
         """Return the wire form."""
         return wire.Volume(
             id=self.id,

@@ -1,8 +1,8 @@
-"""Operator commands that reserve and unreserve resources, and the release of expired reservations."""
+"""Operator commands to reserve and unreserve, and the release of expired reservations."""
 
 from dataclasses import dataclass
 
-from master.core.decision_builder import Draft, Outcome, Said
+from master.core.decision_builder import DecisionBuilder, OperatorReply, Outcome
 from master.core.events import (
     ReservationEnding,
     ResourcesReserved,
@@ -17,18 +17,18 @@ from master.core.reservations.expiry import is_over
 from master.core.reservations.records import Reservation, part_of
 from master.core.reservations.tree import (
     BOOKED,
-    Maker,
+    Reserver,
+    add_reservation,
     check_dynamic,
     check_reserve,
     children_of,
-    draft_reserved,
     find_reservation,
     plan_reserve,
     reserve,
     unreserve,
 )
 from master.core.reservations.volume_events import check_whole
-from master.core.roles.guarantees import Allowance, check_forced, tell_broken
+from master.core.roles.guarantees import QuotaHeadroom, check_forced, describe_broken_guarantee
 from master.core.settings import Settings
 from master.core.state import (
     State,
@@ -37,7 +37,7 @@ from master.core.state import (
     free_of,
     idle_of,
 )
-from master.core.timers import AlarmKind
+from master.core.timers import TimerKind
 from protocol.messages.framework import Reserve
 from protocol.model.ids import AgentId, FrameworkId
 from protocol.resources import EMPTY, Resources, format_resources, sum_resources
@@ -69,7 +69,7 @@ class UnreserveByOperator:
 def decide_reserve(
     state: State, command: ReserveByOperator, now_ns: int, settings: Settings
 ) -> Outcome:
-    """Reserve the resources. The reply is a `Said` that names the reservation.
+    """Reserve the resources. The reply is an `OperatorReply` that names the reservation.
 
     Refuses: UNKNOWN_AGENT, AGENT_UNREACHABLE, RESOURCES_IN_USE, OVER_CLAIMED, QUOTA_EXCEEDED,
     QUOTA_OVERCOMMITS unless forced, and the refusals of `check_reserve` and `plan_reserve`.
@@ -78,36 +78,38 @@ def decide_reserve(
     agent = find_agent(state, command.agent_id)
     if isinstance(agent, Refused):
         return agent
-    maker = Maker(command.principal)
+    reserver = Reserver(command.principal)
     refused = check_reserve(request, len(agent.reservations), settings)
-    event = refused or plan_reserve(agent, agent.reservations, request, maker, now_ns)
+    event = refused or plan_reserve(agent, agent.reservations, request, reserver, now_ns)
     if isinstance(event, Refused):
         return event
     if not request.resources and request.reservation not in agent.reservations:
         return Refused(Reason.BAD_RESOURCES, "specify the resources to reserve")
     before = agent.reservations[request.source].role if request.source else ""
-    allowance = Allowance(state)
-    short = allowance.breaks(request.role, request.resources, before)
-    broken = tell_broken(state.quotas, short)
-    if refused := allowance.exceeds(request.role, request.resources, before):
+    headroom = QuotaHeadroom(state)
+    short = headroom.breaks(request.role, request.resources, before)
+    broken = describe_broken_guarantee(state.quotas, short)
+    if refused := headroom.exceeds(request.role, request.resources, before):
         return refused
-    draft = Draft(now_ns, settings)
-    closed = make_room(draft, state, agent, request.source, request.resources)
+    builder = DecisionBuilder(now_ns, settings)
+    closed = make_room(builder, state, agent, request.source, request.resources)
     if isinstance(closed, Refused):
         return closed
     if refused := check_forced(broken, is_forced=command.is_forced):
         return refused
-    draft_reserved(draft, event)
-    draft.touch(agent.id)
-    what = format_resources(request.resources) or "nothing more"
-    text = f"{agent.id} {event.reservation.id}: {what} reserved for {request.role}"
-    return draft.decision(Said(text + rescinded(closed) + (f"; {broken}" if broken else "")))
+    add_reservation(builder, event)
+    builder.mark_dirty(agent.id)
+    amounts = format_resources(request.resources) or "nothing more"
+    text = f"{agent.id} {event.reservation.id}: {amounts} reserved for {request.role}"
+    return builder.decision(
+        OperatorReply(text + describe_rescinded(closed) + (f"; {broken}" if broken else ""))
+    )
 
 
 def decide_unreserve(
     state: State, command: UnreserveByOperator, now_ns: int, settings: Settings
 ) -> Outcome:
-    """Return the resources to the parent reservation or the unreserved pool. Replies with a `Said`.
+    """Return the resources to the parent reservation or the unreserved pool.
 
     Refuses: UNKNOWN_AGENT, UNKNOWN_RESERVATION, STATIC_RESERVATION, OVER_CLAIMED, and
     RESOURCES_IN_USE unless `when_free` is set.
@@ -120,52 +122,54 @@ def decide_unreserve(
         return known
     if refused := check_dynamic(known):
         return refused
-    draft = Draft(now_ns, settings)
+    builder = DecisionBuilder(now_ns, settings)
     name = f"{agent.id} {known.id}"
     if command.when_free:
-        ended = draft_ending(draft, state, agent, known)
+        ended = release_reservation(builder, state, agent, known)
         if not known.is_ending and (known.allocated or _holds_more(agent, known)):
-            draft.events.append(ReservationEnding(agent.id, known.id))
+            builder.events.append(ReservationEnding(agent.id, known.id))
         text = f"{name}: unreserved"
         if known.allocated:
             text += f"; {format_resources(known.allocated)} will follow when its tasks end"
         if held := [each.id for each in agent.volumes.values() if each.reservation == known.id]:
             text += f"; disk will follow when these volumes are destroyed: {', '.join(held[:5])}"
-        return draft.decision(Said(text + rescinded(ended)))
+        return builder.decision(OperatorReply(text + describe_rescinded(ended)))
     resources = command.resources or known.resources
     closed = check_whole(agent.id, agent.total, resources) or make_room(
-        draft, state, agent, known.id, resources
+        builder, state, agent, known.id, resources
     )
     if isinstance(closed, Refused):
         return closed
-    draft.events.append(ResourcesUnreserved(agent.id, known.id, resources))
-    draft.touch(agent.id)
+    builder.events.append(ResourcesUnreserved(agent.id, known.id, resources))
+    builder.mark_dirty(agent.id)
     to = known.parent or "the unreserved pool"
     text = f"{name}: {format_resources(resources)} returned to {to}"
-    return draft.decision(Said(text + rescinded(closed)))
+    return builder.decision(OperatorReply(text + describe_rescinded(closed)))
 
 
-def draft_ending(draft: Draft, state: State, agent: Agent, known: Reservation) -> list[Offer]:
+def release_reservation(
+    builder: DecisionBuilder, state: State, agent: Agent, known: Reservation
+) -> list[Offer]:
     """Unreserve the unused part of a reservation, and return the offers rescinded for that.
 
     The remainder is released later. The reservation's refinements end with it.
     """
     for child in children_of(agent.reservations, known.id):
-        draft.alarm(AlarmKind.RESERVATION_ENDS, (agent.id, child.id), 0)
+        builder.set_timer(TimerKind.RESERVATION_EXPIRY, (agent.id, child.id), 0)
     closed = [
         each
         for each in offers_of(state, agent)
         if any(draw.reservation == known.id for draw in each.draws)
     ]
-    close_offers(draft, state, [each.id for each in closed], is_told=True)
+    close_offers(builder, state, [each.id for each in closed], send_rescind=True)
     idle = idle_of(state, agent)[known.id]
     idle = idle + sum_resources(part_of(each.resources, each.draws, known.id) for each in closed)
     if idle:
-        draft.events.append(ResourcesUnreserved(agent.id, known.id, idle))
-        draft.touch(agent.id)
+        builder.events.append(ResourcesUnreserved(agent.id, known.id, idle))
+        builder.mark_dirty(agent.id)
         parent = agent.reservations.get(known.parent)
-        if parent is not None and is_over(state, agent, parent, draft.now_ns):
-            draft.alarm(AlarmKind.RESERVATION_ENDS, (agent.id, parent.id), 0)
+        if parent is not None and is_over(state, agent, parent, builder.now_ns):
+            builder.set_timer(TimerKind.RESERVATION_EXPIRY, (agent.id, parent.id), 0)
     return closed
 
 
@@ -176,59 +180,61 @@ def _holds_more(agent: Agent, known: Reservation) -> bool:
     )
 
 
-def ring_reservation_ends(draft: Draft, state: State, key: tuple[str, ...]) -> None:
-    """Release a reservation that has expired or lost its framework. Otherwise set the timer again."""
+def on_reservation_timer(builder: DecisionBuilder, state: State, key: tuple[str, ...]) -> None:
+    """Release a reservation that has expired or lost its framework. Otherwise reset the timer."""
     agent = state.agents.get(AgentId(key[0]))
     known = agent.reservations.get(key[1]) if agent is not None else None
     if agent is None or known is None or known.is_static:
         return
-    if not is_over(state, agent, known, draft.now_ns):
-        await_end(draft, agent, known)
+    if not is_over(state, agent, known, builder.now_ns):
+        schedule_expiry(builder, agent, known)
     elif known.id.startswith(BOOKED) and agent.id in state.soft.unbooked:
         return  # The booking update will release it.
     elif any(
-        isinstance(each, OfferMade) and each.offer.agent_id == agent.id for each in draft.soft
+        isinstance(each, OfferMade) and each.offer.agent_id == agent.id for each in builder.soft
     ):
         # This tick's allocation pass may have just offered it.
-        draft.alarm(AlarmKind.RESERVATION_ENDS, key, 0)
+        builder.set_timer(TimerKind.RESERVATION_EXPIRY, key, 0)
     else:
-        draft_ending(draft, state, agent, known)
+        release_reservation(builder, state, agent, known)
 
 
-def await_end(draft: Draft, agent: Agent, known: Reservation) -> None:
+def schedule_expiry(builder: DecisionBuilder, agent: Agent, known: Reservation) -> None:
     """Set a timer for the reservation's expiry, if it has one."""
     if known.expires_ns:
-        after_ns = known.expires_ns - draft.now_ns
-        draft.alarm(AlarmKind.RESERVATION_ENDS, (agent.id, known.id), after_ns)
+        after_ns = known.expires_ns - builder.now_ns
+        builder.set_timer(TimerKind.RESERVATION_EXPIRY, (agent.id, known.id), after_ns)
 
 
-def await_ends(draft: Draft, state: State) -> None:
+def schedule_expiries(builder: DecisionBuilder, state: State) -> None:
     """Set a new leader's timers for all reservations."""
     for agent in state.agents.values():
         for known in agent.reservations.values():
-            if is_over(state, agent, known, draft.now_ns):
-                draft.alarm(AlarmKind.RESERVATION_ENDS, (agent.id, known.id), 0)
+            if is_over(state, agent, known, builder.now_ns):
+                builder.set_timer(TimerKind.RESERVATION_EXPIRY, (agent.id, known.id), 0)
             else:
-                await_end(draft, agent, known)
+                schedule_expiry(builder, agent, known)
 
 
-def await_framework(draft: Draft, state: State, framework_id: FrameworkId) -> None:
+def schedule_framework_release(
+    builder: DecisionBuilder, state: State, framework_id: FrameworkId
+) -> None:
     """Schedule the release of a removed framework's reservations."""
     for agent in state.agents.values():
         for known in agent.reservations.values():
             if known.framework_id == framework_id and not known.is_kept:
-                draft.alarm(AlarmKind.RESERVATION_ENDS, (agent.id, known.id), 0)
+                builder.set_timer(TimerKind.RESERVATION_EXPIRY, (agent.id, known.id), 0)
 
 
 def apply_reserved(state: State, event: ResourcesReserved) -> None:
     agent = state.agents[AgentId(event.agent_id)]
-    told = event.reservation
+    added = event.reservation
     if not agent.is_unreachable:
         if event.source:
             source = agent.reservations[event.source]
-            credit_role(state.reserved, source.role, told.resources.quantities)
-        charge_role(state.reserved, told.role, told.resources.quantities)
-    agent.reservations_made += told.id not in agent.reservations
+            credit_role(state.reserved, source.role, added.resources.quantities)
+        charge_role(state.reserved, added.role, added.resources.quantities)
+    agent.reservations_made += added.id not in agent.reservations
     reserve(agent.reservations, event, state.now_ns)
     state.soft.ledger = None
 
@@ -264,7 +270,7 @@ def _unknown(agent_id: str) -> Refused:
 
 
 def make_room(
-    draft: Draft, state: State, agent: Agent, source: str, wanted: Resources
+    builder: DecisionBuilder, state: State, agent: Agent, source: str, wanted: Resources
 ) -> list[Offer] | Refused:
     """Rescind offers until `wanted` is free in the reservation `source` ("" for unreserved)."""
     free = idle_of(state, agent)[source] if source else free_of(state, agent)
@@ -278,7 +284,7 @@ def make_room(
             free = free + part
     if not free.contains(wanted):
         return _refuse_room(state, agent, source, wanted, free)
-    close_offers(draft, state, [each.id for each in closed], is_told=True)
+    close_offers(builder, state, [each.id for each in closed], send_rescind=True)
     return closed
 
 
@@ -312,6 +318,6 @@ def offers_of(state: State, agent: Agent) -> list[Offer]:
     return [offer for offer in offers if not offer.is_revocable]
 
 
-def rescinded(closed: list[Offer]) -> str:
+def describe_rescinded(closed: list[Offer]) -> str:
     count = len(closed)
     return f"; {count} offer{'s' if count > 1 else ''} rescinded" if count else ""

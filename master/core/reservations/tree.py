@@ -8,14 +8,14 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 
 from master.allocator.role_tree import is_within
-from master.core.decision_builder import Draft
+from master.core.decision_builder import DecisionBuilder
 from master.core.events import ResourcesReserved, ResourcesUnreserved
 from master.core.reasons import Reason
 from master.core.records import Agent
 from master.core.reservations.records import Reservation
 from master.core.reservations.volume_events import check_whole
 from master.core.settings import Settings
-from master.core.timers import AlarmKind
+from master.core.timers import TimerKind
 from master.core.validation import (
     check_count,
     check_duration,
@@ -33,16 +33,16 @@ from protocol.support.decision import Refused
 STATIC = "static:"  # Name prefix of static reservations.
 ADOPTED = "adopted-"  # Name prefix of reservations for volumes adopted from an agent.
 # Characters. An offer may list 100 reservations and must fit in half a frame.
-LABELS_TOLD_MAX = 1024
+LABEL_TOTAL_MAX = 1024
 # Ranges and set items. This also bounds the fragmentation of the agent's remainder.
-PARTS_TOLD_MAX = 64
+RESERVATION_PARTS_MAX = 64
 BOOKED = "booked:"  # Name prefix of the reservations of bookings.
 
 Reservations = dict[str, Reservation]
 
 
 @dataclass(frozen=True, slots=True)
-class Maker:
+class Reserver:
     """The creator of a reservation: a framework or an operator."""
 
     principal: str
@@ -50,7 +50,7 @@ class Maker:
 
 
 def plan_reserve(
-    agent: Agent, reservations: Reservations, request: Reserve, maker: Maker, now_ns: int
+    agent: Agent, reservations: Reservations, request: Reserve, reserver: Reserver, now_ns: int
 ) -> ResourcesReserved | Refused:
     """Return the event for a reserve request. The caller checks that the resources are available.
 
@@ -69,8 +69,8 @@ def plan_reserve(
         id=request.reservation or _new_name(agent, reservations),
         role=request.role,
         parent=parent,
-        principal=maker.principal,
-        framework_id=maker.framework_id,
+        principal=reserver.principal,
+        framework_id=reserver.framework_id,
         labels=request.labels,
         expires_ns=now_ns + request.ttl_ns if request.ttl_ns else 0,
         is_kept=request.is_kept,
@@ -78,20 +78,22 @@ def plan_reserve(
     known = reservations.get(made.id)
     if known is not None and (refused := _check_alike(agent, known, made)):
         return refused
-    return ResourcesReserved(agent.id, made.tell(request.resources), request.source)
+    return ResourcesReserved(agent.id, made.to_wire(request.resources), request.source)
 
 
 def check_reserve(request: Reserve, count: int, settings: Settings) -> Refused | None:
     """Validate a reserve request for an agent that has `count` reservations."""
     name = request.reservation
-    if name and ((fault := check_id(name)) or name.startswith((STATIC, ADOPTED, BOOKED))):
-        fault = fault or f"the prefixes {STATIC} {ADOPTED} {BOOKED} are for internal use"
-        return Refused(Reason.BAD_ID, f"reservation {name[:140]!r}: {fault}")
+    if name and ((error := check_id(name)) or name.startswith((STATIC, ADOPTED, BOOKED))):
+        error = error or f"the prefixes {STATIC} {ADOPTED} {BOOKED} are for internal use"
+        return Refused(Reason.BAD_ID, f"reservation {name[:140]!r}: {error}")
     return (
         check_reservable(request.role)
         or check_resources(f"a reservation for {request.role}", request.resources)
         or check_labels(request.labels)
-        or check_told(f"a reservation for {request.role}", request.labels, request.resources)
+        or check_offer_footprint(
+            f"a reservation for {request.role}", request.labels, request.resources
+        )
         or check_duration("reservation TTL", request.ttl_ns, settings.ttl_max_ns)
         or check_count("reservations on the agent", count + 1, settings.agent_reservations_max)
     )
@@ -106,13 +108,15 @@ def find_reservation(agent: Agent, reservations: Reservations, name: str) -> Res
     return found
 
 
-def check_told(what: str, labels: Iterable[wire.Label], resources: Resources) -> Refused | None:
+def check_offer_footprint(
+    subject: str, labels: Iterable[wire.Label], resources: Resources
+) -> Refused | None:
     """Bound the labels and ranges, which every offer of the agent repeats."""
     size = sum(len(each.name) + len(each.value) for each in labels)
     parts = sum(map(len, (*resources.ranges.values(), *resources.sets.values())))
-    return check_count(f"characters in the labels of {what}", size, LABELS_TOLD_MAX) or check_count(
-        f"ranges and items in {what}", parts, PARTS_TOLD_MAX
-    )
+    return check_count(
+        f"characters in the labels of {subject}", size, LABEL_TOTAL_MAX
+    ) or check_count(f"ranges and items in {subject}", parts, RESERVATION_PARTS_MAX)
 
 
 def check_dynamic(reservation: Reservation) -> Refused | None:
@@ -123,26 +127,26 @@ def check_dynamic(reservation: Reservation) -> Refused | None:
     return Refused(Reason.STATIC_RESERVATION, text)
 
 
-def draft_reserved(draft: Draft, event: ResourcesReserved) -> None:
+def add_reservation(builder: DecisionBuilder, event: ResourcesReserved) -> None:
     """Add the event, and set a timer if the reservation expires."""
-    draft.events.append(event)
+    builder.events.append(event)
     expires_ns = event.reservation.expires_ns
     key = (event.agent_id, event.reservation.id)
     if expires_ns:
-        draft.alarm(AlarmKind.RESERVATION_ENDS, key, expires_ns - draft.now_ns)
+        builder.set_timer(TimerKind.RESERVATION_EXPIRY, key, expires_ns - builder.now_ns)
 
 
 def reserve(reservations: Reservations, event: ResourcesReserved, now_ns: int) -> None:
     """Add resources to a reservation, creating it if necessary."""
-    told = event.reservation
-    known = reservations.get(told.id)
+    added = event.reservation
+    known = reservations.get(added.id)
     if known is None:
-        known = reservations[told.id] = _reservation_of(told, now_ns)
-    known.resources = known.resources + told.resources
-    known.expires_ns, known.is_kept = told.expires_ns, told.is_kept
+        known = reservations[added.id] = _reservation_of(added, now_ns)
+    known.resources = known.resources + added.resources
+    known.expires_ns, known.is_kept = added.expires_ns, added.is_kept
     if event.source:
         source = reservations[event.source]
-        source.resources = source.resources - told.resources
+        source.resources = source.resources - added.resources
         _drop_empty(reservations, source)
 
 
@@ -156,7 +160,7 @@ def unreserve(reservations: Reservations, event: ResourcesUnreserved) -> None:
     _drop_empty(reservations, known)
 
 
-def settle(
+def rebuild_reservations(
     agent: Agent | None, total: Resources, static: Iterable[StaticReservation]
 ) -> Reservations:
     """Return the agent's reservations after applying this total and these static reservations.
@@ -237,25 +241,25 @@ def _check_alike(agent: Agent, known: Reservation, made: Reservation) -> Refused
     if known.is_ending:
         text = f"reservation {known.id} of agent {agent.id} is ending"
         return Refused(Reason.RESERVATION_ENDING, text)
-    for what in ("role", "parent", "principal", "framework_id", "labels"):
-        ours, theirs = getattr(known, what), getattr(made, what)
+    for subject in ("role", "parent", "principal", "framework_id", "labels"):
+        ours, theirs = getattr(known, subject), getattr(made, subject)
         if ours != theirs:
             text = (
                 f"agent {agent.id} already has a reservation {known.id} for role {known.role}; "
-                f"it differs in its {what.replace('_', ' ')}, so choose another name"
+                f"it differs in its {subject.replace('_', ' ')}, so choose another name"
             )
             return Refused(Reason.OTHER_RESERVATION, text)
     return None
 
 
-def _reservation_of(told: wire.Reservation, now_ns: int) -> Reservation:
+def _reservation_of(added: wire.Reservation, now_ns: int) -> Reservation:
     return Reservation(
-        id=told.id,
-        role=told.role,
-        parent=told.parent,
-        principal=told.principal,
-        framework_id=told.framework_id,
-        labels=told.labels,
+        id=added.id,
+        role=added.role,
+        parent=added.parent,
+        principal=added.principal,
+        framework_id=added.framework_id,
+        labels=added.labels,
         made_ns=now_ns,
     )
 

@@ -44,7 +44,7 @@ def view_volumes(state: State, page: Page | None = None) -> tuple[VolumeView, ..
         VolumeView(
             agent_id=agent.id,
             hostname=agent.hostname,
-            volume=volume.tell(agent.reservations[volume.reservation].role),
+            volume=volume.to_wire(agent.reservations[volume.reservation].role),
             tasks=tuple(users_of(state, agent, volume.id)),
             made_ns=volume.made_ns,
             fault=volume.fault,
@@ -122,7 +122,7 @@ def _view_reservation(
     return ReservationView(
         agent_id=agent.id,
         hostname=agent.hostname,
-        reservation=replace(known.tell(known.resources), expires_ns=min(ends, default=0)),
+        reservation=replace(known.to_wire(known.resources), expires_ns=min(ends, default=0)),
         allocated=known.allocated,
         offered=offered,
         state="ending" if is_over(state, agent, known, now_ns) else kind,

@@ -6,7 +6,7 @@ confirms that the volume is deleted.
 
 from collections.abc import Mapping
 
-from master.core.decision_builder import Draft, put
+from master.core.decision_builder import DecisionBuilder, put
 from master.core.events import (
     VolumeCreated,
     VolumeDoomed,
@@ -19,7 +19,7 @@ from master.core.records import Agent
 from master.core.reservations.records import Volume
 from master.core.settings import Settings
 from master.core.state import State
-from master.core.timers import AlarmKind
+from master.core.timers import TimerKind
 from master.core.validation import check_count
 from protocol.messages.values import Volume as WireVolume
 from protocol.model.ids import AgentId, TaskKey, check_id
@@ -71,8 +71,8 @@ def check_new(
     if agent.id in state.soft.agent_links and agent.id not in state.soft.keepers:
         text = f"agent {agent.id} of version {agent.version} does not support volumes: upgrade it"
         return Refused(Reason.AGENT_TOO_OLD, text)
-    if fault := check_id(name):
-        return Refused(Reason.BAD_ID, f"volume {name[:140]!r}: {fault}")
+    if error := check_id(name):
+        return Refused(Reason.BAD_ID, f"volume {name[:140]!r}: {error}")
     if name in volumes:
         text = f"agent {agent.id} already has a volume {name}; choose another name"
         return Refused(Reason.DUPLICATE_VOLUME, text)
@@ -108,61 +108,70 @@ def users_of(state: State, agent: Agent, name: str) -> list[TaskKey]:
     ]
 
 
-def draft_created(draft: Draft, agent: Agent, volume: WireVolume, operation: str) -> Volume:
+def create_volume(
+    builder: DecisionBuilder, agent: Agent, volume: WireVolume, operation: str
+) -> Volume:
     """Create the volume and return its record."""
-    draft.events.append(VolumeCreated(agent.id, volume, operation))
-    made = volume_of(volume, operation, draft.now_ns)
-    order_volume(draft, agent.id, made, volume.role)
+    builder.events.append(VolumeCreated(agent.id, volume, operation))
+    made = volume_of(volume, operation, builder.now_ns)
+    send_volume(builder, agent.id, made, volume.role)
     return made
 
 
-def draft_resized(
-    draft: Draft, agent: Agent, volume: Volume, role: str, size_bytes: int, operation: str
+def resize_volume(
+    builder: DecisionBuilder,
+    agent: Agent,
+    volume: Volume,
+    role: str,
+    size_bytes: int,
+    operation: str,
 ) -> None:
     """Request a new size for the volume."""
-    draft.events.append(VolumeResizing(agent.id, volume.id, size_bytes, operation))
+    builder.events.append(VolumeResizing(agent.id, volume.id, size_bytes, operation))
     volume.wanted_bytes = size_bytes  # `volume` is a copy.
-    order_volume(draft, agent.id, volume, role)
+    send_volume(builder, agent.id, volume, role)
 
 
-def draft_doomed(draft: Draft, agent: Agent, volume: Volume, role: str, operation: str) -> None:
+def destroy_volume(
+    builder: DecisionBuilder, agent: Agent, volume: Volume, role: str, operation: str
+) -> None:
     """Mark the volume for deletion."""
-    draft.events.append(VolumeDoomed(agent.id, volume.id, operation))
+    builder.events.append(VolumeDoomed(agent.id, volume.id, operation))
     volume.is_doomed = True  # `volume` is a copy.
-    order_volume(draft, agent.id, volume, role)
+    send_volume(builder, agent.id, volume, role)
 
 
-def order_volume(draft: Draft, agent_id: AgentId, volume: Volume, role: str) -> None:
+def send_volume(builder: DecisionBuilder, agent_id: AgentId, volume: Volume, role: str) -> None:
     """Send the volume's desired state to the agent, and resend it until it is confirmed."""
-    parcels = draft.errands.removed if volume.is_doomed else draft.errands.kept
-    put(parcels, agent_id, volume.tell(role))
+    batches = builder.rare_effects.removed if volume.is_doomed else builder.rare_effects.ensured
+    put(batches, agent_id, volume.to_wire(role))
     key = (agent_id, volume.id)
-    draft.alarm(AlarmKind.VOLUME_UNANSWERED, key, draft.settings.volume_resend_ns)
+    builder.set_timer(TimerKind.VOLUME_RETRY, key, builder.settings.volume_resend_ns)
 
 
-def volume_of(told: WireVolume, operation: str, now_ns: int) -> Volume:
+def volume_of(created: WireVolume, operation: str, now_ns: int) -> Volume:
     """Build the record of a new volume."""
     return Volume(
-        id=told.id,
-        number=told.number,
-        reservation=told.reservation,
-        wanted_bytes=told.size_bytes,
-        is_shared=told.is_shared,
-        principal=told.principal,
-        framework_id=told.framework_id,
+        id=created.id,
+        number=created.number,
+        reservation=created.reservation,
+        wanted_bytes=created.size_bytes,
+        is_shared=created.is_shared,
+        principal=created.principal,
+        framework_id=created.framework_id,
         operation=operation,
         made_ns=now_ns,
-        disk=told.disk,
+        disk=created.disk,
     )
 
 
 def apply_created(state: State, event: VolumeCreated) -> None:
     agent = state.agents[AgentId(event.agent_id)]
-    told = event.volume
-    assert told.id not in agent.volumes
-    assert told.reservation in agent.reservations
-    agent.volumes[told.id] = volume_of(told, event.operation_id, state.now_ns)
-    state.volumes_next = max(state.volumes_next, told.number + 1)
+    created = event.volume
+    assert created.id not in agent.volumes
+    assert created.reservation in agent.reservations
+    agent.volumes[created.id] = volume_of(created, event.operation_id, state.now_ns)
+    state.volumes_next = max(state.volumes_next, created.number + 1)
 
 
 def apply_resizing(state: State, event: VolumeResizing) -> None:

@@ -3,30 +3,30 @@
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 
-from master.core.decision_builder import Draft, Outcome, Said
+from master.core.decision_builder import DecisionBuilder, OperatorReply, Outcome
 from master.core.events import ResourcesReserved, VolumeCreated, VolumeGone, VolumeSettled
 from master.core.offers.offers import close_offers
 from master.core.reasons import Reason
 from master.core.records import Agent
 from master.core.reservations.operations import end_operation
 from master.core.reservations.records import Volume
-from master.core.reservations.reserve import find_agent, make_room, offers_of, rescinded
+from master.core.reservations.reserve import describe_rescinded, find_agent, make_room, offers_of
 from master.core.reservations.tree import ADOPTED, find_reservation
 from master.core.reservations.volume_events import (
     check_change,
     check_disk,
     check_new,
     check_size,
+    create_volume,
+    destroy_volume,
     disk,
-    draft_created,
-    draft_doomed,
-    draft_resized,
     find_volume,
-    order_volume,
+    resize_volume,
+    send_volume,
 )
 from master.core.settings import Settings
 from master.core.state import State
-from master.core.timers import AlarmKind
+from master.core.timers import TimerKind
 from master.core.validation import check_reservable
 from protocol.messages.agent import VolumeReport
 from protocol.messages.operator import ChangeVolume
@@ -40,7 +40,7 @@ from protocol.support.decision import Refused
 
 @dataclass(frozen=True, slots=True)
 class ChangeVolumeByOperator:
-    """Create, resize or destroy a volume. The reply, a `Said`, does not wait for the agent."""
+    """Create, resize or destroy a volume. The reply does not wait for the agent."""
 
     change: ChangeVolume
     principal: str = ""
@@ -66,18 +66,18 @@ def decide_change_volume(
     agent = find_agent(state, command.change.agent_id)
     if isinstance(agent, Refused):
         return agent
-    draft = Draft(now_ns, settings)
-    said: str | Refused
+    builder = DecisionBuilder(now_ns, settings)
+    result: str | Refused
     if command.change.verb == "create":
-        said = _create(draft, state, agent, command)
+        result = _create(builder, state, agent, command)
     elif command.change.verb in ("resize", "destroy"):
-        said = _change(draft, state, agent, command.change)
+        result = _change(builder, state, agent, command.change)
     else:
-        said = Refused(Reason.BAD_NAME, f"unknown volume operation {command.change.verb[:40]!r}")
-    if isinstance(said, Refused):
-        return said
-    draft.touch(agent.id)
-    return draft.decision(Said(said))
+        result = Refused(Reason.BAD_NAME, f"unknown volume operation {command.change.verb[:40]!r}")
+    if isinstance(result, Refused):
+        return result
+    builder.mark_dirty(agent.id)
+    return builder.decision(OperatorReply(result))
 
 
 def decide_report(state: State, command: ReportVolumes, now_ns: int, settings: Settings) -> Outcome:
@@ -89,28 +89,28 @@ def decide_report(state: State, command: ReportVolumes, now_ns: int, settings: S
     if agent is None or command.agent_id not in state.soft.agent_links:
         text = f"agent {command.agent_id} has not registered with this master"
         return Refused(Reason.AGENT_NOT_LINKED, text)
-    draft = Draft(now_ns, settings)
-    heard: dict[str, VolumeReport] = {each.volume.id: each for each in command.reports}
-    for report in heard.values():
+    builder = DecisionBuilder(now_ns, settings)
+    latest: dict[str, VolumeReport] = {each.volume.id: each for each in command.reports}
+    for report in latest.values():
         volume = agent.volumes.get(report.volume.id)
         if volume is not None and volume.number == report.volume.number:
-            _hear(draft, state, agent, volume, report)
-    return draft.decision()
+            _process_report(builder, state, agent, volume, report)
+    return builder.decision()
 
 
-def strays_of(agent: Agent | None, told: Iterable[WireVolume]) -> list[WireVolume]:
+def unknown_volumes(agent: Agent | None, reported: Iterable[WireVolume]) -> list[WireVolume]:
     """Return the valid reported volumes that the master has no record of."""
     known = {} if agent is None else agent.volumes
     numbers = {each.number for each in known.values()}
     return [
         each
-        for each in told
-        if each.number not in numbers and each.id not in known and _is_sound(each)
+        for each in reported
+        if each.number not in numbers and each.id not in known and _is_valid(each)
     ]
 
 
-def draft_adopted(
-    draft: Draft, agent_id: AgentId, strays: Iterable[WireVolume], free: Resources
+def adopt_volumes(
+    builder: DecisionBuilder, agent_id: AgentId, strays: Iterable[WireVolume], free: Resources
 ) -> None:
     """Adopt unknown volumes into new reservations for their roles, as far as free disk allows.
 
@@ -123,29 +123,29 @@ def draft_adopted(
             free = free - size
             name = f"{ADOPTED}{each.number}"
             reserved = WireReservation(name, each.role, size, is_kept=True)
-            draft.events.append(ResourcesReserved(agent_id, reserved))
-            draft.events.append(VolumeCreated(agent_id, replace(each, reservation=name)))
-            draft.events.append(VolumeSettled(agent_id, each.id, each.size_bytes))
+            builder.events.append(ResourcesReserved(agent_id, reserved))
+            builder.events.append(VolumeCreated(agent_id, replace(each, reservation=name)))
+            builder.events.append(VolumeSettled(agent_id, each.id, each.size_bytes))
 
 
-def await_volumes(draft: Draft, agent: Agent) -> None:
+def schedule_volume_retries(builder: DecisionBuilder, agent: Agent) -> None:
     """Schedule the unconfirmed volume changes to be resent to a reregistered agent."""
     for volume in agent.volumes.values():
         if not volume.is_settled:
-            draft.alarm(AlarmKind.VOLUME_UNANSWERED, (agent.id, volume.id), 0)
+            builder.set_timer(TimerKind.VOLUME_RETRY, (agent.id, volume.id), 0)
 
 
-def ring_volume_unanswered(draft: Draft, state: State, key: tuple[str, ...]) -> None:
+def on_volume_retry(builder: DecisionBuilder, state: State, key: tuple[str, ...]) -> None:
     agent = state.agents.get(AgentId(key[0]))
     volume = None if agent is None else agent.volumes.get(key[1])
     if agent is None or volume is None or volume.is_settled:
         return
     if agent.id in state.soft.keepers:
-        order_volume(draft, agent.id, volume, agent.reservations[volume.reservation].role)
+        send_volume(builder, agent.id, volume, agent.reservations[volume.reservation].role)
 
 
 def _create(
-    draft: Draft, state: State, agent: Agent, command: ChangeVolumeByOperator
+    builder: DecisionBuilder, state: State, agent: Agent, command: ChangeVolumeByOperator
 ) -> str | Refused:
     change = command.change
     if agent.drain and agent.drain.marks_gone:
@@ -156,12 +156,12 @@ def _create(
         return known
     name = change.volume or f"v{state.volumes_next}"
     refused = (
-        check_new(state, agent, agent.volumes, name, draft.settings)
+        check_new(state, agent, agent.volumes, name, builder.settings)
         or check_size(name, change.size_bytes)
         or check_disk(agent, change.disk, change.size_bytes)
     )
     wanted = disk(change.size_bytes, change.disk)
-    closed = refused or make_room(draft, state, agent, known.id, wanted)
+    closed = refused or make_room(builder, state, agent, known.id, wanted)
     if isinstance(closed, Refused):
         return closed
     volume = WireVolume(
@@ -174,12 +174,14 @@ def _create(
         principal=command.principal,
         disk=change.disk,
     )
-    draft_created(draft, agent, volume, "")
+    create_volume(builder, agent, volume, "")
     size = format_amount("disk", change.size_bytes)
-    return f"{agent.id} {name}: volume of {size} for {known.role}{rescinded(closed)}"
+    return f"{agent.id} {name}: volume of {size} for {known.role}{describe_rescinded(closed)}"
 
 
-def _change(draft: Draft, state: State, agent: Agent, change: ChangeVolume) -> str | Refused:
+def _change(
+    builder: DecisionBuilder, state: State, agent: Agent, change: ChangeVolume
+) -> str | Refused:
     known = find_volume(agent, agent.volumes, change.volume)
     if isinstance(known, Refused):
         return known
@@ -187,51 +189,59 @@ def _change(draft: Draft, state: State, agent: Agent, change: ChangeVolume) -> s
         return refused
     volume, role = replace(known), agent.reservations[known.reservation].role
     closed = [each for each in offers_of(state, agent) if known.id in each.volumes]
-    close_offers(draft, state, [each.id for each in closed], is_told=True)
+    close_offers(builder, state, [each.id for each in closed], send_rescind=True)
     if change.verb == "destroy":
-        draft_doomed(draft, agent, volume, role, "")
-        return f"{agent.id} {known.id}: destroying the volume and its data{rescinded(closed)}"
+        destroy_volume(builder, agent, volume, role, "")
+        return (
+            f"{agent.id} {known.id}: destroying the volume and its data{describe_rescinded(closed)}"
+        )
     size_bytes = change.size_bytes
     if refused := check_size(known.id, size_bytes) or check_disk(agent, known.disk, size_bytes):
         return refused
     if change.size_bytes == known.wanted_bytes:
         return f"{agent.id} {known.id}: {format_amount('disk', change.size_bytes)}, unchanged"
     more = max(0, change.size_bytes - known.held_bytes)
-    others = make_room(draft, state, agent, known.reservation, disk(more, known.disk))
+    others = make_room(builder, state, agent, known.reservation, disk(more, known.disk))
     if isinstance(others, Refused):
         return others
-    draft_resized(draft, agent, volume, role, change.size_bytes, "")
+    resize_volume(builder, agent, volume, role, change.size_bytes, "")
     before, after = (
         format_amount("disk", each) for each in (known.wanted_bytes, change.size_bytes)
     )
     closed += [each for each in others if each not in closed]
-    return f"{agent.id} {known.id}: resizing from {before} to {after}{rescinded(closed)}"
+    return f"{agent.id} {known.id}: resizing from {before} to {after}{describe_rescinded(closed)}"
 
 
-def _hear(draft: Draft, state: State, agent: Agent, volume: Volume, report: VolumeReport) -> None:
+def _process_report(
+    builder: DecisionBuilder, state: State, agent: Agent, volume: Volume, report: VolumeReport
+) -> None:
     """Process one report. A report that does not match the desired state is stale and ignored."""
-    told, operation = report.volume, volume.operation
-    fault = report.message or "the agent gave no reason"
-    if told.state is VolumeState.GONE and volume.is_doomed:
-        draft.events.append(VolumeGone(agent.id, volume.id))
-        end_operation(draft, state, operation, agent.id)
-    elif volume.is_settled or volume.is_doomed or told.size_bytes != volume.wanted_bytes:
+    reported, operation = report.volume, volume.operation
+    error = report.message or "the agent gave no reason"
+    if reported.state is VolumeState.GONE and volume.is_doomed:
+        builder.events.append(VolumeGone(agent.id, volume.id))
+        end_operation(builder, state, operation, agent.id)
+    elif volume.is_settled or volume.is_doomed or reported.size_bytes != volume.wanted_bytes:
         return
-    elif told.state is VolumeState.READY:
-        draft.events.append(VolumeSettled(agent.id, volume.id, volume.wanted_bytes))
-        end_operation(draft, state, operation, agent.id)
-    elif told.state is VolumeState.FAILED and volume.kept_bytes:
-        draft.events.append(VolumeSettled(agent.id, volume.id, volume.kept_bytes, fault[:500]))
-        end_operation(draft, state, operation, agent.id, fault)
-    elif told.state is VolumeState.FAILED:
-        draft.events.append(VolumeGone(agent.id, volume.id))
-        end_operation(draft, state, operation, agent.id, fault)
-    draft.touch(agent.id)
+    elif reported.state is VolumeState.READY:
+        builder.events.append(VolumeSettled(agent.id, volume.id, volume.wanted_bytes))
+        end_operation(builder, state, operation, agent.id)
+    elif reported.state is VolumeState.FAILED and volume.kept_bytes:
+        builder.events.append(VolumeSettled(agent.id, volume.id, volume.kept_bytes, error[:500]))
+        end_operation(builder, state, operation, agent.id, error)
+    elif reported.state is VolumeState.FAILED:
+        builder.events.append(VolumeGone(agent.id, volume.id))
+        end_operation(builder, state, operation, agent.id, error)
+    builder.mark_dirty(agent.id)
     # The reservation may have been waiting for this volume.
-    draft.alarm(AlarmKind.RESERVATION_ENDS, (agent.id, volume.reservation), 0)
+    builder.set_timer(TimerKind.RESERVATION_EXPIRY, (agent.id, volume.reservation), 0)
 
 
-def _is_sound(told: WireVolume) -> bool:
+def _is_valid(reported: WireVolume) -> bool:
     """Return whether a reported volume has a valid number, name, role and size."""
-    is_named = told.number > 0 and check_id(told.id) is None
-    return is_named and not check_reservable(told.role) and not check_size(told.id, told.size_bytes)
+    is_named = reported.number > 0 and check_id(reported.id) is None
+    return (
+        is_named
+        and not check_reservable(reported.role)
+        and not check_size(reported.id, reported.size_bytes)
+    )

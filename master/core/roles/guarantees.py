@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Mapping
 from functools import cached_property
 
-from master.allocator.quota_tracker import Quota, Rations, guaranteed
+from master.allocator.quota_tracker import Quota, QuotaTracker, guaranteed
 from master.allocator.role_tree import lineage
 from master.core.reasons import Reason
 from master.core.state import State, charged_by_role
@@ -16,7 +16,7 @@ ROLES_NAMED_MAX = 3
 Amounts = Mapping[str, int]
 
 
-class Allowance:
+class QuotaHeadroom:
     """Tracks quota headroom across a sequence of reservations."""
 
     def __init__(self, state: State) -> None:
@@ -24,14 +24,14 @@ class Allowance:
         self._quotas = state.quotas
 
     @cached_property
-    def _held(self) -> Rations:
-        return Rations(self._quotas, charged_by_role(self._state), self._state.capacity)
+    def _held(self) -> QuotaTracker:
+        return QuotaTracker(self._quotas, charged_by_role(self._state), self._state.capacity)
 
     @cached_property
-    def _used(self) -> Rations:
+    def _used(self) -> QuotaTracker:
         """Consumption without offers, which can be rescinded."""
         used = charged_by_role(self._state, is_offered=False)
-        return Rations(self._quotas, used, self._state.capacity)
+        return QuotaTracker(self._quotas, used, self._state.capacity)
 
     def exceeds(self, role: str, resources: Resources, before: str = "") -> Refused | None:
         """Refuse a reservation that would exceed the limit of the role or of an ancestor.
@@ -59,8 +59,8 @@ class Allowance:
     def charge(self, role: str, resources: Resources, before: str = "") -> None:
         """Charge a reservation to a role."""
         if self._quotas and role != before:
-            for rations in (self._held, self._used):
-                _move(rations, resources.quantities, before, role)
+            for quota_tracker in (self._held, self._used):
+                _move(quota_tracker, resources.quantities, before, role)
 
     def _check_limit(self, branch: str) -> Refused | None:
         if not self._held.is_over(branch):
@@ -83,13 +83,13 @@ def grown(before: Amounts, after: Amounts) -> dict[str, int]:
     return {name: short for name, short in after.items() if short > before.get(name, 0)}
 
 
-def tell_broken(quotas: Mapping[str, Quota], short: Amounts) -> str:
+def describe_broken_guarantee(quotas: Mapping[str, Quota], short: Amounts) -> str:
     """Describe the first guarantee with a shortfall, or return "" if there is none."""
     if not short:
         return ""
     name = min(short)
-    promised = guaranteed(quotas)[name]
-    roles = list(_promised(quotas, name))
+    total = guaranteed(quotas)[name]
+    roles = list(_guaranteed_roles(quotas, name))
     more = ", …" if len(roles) > ROLES_NAMED_MAX else ""
     return (
         f"{format_quantities({name: promised - short[name]})} would be left of the "
@@ -98,7 +98,7 @@ def tell_broken(quotas: Mapping[str, Quota], short: Amounts) -> str:
     )
 
 
-def _promised(quotas: Mapping[str, Quota], name: str) -> Iterator[str]:
+def _guaranteed_roles(quotas: Mapping[str, Quota], name: str) -> Iterator[str]:
     """Yield the topmost roles that have a guarantee for the named resource."""
     having = {role for role, quota in quotas.items() if name in quota.guarantee}
     for role in sorted(having):
@@ -106,9 +106,9 @@ def _promised(quotas: Mapping[str, Quota], name: str) -> Iterator[str]:
             yield role
 
 
-def _move(rations: Rations, amounts: Amounts, before: str, after: str) -> None:
+def _move(quota_tracker: QuotaTracker, amounts: Amounts, before: str, after: str) -> None:
     """Move a charge from one role to another. An empty role stands for uncharged."""
     if before:
-        rations.take_back(before, amounts)
+        quota_tracker.credit(before, amounts)
     if after:
-        rations.charge(after, amounts)
+        quota_tracker.charge(after, amounts)

@@ -4,10 +4,10 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from itertools import product
 
-from master.allocator.quota_tracker import Quota, Rations, guaranteed
+from master.allocator.quota_tracker import Quota, QuotaTracker, guaranteed
 from master.allocator.role_tree import lineage
-from master.core.allocation.dirty_agents import AllTouched, BookingsTouched
-from master.core.decision_builder import Draft, Outcome
+from master.core.allocation.dirty_agents import AllAgentsDirty, BookingsDirty
+from master.core.decision_builder import DecisionBuilder, Outcome
 from master.core.events import QuotaSet
 from master.core.offers.offers import close_offers
 from master.core.offers.shared_offers import group_of
@@ -59,20 +59,20 @@ def decide_quota(state: State, command: SetQuota, now_ns: int, settings: Setting
     for role in news:
         refused = refused or _check_tree(role, after)
     if not command.is_forced:
-        refused = refused or _check_promises(state, after)
+        refused = refused or _check_guarantees(state, after)
         for role in news:
             refused = refused or _check_limit(state, role, after)
     if refused:
         return refused
-    draft = Draft(now_ns, settings)
+    builder = DecisionBuilder(now_ns, settings)
     for role, quota in news.items():
         guarantee, limit = listed_quantities(quota.guarantee), listed_quantities(quota.limit)
-        draft.events.append(QuotaSet(role, guarantee, limit))
-    close_offers(draft, state, _in_the_way(state, tuple(news), after), is_told=True)
-    draft.soft.append(AllTouched(now_ns + settings.allocation_delay_ns))
+        builder.events.append(QuotaSet(role, guarantee, limit))
+    close_offers(builder, state, _conflicting_offers(state, tuple(news), after), send_rescind=True)
+    builder.soft.append(AllAgentsDirty(now_ns + settings.allocation_delay_ns))
     if state.bookings:
-        draft.soft.append(BookingsTouched(now_ns))  # The old quotas may have held bookings back.
-    return draft.decision()
+        builder.soft.append(BookingsDirty(now_ns))  # The old quotas may have held bookings back.
+    return builder.decision()
 
 
 def apply_quota_set(state: State, event: QuotaSet) -> None:
@@ -85,9 +85,9 @@ def apply_quota_set(state: State, event: QuotaSet) -> None:
 
 
 def _check_amounts(role: str, quota: Quota) -> Refused | None:
-    for what, amounts in (("guarantee", quota.guarantee), ("limit", quota.limit)):
-        if fault := check_quantities(amounts):
-            return Refused(Reason.BAD_RESOURCES, f"{what} of {role}: {fault}")
+    for subject, amounts in (("guarantee", quota.guarantee), ("limit", quota.limit)):
+        if error := check_quantities(amounts):
+            return Refused(Reason.BAD_RESOURCES, f"{subject} of {role}: {error}")
     for name, amount in quota.guarantee.items():
         limit = quota.limit.get(name, amount)
         if amount > limit:
@@ -107,21 +107,21 @@ def _check_tree(role: str, quotas: Mapping[str, Quota]) -> Refused | None:
             continue
         below = guaranteed(quotas, branch)
         for name, amount in below.items():
-            for what, bound in (("guarantee", quota.guarantee), ("limit", quota.limit)):
+            for subject, bound in (("guarantee", quota.guarantee), ("limit", quota.limit)):
                 if name in bound and amount > bound[name]:
                     text = (
                         f"the roles below {branch} are guaranteed "
-                        f"{format_quantities({name: amount})} together, above the {what} of "
+                        f"{format_quantities({name: amount})} together, above the {subject} of "
                         f"{branch}, {format_quantities({name: bound[name]})}"
                     )
                     return Refused(Reason.QUOTA_BROKEN, text)
     return None
 
 
-def _check_promises(state: State, quotas: Mapping[str, Quota]) -> Refused | None:
+def _check_guarantees(state: State, quotas: Mapping[str, Quota]) -> Refused | None:
     """Refuse guarantees that exceed the capacity left after other roles' reservations."""
-    before = Rations(state.quotas, state.reserved, state.capacity).shortage()
-    after = Rations(quotas, state.reserved, state.capacity).shortage()
+    before = QuotaTracker(state.quotas, state.reserved, state.capacity).shortage()
+    after = QuotaTracker(quotas, state.reserved, state.capacity).shortage()
     short = grown(before, after)
     if not short:
         return None
@@ -139,10 +139,10 @@ def _check_promises(state: State, quotas: Mapping[str, Quota]) -> Refused | None
 def _check_limit(state: State, role: str, quotas: Mapping[str, Quota]) -> Refused | None:
     """Refuse a limit that the role already exceeds."""
     if role in quotas:
-        rations = Rations(
+        quota_tracker = QuotaTracker(
             {role: quotas[role]}, charged_by_role(state, is_offered=False), state.capacity
         )
-        held = rations.held(role)
+        held = quota_tracker.held(role)
         for name, limit in quotas[role].limit.items():
             if held.get(name, 0) > limit:
                 text = (
@@ -154,20 +154,22 @@ def _check_limit(state: State, role: str, quotas: Mapping[str, Quota]) -> Refuse
     return None
 
 
-def _in_the_way(state: State, roles: Iterable[str], quotas: Mapping[str, Quota]) -> Iterable[str]:
+def _conflicting_offers(
+    state: State, roles: Iterable[str], quotas: Mapping[str, Quota]
+) -> Iterable[str]:
     """Return the open offers that exceed these roles' limits or hold guaranteed resources."""
-    rations = Rations(quotas, charged_by_role(state), state.capacity)
+    quota_tracker = QuotaTracker(quotas, charged_by_role(state), state.capacity)
     closed: list[Offer] = []
-    is_lending = {
+    is_charged = {
         each.id: not (each.rival_of or each.is_revocable) for each in state.soft.offers.values()
     }
     for role, is_its_own in product(roles, (True, False)):
         for offer in state.soft.offers.values():
             amounts = offer.unreserved.quantities
-            if not is_lending[offer.id] or (role in lineage(offer.role)) is not is_its_own:
+            if not is_charged[offer.id] or (role in lineage(offer.role)) is not is_its_own:
                 continue
-            if rations.is_over(role) if is_its_own else rations.is_short_of(amounts):
+            if quota_tracker.is_over(role) if is_its_own else quota_tracker.is_short_of(amounts):
                 closed.append(offer)
-                is_lending[offer.id] = False
-                rations.take_back(offer.role, amounts)
+                is_charged[offer.id] = False
+                quota_tracker.credit(offer.role, amounts)
     return [each.id for offer in closed for each in group_of(state, offer)]

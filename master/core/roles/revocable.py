@@ -8,23 +8,30 @@ not exist. Revocable tasks that no longer fit get a preemption notice and are th
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
-from master.allocator.allocate import Allotment, Claimant, Grant, Ledger, Standings, Supply
-from master.core.allocation.candidates import Wishes
-from master.core.allocation.demand_state import ReclaimBegun, is_resting
-from master.core.allocation.policies import await_reclaim, policy_of
-from master.core.decision_builder import Draft, Outcome, put
-from master.core.leader_state import SlackKnown
+from master.allocator.allocate import (
+    AllocationResult,
+    Allocator,
+    AllocatorInput,
+    Claimant,
+    Grant,
+    Supply,
+)
+from master.core.allocation.candidates import Candidates
+from master.core.allocation.demand_state import PreemptionBegun, is_paused
+from master.core.allocation.policies import policy_of, schedule_preemption
+from master.core.decision_builder import DecisionBuilder, Outcome, put
+from master.core.leader_state import SlackReported
 from master.core.offers.offers import close_offers
 from master.core.reasons import Reason
-from master.core.records import Agent, Reclaim
+from master.core.records import Agent, Preemption
 from master.core.roles.revocable_pool import (
-    borrowers_of,
     cover,
     excess_of,
-    is_going,
-    lent_offers,
-    spare_of,
-    takes_only_lent,
+    is_stopping,
+    revocable_available,
+    revocable_offers,
+    revocable_tasks,
+    takes_only_revocable,
 )
 from master.core.settings import Settings
 from master.core.state import State, charge, charge_role, shared_capacity
@@ -35,7 +42,7 @@ from protocol.model.quantities import format_quantities
 from protocol.resources import EMPTY, Resources, validate
 from protocol.support.decision import Decision, Refused
 
-LENDERS_NAMED_MAX = 3
+AGENTS_NAMED_MAX = 3
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,52 +58,52 @@ def decide_slack(state: State, command: ReportSlack, now_ns: int, settings: Sett
 
     Refuses: BAD_RESOURCES.
     """
-    if fault := validate(command.resources):
-        return Refused(Reason.BAD_RESOURCES, f"slack of agent {command.agent_id}: {fault}")
+    if error := validate(command.resources):
+        return Refused(Reason.BAD_RESOURCES, f"slack of agent {command.agent_id}: {error}")
     is_known = state.soft.slack.get(command.agent_id) == command.resources
     if is_known or command.agent_id not in state.soft.agent_links:
         return Decision()  # Agents repeat their estimate periodically.
-    draft = Draft(now_ns, settings)
-    draft.soft.append(SlackKnown(command.agent_id, command.resources))
-    draft.touch(command.agent_id)
-    return draft.decision()
+    builder = DecisionBuilder(now_ns, settings)
+    builder.soft.append(SlackReported(command.agent_id, command.resources))
+    builder.mark_dirty(command.agent_id)
+    return builder.decision()
 
 
-def find_spare(
-    state: State, agent_ids: Iterable[AgentId], allotment: Allotment, wishes: Wishes
+def revocable_supplies(
+    state: State, agent_ids: Iterable[AgentId], result: AllocationResult, candidates: Candidates
 ) -> dict[str, Supply]:
     """Return each agent's revocable supply that remains after the grants of a pass."""
     supplies: dict[str, Supply] = {}
     if not state.soft.takers:
         return supplies
     given: dict[str, Resources] = {}
-    for grant in allotment.grants:
+    for grant in result.grants:
         before = given.get(grant.supply.agent_id, EMPTY)
         given[grant.supply.agent_id] = before + grant.supply.everything
     for agent_id in agent_ids:
-        spare = spare_of(state, agent_id, given.get(agent_id, EMPTY))
-        if wishes.is_worth_offering(spare):
+        spare = revocable_available(state, agent_id, given.get(agent_id, EMPTY))
+        if candidates.is_worth_offering(spare):
             supplies[agent_id] = Supply(agent_id, spare)
     return supplies
 
 
-def lend_spare(
-    ledger: Ledger,
+def allocate_revocable(
+    ledger: Allocator,
     supplies: dict[str, Supply],
-    wishes: Wishes,
+    candidates: Candidates,
     only: tuple[FrameworkId, str] | None = None,
 ) -> tuple[tuple[Grant, ...], tuple[AgentId, ...]]:
     """Allocate revocable supplies. Returns the grants and the agents that have a remainder."""
-    wishes.is_lending = True
-    grants = ledger.allocate(supplies.values(), wishes, only).grants
+    candidates.is_revocable = True
+    grants = ledger.allocate(supplies.values(), candidates, only).grants
     left = dict(supplies)
     for grant in grants:
         left[grant.supply.agent_id] = left[grant.supply.agent_id].less(grant.supply)
-    rest = (each for each in left.values() if wishes.is_worth_offering(each.resources))
+    rest = (each for each in left.values() if candidates.is_worth_offering(each.resources))
     return grants, tuple(AgentId(each.agent_id) for each in rest)
 
 
-def revoke_excess(draft: Draft, state: State, agent_ids: Iterable[AgentId]) -> None:
+def revoke_excess(builder: DecisionBuilder, state: State, agent_ids: Iterable[AgentId]) -> None:
     """Revoke resources that their owners need: rescind offers first, then preempt tasks."""
     for agent_id in agent_ids:
         agent = state.agents.get(agent_id)
@@ -104,69 +111,77 @@ def revoke_excess(draft: Draft, state: State, agent_ids: Iterable[AgentId]) -> N
             continue
         if not (excess := excess_of(state, agent)):
             continue
-        for offer in reversed(lent_offers(state, agent_id)):
-            if excess and offer.id not in draft.closed:
-                close_offers(draft, state, (offer.id,), is_told=True)
+        for offer in reversed(revocable_offers(state, agent_id)):
+            if excess and offer.id not in builder.closed:
+                close_offers(builder, state, (offer.id,), send_rescind=True)
                 cover(excess, offer.resources)
-        _ask_back(draft, state, agent, excess)
+        _preempt_revocable(builder, state, agent, excess)
 
 
-def explain_lending(state: State, framework_id: FrameworkId, role: str) -> Iterator[Finding]:
+def explain_revocable(state: State, framework_id: FrameworkId, role: str) -> Iterator[Finding]:
     """Report the available revocable resources to a framework that accepts them."""
     if framework_id not in state.soft.takers:
         return
     spare: dict[str, int] = {}
-    lenders: list[str] = []
+    agent_ids: list[str] = []
     for agent_id in state.soft.lenders:
-        if amounts := spare_of(state, agent_id).quantities:
-            lenders.append(agent_id)
+        if amounts := revocable_available(state, agent_id).quantities:
+            agent_ids.append(agent_id)
             charge(spare, amounts)
-    only = "only " if takes_only_lent(state, framework_id) else ""
+    only = "only " if takes_only_revocable(state, framework_id) else ""
     has = format_quantities(spare) if spare else "none"
     text = f"accepts {only}revocable resources: {has} available"
-    yield Finding(role, "REVOCABLE", text, len(lenders), tuple(lenders[:LENDERS_NAMED_MAX]))
+    yield Finding(role, "REVOCABLE", text, len(agent_ids), tuple(agent_ids[:AGENTS_NAMED_MAX]))
 
 
-def _ask_back(draft: Draft, state: State, agent: Agent, excess: dict[str, int]) -> None:
+def _preempt_revocable(
+    builder: DecisionBuilder, state: State, agent: Agent, excess: dict[str, int]
+) -> None:
     """Preempt revocable tasks until the excess is covered, lowest priority and newest first."""
-    tasks = [task for task in borrowers_of(state, agent) if not is_going(state, task)]
+    tasks = [task for task in revocable_tasks(state, agent) if not is_stopping(state, task)]
     tasks.sort(key=lambda task: (task.description.priority, -task.launch))
-    grace_ns = draft.settings.reclaim_grace_ns
+    grace_ns = builder.settings.reclaim_grace_ns
     asked: dict[tuple[FrameworkId, str], list[str]] = {}
     for task in tasks:
         if any(name in excess for name in task.held.scalars):
             cover(excess, task.held)
-            reclaim = Reclaim("", draft.now_ns + grace_ns, 0)
-            draft.soft.append(ReclaimBegun(task.key, reclaim))
+            preemption = Preemption("", builder.now_ns + grace_ns, 0)
+            builder.soft.append(PreemptionBegun(task.key, preemption))
             put(asked, (task.framework_id, task.role), task.task_id)
     for (framework_id, role), task_ids in asked.items():
         if framework_id in state.soft.framework_links:
-            put(draft.recalls, framework_id, Recall(agent.id, role, tuple(task_ids), grace_ns))
+            put(
+                builder.preemption_notices,
+                framework_id,
+                Recall(agent.id, role, tuple(task_ids), grace_ns),
+            )
     if asked:
-        await_reclaim(draft, state, draft.settings.reclaim_look_ns)
+        schedule_preemption(builder, state, builder.settings.preemption_interval_ns)
 
 
-def standings_of_borrowers(state: State, excludes: frozenset[str]) -> Standings:
+def revocable_allocator_input(state: State, excludes: frozenset[str]) -> AllocatorInput:
     """Collect the revocable allocator's input. It ignores quotas and non-revocable allocations."""
     held: dict[str, dict[str, int]] = {}
     claimants = []
     for framework_id in state.soft.takers:
         framework = state.frameworks[framework_id]
-        lent: dict[str, dict[str, int]] = {}
+        revocable: dict[str, dict[str, int]] = {}
         for offer_id in state.soft.offers_by_framework.get(framework_id, ()):
             offer = state.soft.offers[offer_id]
             if offer.is_revocable:
-                charge_role(lent, offer.role, offer.resources.quantities)
+                charge_role(revocable, offer.role, offer.resources.quantities)
         for role, amounts in framework.borrowed.items():
-            charge_role(lent, role, amounts)
-        for role, amounts in lent.items():
+            charge_role(revocable, role, amounts)
+        for role, amounts in revocable.items():
             charge_role(held, role, amounts)
         claimants += [
-            Claimant(framework_id, role, lent.get(role, {}), is_resting(state, framework_id, role))
+            Claimant(
+                framework_id, role, revocable.get(role, {}), is_paused(state, framework_id, role)
+            )
             for role in framework.roles
             if role not in framework.suppressed and not policy_of(state, role).is_open
         ]
-    return Standings(
+    return AllocatorInput(
         total=shared_capacity(state, excludes),
         held=held,
         weights_milli=state.weights,

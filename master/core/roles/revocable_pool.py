@@ -8,19 +8,24 @@ from protocol.messages.framework import Revocable
 from protocol.model.ids import AgentId, FrameworkId
 from protocol.resources import EMPTY, Resources
 
-LENT = ("cpus", "mem")  # Resources that a host can take from a running process immediately.
+REVOCABLE_RESOURCES = (
+    "cpus",
+    "mem",
+)  # Resources that a host can take from a running process immediately.
 
 
-def spare_of(state: State, agent_id: AgentId, given: Resources = EMPTY) -> Resources:
+def revocable_available(state: State, agent_id: AgentId, given: Resources = EMPTY) -> Resources:
     """Return the agent's available revocable resources, less those `given` in the current pass."""
     agent = state.agents.get(agent_id)
     if agent is None or agent_id not in state.soft.lenders or not agent.is_active:
         return EMPTY
     used = (agent.allocated, offered_of(state, agent_id), given, agent.borrowed)
     left = _room(state, agent)
-    for name in LENT:
+    for name in REVOCABLE_RESOURCES:
         taken = sum(each.scalars.get(name, 0) for each in used)
-        taken += sum(each.resources.scalars.get(name, 0) for each in lent_offers(state, agent_id))
+        taken += sum(
+            each.resources.scalars.get(name, 0) for each in revocable_offers(state, agent_id)
+        )
         left[name] -= taken
     return Resources({name: amount for name, amount in left.items() if amount > 0})
 
@@ -31,21 +36,21 @@ def excess_of(state: State, agent: Agent, *, is_all: bool = False) -> dict[str, 
     Tasks that are already stopping count only if `is_all`. The excess is empty until the agent has
     reported its slack, which a new leader does not know.
     """
-    offers = lent_offers(state, agent.id)
+    offers = revocable_offers(state, agent.id)
     if not (agent.borrowed or offers) or agent.id not in state.soft.slack:
         return {}
     left = _room(state, agent)
-    lent = [agent.borrowed, *(offer.resources for offer in offers)]
+    revocable = [agent.borrowed, *(offer.resources for offer in offers)]
     excess = {}
-    for name in LENT:
-        taken = sum(each.scalars.get(name, 0) for each in lent) + agent.allocated.scalars.get(
+    for name in REVOCABLE_RESOURCES:
+        taken = sum(each.scalars.get(name, 0) for each in revocable) + agent.allocated.scalars.get(
             name, 0
         )
         if taken > left[name]:
             excess[name] = taken - left[name]
     if excess and not is_all:
-        for task in borrowers_of(state, agent):
-            if is_going(state, task):
+        for task in revocable_tasks(state, agent):
+            if is_stopping(state, task):
                 cover(excess, task.held)
     return excess
 
@@ -59,24 +64,24 @@ def cover(excess: dict[str, int], resources: Resources) -> None:
                 del excess[name]
 
 
-def lent_offers(state: State, agent_id: AgentId) -> list[Offer]:
+def revocable_offers(state: State, agent_id: AgentId) -> list[Offer]:
     """Return the agent's open revocable offers, oldest first."""
     offers = (state.soft.offers[each] for each in state.soft.offers_by_agent.get(agent_id, ()))
     return [offer for offer in offers if offer.is_revocable]
 
 
-def borrowers_of(state: State, agent: Agent) -> Iterator[Task]:
+def revocable_tasks(state: State, agent: Agent) -> Iterator[Task]:
     """Yield the agent's revocable tasks."""
     if agent.borrowed:
         yield from (task for key in agent.tasks if (task := state.tasks[key]).is_revocable)
 
 
-def is_going(state: State, task: Task) -> bool:
+def is_stopping(state: State, task: Task) -> bool:
     """Return whether the task is already being killed or preempted."""
     return task.kill is not None or task.key in state.soft.reclaims
 
 
-def takes_only_lent(state: State, framework_id: FrameworkId) -> bool:
+def takes_only_revocable(state: State, framework_id: FrameworkId) -> bool:
     """Return whether the framework accepts only revocable resources."""
     return state.soft.takers.get(framework_id) is Revocable.ONLY
 
@@ -86,5 +91,5 @@ def _room(state: State, agent: Agent) -> dict[str, int]:
     slack, held = state.soft.slack.get(agent.id, EMPTY).scalars, agent.allocated.scalars
     return {
         name: agent.total.scalars.get(name, 0) + min(slack.get(name, 0), held.get(name, 0))
-        for name in LENT
+        for name in REVOCABLE_RESOURCES
     }

@@ -3,11 +3,11 @@
 from dataclasses import dataclass
 
 from master.allocator.role_tree import WEIGHT_MILLI
-from master.core.allocation.backoff import draft_lifted
-from master.core.allocation.dirty_agents import AllTouched
-from master.core.decision_builder import Draft, Outcome
+from master.core.allocation.backoff import try_end_pause
+from master.core.allocation.dirty_agents import AllAgentsDirty
+from master.core.decision_builder import DecisionBuilder, Outcome
 from master.core.events import RolesRevived, RolesSuppressed, WeightSet
-from master.core.leader_state import RefusalsCleared
+from master.core.leader_state import DeclineFiltersCleared
 from master.core.reasons import Reason
 from master.core.records import Framework
 from master.core.settings import Settings
@@ -57,15 +57,15 @@ def decide_revive(state: State, command: ReviveOffers, now_ns: int, settings: Se
     roles = _roles_of(framework, command.revive.roles)
     if isinstance(roles, Refused):
         return roles
-    draft = Draft(now_ns, settings)
-    silent = tuple(role for role in roles if role in framework.suppressed)
-    if silent:
-        draft.events.append(RolesRevived(framework.id, silent))
-    lifted = tuple(role for role in roles if not draft_lifted(draft, state, framework.id, role))
+    builder = DecisionBuilder(now_ns, settings)
+    suppressed = tuple(role for role in roles if role in framework.suppressed)
+    if suppressed:
+        builder.events.append(RolesRevived(framework.id, suppressed))
+    lifted = tuple(role for role in roles if not try_end_pause(builder, state, framework.id, role))
     if lifted:
-        draft.soft.append(RefusalsCleared(framework.id, lifted))
-        draft.soft.append(AllTouched(now_ns + settings.allocation_delay_ns))
-    return draft.decision()
+        builder.soft.append(DeclineFiltersCleared(framework.id, lifted))
+        builder.soft.append(AllAgentsDirty(now_ns + settings.allocation_delay_ns))
+    return builder.decision()
 
 
 def decide_suppress(
@@ -81,8 +81,8 @@ def decide_suppress(
     roles = _roles_of(framework, command.suppress.roles)
     if isinstance(roles, Refused):
         return roles
-    loud = tuple(role for role in roles if role not in framework.suppressed)
-    return Decision(events=(RolesSuppressed(framework.id, loud),) if loud else ())
+    unsuppressed = tuple(role for role in roles if role not in framework.suppressed)
+    return Decision(events=(RolesSuppressed(framework.id, unsuppressed),) if unsuppressed else ())
 
 
 def decide_weight(state: State, command: SetWeight, now_ns: int, settings: Settings) -> Outcome:

@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 
 from master.core.decision_builder import Outcome
-from master.core.effects import SendNote, SendPassedNote
+from master.core.effects import SendExecutorMessage, SendSchedulerMessage
 from master.core.reasons import Reason
 from master.core.settings import Settings
 from master.core.state import State
@@ -13,7 +13,7 @@ from protocol.messages.framework import Note
 from protocol.model.ids import AgentId, FrameworkId, task_key
 from protocol.support.decision import Decision, Refused
 
-NOTE_BYTES_MAX = 256 << 10
+MESSAGE_BYTES_MAX = 256 << 10
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,10 +40,10 @@ def decide_to_executor(
     task = state.tasks.get(task_key(command.framework_id, note.task_id))
     if task is None or task.is_ended or not task.description.execution.is_executor:
         return Refused(Reason.UNKNOWN_EXECUTOR, f"task {note.task_id[:140]!r} is not an executor")
-    if refused := check_count("bytes in a message", len(note.content), NOTE_BYTES_MAX):
+    if refused := check_count("bytes in a message", len(note.content), MESSAGE_BYTES_MAX):
         return refused
     passed = PassedNote(command.framework_id, note.task_id, note.content)
-    return Decision(effects=(SendPassedNote(task.agent_id, passed),))
+    return Decision(effects=(SendSchedulerMessage(task.agent_id, passed),))
 
 
 def decide_to_framework(
@@ -54,6 +54,8 @@ def decide_to_framework(
     task = state.tasks.get(task_key(note.framework_id, note.task_id))
     if task is None or task.agent_id != command.agent_id:
         return Refused(Reason.UNKNOWN_EXECUTOR, f"task {note.task_id[:140]!r} is not on this agent")
-    if refused := check_count("bytes in a message", len(note.content), NOTE_BYTES_MAX):
+    if refused := check_count("bytes in a message", len(note.content), MESSAGE_BYTES_MAX):
         return refused
-    return Decision(effects=(SendNote(task.framework_id, Note(note.task_id, note.content)),))
+    return Decision(
+        effects=(SendExecutorMessage(task.framework_id, Note(note.task_id, note.content)),)
+    )

@@ -2,24 +2,24 @@
 
 from dataclasses import dataclass
 
-from master.core.decision_builder import Draft, Outcome, put
-from master.core.effects import TellRest
+from master.core.decision_builder import DecisionBuilder, Outcome, put
+from master.core.effects import ContinueReconciliation
 from master.core.events import KillRequested, TaskLaunched
 from master.core.reasons import Reason
 from master.core.records import Framework, KillOrder, Task
-from master.core.roles.accounting import take_up
+from master.core.roles.accounting import charge_task
 from master.core.settings import Settings
 from master.core.state import State, find_framework
-from master.core.tasks.agent_commands import answer_of, order_kill
-from master.core.tasks.status_transitions import weigh_status
+from master.core.tasks.agent_commands import reconciliation_status, send_kill
+from master.core.tasks.status_transitions import estimate_status_bytes
 from master.core.tasks.status_updates import count
-from master.core.timers import AlarmKind
+from master.core.timers import TimerKind
 from master.core.validation import (
     OPERATIONS_MAX,
     RECONCILED_MAX,
     check_count,
     check_duration,
-    weigh_description,
+    estimate_description_bytes,
 )
 from protocol.messages.framework import KillTask
 from protocol.messages.values import TaskReason, TaskState, TaskStatus
@@ -28,8 +28,8 @@ from protocol.model.task import TERMINAL
 from protocol.support.decision import Refused
 
 # Reconciliation is paged, because a framework's statuses may exceed the 16 MiB send buffer.
-PORTION_BYTES_MAX = 512 << 10
-PORTIONS_AT_ONCE = 12  # Further pages wait for a writable connection and behind other commands.
+PAGE_BYTES_MAX = 512 << 10
+PAGES_AT_ONCE = 12  # Further pages wait for a writable connection and behind other commands.
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,10 +69,10 @@ def decide_kill(state: State, command: KillTasks, now_ns: int, settings: Setting
         return framework
     if refused := check_kills(command.kills, settings):
         return refused
-    draft = Draft(now_ns, settings)
+    builder = DecisionBuilder(now_ns, settings)
     for kill in command.kills:
-        draft_kill(draft, state, framework, kill)
-    return draft.decision()
+        kill_or_report(builder, state, framework, kill)
+    return builder.decision()
 
 
 def decide_kill_by_operator(
@@ -94,9 +94,9 @@ def decide_kill_by_operator(
         return Refused(Reason.TASK_ENDED, f"{name} has already ended: {task.status.state.name}")
     if refused := check_duration("kill grace", command.grace_ns, settings.grace_max_ns):
         return refused
-    draft = Draft(now_ns, settings)
-    want_dead(draft, state, task, TaskReason.KILLED_BY_OPERATOR, command.grace_ns)
-    return draft.decision()
+    builder = DecisionBuilder(now_ns, settings)
+    request_kill(builder, state, task, TaskReason.KILLED_BY_OPERATOR, command.grace_ns)
+    return builder.decision()
 
 
 def decide_reconcile(
@@ -111,13 +111,13 @@ def decide_reconcile(
         return framework
     if refused := check_count("tasks to reconcile", len(command.tasks), RECONCILED_MAX):
         return refused
-    draft = Draft(now_ns, settings)
+    builder = DecisionBuilder(now_ns, settings)
     if command.tasks:
         for task_id in command.tasks:
-            put(draft.updates, framework.id, status_of(state, framework, task_id, now_ns))
+            put(builder.updates, framework.id, status_of(state, framework, task_id, now_ns))
     else:
-        draft.updates[framework.id] = draft_answers(draft, state, framework, command.after)
-    return draft.decision()
+        builder.updates[framework.id] = reconcile_page(builder, state, framework, command.after)
+    return builder.decision()
 
 
 def check_kills(kills: tuple[KillTask, ...], settings: Settings) -> Refused | None:
@@ -125,20 +125,22 @@ def check_kills(kills: tuple[KillTask, ...], settings: Settings) -> Refused | No
     if refused := check_count("kills", len(kills), OPERATIONS_MAX):
         return refused
     for kill in kills:
-        what = f"kill grace of task {kill.task_id[:140]}"
-        if refused := check_duration(what, kill.grace_ns, settings.grace_max_ns):
+        subject = f"kill grace of task {kill.task_id[:140]}"
+        if refused := check_duration(subject, kill.grace_ns, settings.grace_max_ns):
             return refused
     return None
 
 
-def draft_kill(draft: Draft, state: State, framework: Framework, kill: KillTask) -> None:
+def kill_or_report(
+    builder: DecisionBuilder, state: State, framework: Framework, kill: KillTask
+) -> None:
     """Kill a framework's task, or send its status if it is unknown or has ended."""
     task = find_task(state, framework, kill.task_id)
     if task is None or task.is_ended:
-        status = status_of(state, framework, kill.task_id, draft.now_ns)
-        put(draft.updates, framework.id, status)
+        status = status_of(state, framework, kill.task_id, builder.now_ns)
+        put(builder.updates, framework.id, status)
     else:
-        want_dead(draft, state, task, TaskReason.KILLED_BY_FRAMEWORK, kill.grace_ns)
+        request_kill(builder, state, task, TaskReason.KILLED_BY_FRAMEWORK, kill.grace_ns)
 
 
 def find_task(state: State, framework: Framework, task_id: str) -> Task | None:
@@ -151,7 +153,7 @@ def status_of(state: State, framework: Framework, task_id: str, now_ns: int) -> 
     """Return the reconciliation result for one task."""
     task = find_task(state, framework, task_id)
     if task is not None:
-        return answer_of(task.status)
+        return reconciliation_status(task.status)
     return TaskStatus(
         framework_id=framework.id,
         task_id=task_id,
@@ -162,8 +164,8 @@ def status_of(state: State, framework: Framework, task_id: str, now_ns: int) -> 
     )
 
 
-def draft_answers(
-    draft: Draft, state: State, framework: Framework, after: int = 0, portion: int = 1
+def reconcile_page(
+    builder: DecisionBuilder, state: State, framework: Framework, after: int = 0, page: int = 1
 ) -> list[TaskStatus]:
     """Return one page of reconciliation results for the active tasks launched after `after`.
 
@@ -177,15 +179,15 @@ def draft_answers(
         status = state.tasks[task_key(framework.id, task_id)].status
         if status.state in TERMINAL:
             continue
-        if size >= PORTION_BYTES_MAX:
-            if portion < PORTIONS_AT_ONCE:
-                key = (framework.id, str(last), str(portion + 1))
-                draft.alarm(AlarmKind.ANSWER_UNFINISHED, key, 0)
+        if size >= PAGE_BYTES_MAX:
+            if page < PAGES_AT_ONCE:
+                key = (framework.id, str(last), str(page + 1))
+                builder.set_timer(TimerKind.RECONCILE_PAGE, key, 0)
             else:
-                draft.unfinished.append(TellRest(framework.id, last))
+                builder.unfinished.append(ContinueReconciliation(framework.id, last))
             break
-        size += weigh_status(status)
-        answers.append(answer_of(status))
+        size += estimate_status_bytes(status)
+        answers.append(reconciliation_status(status))
         last = launch
     return answers
 
@@ -218,8 +220,8 @@ def apply_task_launched(state: State, event: TaskLaunched) -> None:
     state.tasks[task.key] = task
     framework.tasks[task.task_id] = agent.tasks[task.key] = task.launch
     framework.live += 1
-    framework.description_bytes += weigh_description(description)
-    take_up(state, task)
+    framework.description_bytes += estimate_description_bytes(description)
+    charge_task(state, task)
     count(state.task_counts, task)
 
 
@@ -229,14 +231,16 @@ def apply_kill_requested(state: State, event: KillRequested) -> None:
     task.kill = KillOrder(event.reason, event.grace_ns, state.now_ns)
 
 
-def want_dead(draft: Draft, state: State, task: Task, reason: TaskReason, grace_ns: int) -> None:
+def request_kill(
+    builder: DecisionBuilder, state: State, task: Task, reason: TaskReason, grace_ns: int
+) -> None:
     """Record and send a kill. A repeated kill is logged only if its grace period differs."""
-    kill = KillOrder(reason, grace_ns, draft.now_ns)
+    kill = KillOrder(reason, grace_ns, builder.now_ns)
     before = task.kill
     if before is None or before.grace_ns != grace_ns:
-        kill = KillOrder(before.reason if before else reason, grace_ns, draft.now_ns)
-        draft.events.append(
+        kill = KillOrder(before.reason if before else reason, grace_ns, builder.now_ns)
+        builder.events.append(
             KillRequested(task.framework_id, task.task_id, kill.grace_ns, kill.reason)
         )
     if task.agent_id in state.soft.agent_links:
-        order_kill(draft, task, kill)
+        send_kill(builder, task, kill)

@@ -6,9 +6,9 @@ During a resize, the task is charged the larger of the old and the new amount.
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 
-from master.allocator.quota_tracker import Rations
+from master.allocator.quota_tracker import QuotaTracker
 from master.allocator.role_tree import lineage
-from master.core.decision_builder import Draft, Outcome, Said
+from master.core.decision_builder import DecisionBuilder, OperatorReply, Outcome
 from master.core.events import ResizeOrdered, ResizeSettled
 from master.core.offers.offers import close_offers
 from master.core.offers.shared_offers import group_of
@@ -26,7 +26,7 @@ from master.core.state import (
     find_framework,
     free_of,
 )
-from master.core.tasks.agent_commands import order_resize
+from master.core.tasks.agent_commands import send_resize
 from master.core.tasks.lifecycle import find_task
 from protocol.messages.values import Draw, TaskState
 from protocol.model.ids import FrameworkId, TaskId, task_key
@@ -70,18 +70,20 @@ def decide_resize(state: State, command: ResizeTask, now_ns: int, settings: Sett
         return Decision()
     if refused := _check_state(state, task) or _check_room(state, task, wanted):
         return refused
-    draft = Draft(now_ns, settings)
+    builder = DecisionBuilder(now_ns, settings)
     agent = state.agents[task.agent_id]
-    closed = tuple(_in_the_way(state, agent, _more(task, wanted)))
-    close_offers(draft, state, closed, is_told=True)
+    closed = tuple(_conflicting_offers(state, agent, _more(task, wanted)))
+    close_offers(builder, state, closed, send_rescind=True)
     order = ResizeOrder(task.resizes + 1, wanted, now_ns)
-    draft.events.append(
+    builder.events.append(
         ResizeOrdered(task.framework_id, task.task_id, order.number, order.resources)
     )
-    order_resize(draft, task, order)
-    draft.touch(agent.id)
+    send_resize(builder, task, order)
+    builder.mark_dirty(agent.id)
     taken = count_of(len(closed), "offer") if closed else "no offer"
-    return draft.decision(Said(f"resizing to {format_resources(wanted)}; {taken} rescinded"))
+    return builder.decision(
+        OperatorReply(f"resized to {format_resources(wanted)}; {taken} rescinded")
+    )
 
 
 def apply_resize_ordered(state: State, event: ResizeOrdered) -> None:
@@ -121,13 +123,13 @@ def _find(state: State, command: ResizeTask) -> Task | Refused:
 
 
 def _check_change(task: Task, resources: Resources) -> Refused | None:
-    fault = validate(resources)
-    if not fault and not resources:
-        fault = "no resources were specified"
+    error = validate(resources)
+    if not error and not resources:
+        error = "no resources were specified"
     names = [*resources.scalars, *resources.ranges, *resources.sets]
     if other := [name for name in names if name not in RESIZABLE]:
-        fault = f"only {' and '.join(RESIZABLE)} can be resized, not {other[0]}"
-    return Refused(Reason.BAD_RESOURCES, f"resize of task {task.key}: {fault}") if fault else None
+        error = f"only {' and '.join(RESIZABLE)} can be resized, not {other[0]}"
+    return Refused(Reason.BAD_RESOURCES, f"resize of task {task.key}: {error}") if error else None
 
 
 def _check_state(state: State, task: Task) -> Refused | None:
@@ -158,7 +160,7 @@ def _check_room(state: State, task: Task, wanted: Resources) -> Refused | None:
     """Check the agent's capacity and the quotas. Offered resources count as free."""
     agent = state.agents[task.agent_id]
     more = _more(task, wanted)
-    left = _beside_tasks(state, agent)
+    left = _unused_by_tasks(state, agent)
     for name, amount in more.items():
         has = left.get(name, 0)
         if amount > has:
@@ -174,18 +176,20 @@ def _check_quotas(state: State, task: Task, more: dict[str, int]) -> Refused | N
     """Refuse growth that exceeds a quota limit or uses resources guaranteed to other roles."""
     if not state.quotas:
         return None
-    rations = Rations(state.quotas, charged_by_role(state, is_offered=False), state.capacity)
+    quota_tracker = QuotaTracker(
+        state.quotas, charged_by_role(state, is_offered=False), state.capacity
+    )
     for branch in lineage(task.role):
         limit = state.quotas[branch].limit if branch in state.quotas else {}
         for name, amount in more.items():
-            would = rations.held(branch).get(name, 0) + amount
+            would = quota_tracker.held(branch).get(name, 0) + amount
             if name in limit and would > limit[name]:
                 text = (
                     f"tasks in {branch} would use {format_quantities({name: would})}, more than "
                     f"its limit of {format_quantities({name: limit[name]})}"
                 )
                 return Refused(Reason.QUOTA_EXCEEDED, text)
-    caps = rations.caps(task.role, more, is_owed=False)
+    caps = quota_tracker.caps(task.role, more, is_owed=False)
     for name, amount in more.items():
         if amount > (cap := caps.get(name, amount)):
             text = (
@@ -206,7 +210,7 @@ def _more(task: Task, wanted: Resources) -> dict[str, int]:
     }
 
 
-def _in_the_way(state: State, agent: Agent, more: Mapping[str, int]) -> Iterable[str]:
+def _conflicting_offers(state: State, agent: Agent, more: Mapping[str, int]) -> Iterable[str]:
     """Return the offers to rescind in order to free the increase, oldest first."""
     free = dict(free_of(state, agent).scalars)
     closed = []
@@ -220,7 +224,7 @@ def _in_the_way(state: State, agent: Agent, more: Mapping[str, int]) -> Iterable
     return closed
 
 
-def _beside_tasks(state: State, agent: Agent) -> dict[str, int]:
+def _unused_by_tasks(state: State, agent: Agent) -> dict[str, int]:
     """Return the agent's unreserved resources that tasks do not use, whether offered or not."""
     left = dict(free_of(state, agent).scalars)
     for offer_id in state.soft.offers_by_agent.get(agent.id, ()):

@@ -2,14 +2,14 @@
 
 from dataclasses import dataclass, replace
 
-from master.core.decision_builder import Draft, put
+from master.core.decision_builder import DecisionBuilder, put
 from master.core.events import ResizeSettled, TaskUpdated
 from master.core.records import Task
 from master.core.reservations.expiry import is_over
 from master.core.state import State
-from master.core.tasks.agent_commands import acknowledgement_of, await_acknowledgement
-from master.core.timers import AlarmKind
-from master.core.validation import weigh_text
+from master.core.tasks.agent_commands import acknowledgement_of, schedule_update_retry
+from master.core.timers import TimerKind
+from master.core.validation import estimate_text_bytes
 from protocol.messages.agent import Kill
 from protocol.messages.values import TaskReason, TaskState, TaskStatus
 from protocol.model.ids import AgentId, TaskKey, task_key
@@ -28,7 +28,7 @@ RANKS = {
     TaskState.DROPPED: 4,
 }
 MESSAGE_CHARACTERS_MAX = 1024  # A message is stored in the log and in up to 16 pending updates.
-TOLD_BYTES_MAX = 256 << 10  # Status bytes per decision, which must fit in one log entry.
+STATUS_BYTES_MAX = 256 << 10  # Status bytes per decision, which must fit in one log entry.
 
 
 @dataclass(slots=True)
@@ -41,20 +41,20 @@ class Progress:
     updates_made: int
 
 
-class Telling:
+class StatusRecorder:
     """Adds task statuses to a decision, preserving their order for each task."""
 
-    def __init__(self, draft: Draft, state: State) -> None:
-        self._draft = draft
+    def __init__(self, builder: DecisionBuilder, state: State) -> None:
+        self._builder = builder
         self._state = state
         self._progress: dict[TaskKey, Progress] = {}
-        self._told_bytes = 0
+        self._status_bytes = 0
         self._settled: dict[TaskKey, None] = {}
 
     @property
     def is_full(self) -> bool:
         """Whether the decision has reached the size limit for status updates."""
-        return self._told_bytes > TOLD_BYTES_MAX
+        return self._status_bytes > STATUS_BYTES_MAX
 
     def progress_of(self, task: Task) -> Progress:
         """Return the task's progress within this decision."""
@@ -71,7 +71,7 @@ class Telling:
         progress = self._progress.get(task.key) if self._progress else None
         return progress.state if progress else task.status.state
 
-    def hear(self, agent_id: AgentId, status: TaskStatus) -> None:
+    def receive(self, agent_id: AgentId, status: TaskStatus) -> None:
         """Acknowledge a status from an agent, and record and forward it if it is new.
 
         A task that the master does not know on that agent is killed. Only its terminal status is
@@ -90,24 +90,24 @@ class Telling:
             if status.state in TERMINAL:
                 self._acknowledge(agent_id, status)
             else:
-                put(self._draft.kills, agent_id, _stray_kill(status))
+                put(self._builder.kills, agent_id, _stray_kill(status))
             return
         self._acknowledge(agent_id, status)
-        self._settle(task, status)
+        self._record_resize(task, status)
         if status.sequence <= task.agent_sequence:
             return  # A duplicate. A reregistering agent resends the status of every task.
         progress = self.progress_of(task)
         rank = RANKS.get(status.state, 0)
-        is_news = status.sequence > progress.agent_sequence
-        if is_news and rank > 0 and rank >= RANKS[progress.reported]:
+        is_new = status.sequence > progress.agent_sequence
+        if is_new and rank > 0 and rank >= RANKS[progress.reported]:
             progress.agent_sequence = status.sequence
             progress.reported = status.state
             message = status.message[:MESSAGE_CHARACTERS_MAX]
             if status.agent_id != agent_id or status.message != message:
                 status = replace(status, agent_id=agent_id, message=message)
-            self._tell(task, status, True)
+            self._record(task, status, True)
 
-    def assume(self, task: Task, state: TaskState, reason: TaskReason, message: str) -> None:
+    def infer(self, task: Task, state: TaskState, reason: TaskReason, message: str) -> None:
         """Record and forward a state that the master itself has determined."""
         status = replace(
             task.status,
@@ -115,66 +115,66 @@ class Telling:
             reason=reason,
             message=message,
             sequence=0,
-            stamp_ns=self._draft.now_ns,
+            stamp_ns=self._builder.now_ns,
         )
-        self._tell(task, status, False)
+        self._record(task, status, False)
 
     def is_settled(self, task: Task) -> bool:
         """Return whether this decision records the result of the task's resize."""
         return task.key in self._settled
 
-    def _settle(self, task: Task, status: TaskStatus) -> None:
+    def _record_resize(self, task: Task, status: TaskStatus) -> None:
         """Record a resize result. Later statuses repeat it, and a terminal status supersedes it."""
         order = task.resize
         if order is None or status.resize != order.number or status.state in TERMINAL:
             return
         if task.key not in self._settled:
             self._settled[task.key] = None
-            self._draft.events.append(
+            self._builder.events.append(
                 ResizeSettled(
                     task.framework_id, task.task_id, order.number, not status.resize_refused
                 )
             )
-            self._draft.touch(task.agent_id)
+            self._builder.mark_dirty(task.agent_id)
 
-    def _tell(self, task: Task, status: TaskStatus, is_from_agent: bool) -> None:
+    def _record(self, task: Task, status: TaskStatus, is_from_agent: bool) -> None:
         progress = self.progress_of(task)
         assert progress.state not in TERMINAL
         progress.state = status.state
         progress.updates_made += 1
-        self._told_bytes += weigh_status(status)
-        self._draft.events.append(TaskUpdated(status, is_from_agent))
+        self._status_bytes += estimate_status_bytes(status)
+        self._builder.events.append(TaskUpdated(status, is_from_agent))
         if task.framework_id in self._state.soft.framework_links:
             numbered = number_status(status, progress.updates_made)
-            put(self._draft.updates, task.framework_id, numbered)
-            await_acknowledgement(self._draft, task.key)
+            put(self._builder.updates, task.framework_id, numbered)
+            schedule_update_retry(self._builder, task.key)
         if status.state in TERMINAL:
-            self._draft.touch(task.agent_id)
+            self._builder.mark_dirty(task.agent_id)
             if self._state.agents[task.agent_id].drain:
-                self._draft.alarm(AlarmKind.AGENT_DRAIN, (task.agent_id,), 0)
+                self._builder.set_timer(TimerKind.AGENT_DRAIN, (task.agent_id,), 0)
             if task.draws:
-                self._let_go(task)
+                self._release_reservations(task)
             if self._state.frameworks[task.framework_id].has_left:
-                self._draft.alarm(AlarmKind.FRAMEWORK_IDLE, (task.framework_id,), 0)
+                self._builder.set_timer(TimerKind.FRAMEWORK_IDLE, (task.framework_id,), 0)
 
-    def _let_go(self, task: Task) -> None:
+    def _release_reservations(self, task: Task) -> None:
         """Schedule the release of expired reservations that were waiting for the task to end."""
         for draw in task.draws:
             agent = self._state.agents[task.agent_id]
             known = agent.reservations[draw.reservation]
-            if is_over(self._state, agent, known, self._draft.now_ns):
+            if is_over(self._state, agent, known, self._builder.now_ns):
                 key = (agent.id, draw.reservation)
-                self._draft.alarm(AlarmKind.RESERVATION_ENDS, key, 0)
+                self._builder.set_timer(TimerKind.RESERVATION_EXPIRY, key, 0)
 
     def _acknowledge(self, agent_id: AgentId, status: TaskStatus) -> None:
         if status.sequence > 0:
-            put(self._draft.acknowledgements, agent_id, acknowledgement_of(status))
+            put(self._builder.acknowledgements, agent_id, acknowledgement_of(status))
 
 
-def weigh_status(status: TaskStatus) -> int:
+def estimate_status_bytes(status: TaskStatus) -> int:
     """Return a generous estimate of a status's size in the log."""
     texts = (status.framework_id, status.task_id, status.agent_id, status.message)
-    return 128 + sum(map(weigh_text, texts))
+    return 128 + sum(map(estimate_text_bytes, texts))
 
 
 def number_status(status: TaskStatus, sequence: int) -> TaskStatus:

@@ -3,15 +3,15 @@
 from dataclasses import dataclass
 from itertools import islice
 
-from master.core.decision_builder import Draft, Outcome
+from master.core.decision_builder import DecisionBuilder, Outcome
 from master.core.events import TaskUpdated, UpdateAcknowledged
 from master.core.reasons import Reason
 from master.core.records import Framework, Task
-from master.core.roles.accounting import give_back
+from master.core.roles.accounting import credit_task
 from master.core.settings import Settings
 from master.core.state import State, credit
-from master.core.tasks.status_transitions import Telling, number_status
-from master.core.validation import weigh_description
+from master.core.tasks.status_transitions import StatusRecorder, number_status
+from master.core.validation import estimate_description_bytes
 from protocol.messages.framework import Acknowledgement
 from protocol.messages.values import TaskDescription, TaskStatus
 from protocol.model.ids import AgentId, FrameworkId, TaskKey, task_key
@@ -57,17 +57,17 @@ def decide_update(
     if command.agent_id not in state.soft.agent_links:
         text = f"agent {command.agent_id} has not registered with this master"
         return Refused(Reason.AGENT_NOT_LINKED, text)
-    draft = Draft(now_ns, settings)
-    telling = Telling(draft, state)
+    builder = DecisionBuilder(now_ns, settings)
+    recorder = StatusRecorder(builder, state)
     for status in command.statuses:
-        telling.hear(command.agent_id, status)
-    return draft.decision()
+        recorder.receive(command.agent_id, status)
+    return builder.decision()
 
 
 def decide_acknowledge(
     state: State, command: AcknowledgeUpdates, now_ns: int, settings: Settings
 ) -> Outcome:
-    """Drop each task's pending updates up to the acknowledged one. Ignore stale acknowledgements."""
+    """Drop each task's pending updates up to the acknowledged one, if it is still pending."""
     acknowledged: dict[TaskKey, UpdateAcknowledged] = {}
     for each in command.acknowledgements[:ACKNOWLEDGED_MAX]:
         task = state.tasks.get(task_key(command.framework_id, each.task_id))
@@ -123,7 +123,7 @@ def retire(state: State, framework: Framework, task: Task) -> None:
     assert not task.pending
     del state.tasks[task.key]
     del framework.tasks[task.task_id]
-    framework.description_bytes -= weigh_description(task.description)
+    framework.description_bytes -= estimate_description_bytes(task.description)
     task.description = abridge(task.description)
     framework.history[task.task_id] = task
     trim_history(framework)
@@ -132,8 +132,8 @@ def retire(state: State, framework: Framework, task: Task) -> None:
 
 
 def abridge(description: TaskDescription) -> TaskDescription:
-    """Return the description for the history. A large one keeps only the fields shown in listings."""
-    if weigh_description(description) <= HISTORY_BYTES_MAX:
+    """Return the description for the history, cut to the fields in listings if it is large."""
+    if estimate_description_bytes(description) <= HISTORY_BYTES_MAX:
         return description
     command: list[str] = []
     left = COMMAND_CHARS_MAX
@@ -179,7 +179,7 @@ def _end(state: State, framework: Framework, task: Task) -> None:
     """Release the resources of a task that has ended. This runs once per task."""
     framework.live -= 1
     del state.agents[task.agent_id].tasks[task.key]
-    give_back(state, task)
+    credit_task(state, task)
     task.ended_ns = state.now_ns
     task.kill = task.resize = None
     count(state.ended_counts, task)

@@ -18,11 +18,11 @@ DATA_BYTES_MAX = 64 << 10
 def check_execution(description: TaskDescription) -> Refused | None:
     """Validate the executor settings, and refuse fields that a task in an executor cannot have."""
     execution = description.execution
-    fault = ""
+    error = ""
     if len(execution.data) > DATA_BYTES_MAX:
-        fault = f"it has {len(execution.data)} bytes of data, at most {DATA_BYTES_MAX} are allowed"
-    elif execution.executor and (wrong := check_id(execution.executor)):
-        fault = f"invalid executor {execution.executor[:140]!r}: {wrong}"
+        error = f"it has {len(execution.data)} bytes of data, at most {DATA_BYTES_MAX} are allowed"
+    elif execution.executor and (id_error := check_id(execution.executor)):
+        error = f"invalid executor {execution.executor[:140]!r}: {id_error}"
     elif execution.executor:
         given = {
             "command": description.command,
@@ -35,10 +35,10 @@ def check_execution(description: TaskDescription) -> Refused | None:
             "command check": any(each.kind is CheckKind.COMMAND for each in description.checks),
         }
         if names := [name for name, value in given.items() if value]:
-            fault = f"it runs in executor {execution.executor} and cannot have its own {names[0]}"
-    if not fault:
+            error = f"it runs in executor {execution.executor} and cannot have its own {names[0]}"
+    if not error:
         return None
-    return Refused(Reason.BAD_DESCRIPTION, f"task {description.task_id}: {fault}")
+    return Refused(Reason.BAD_DESCRIPTION, f"task {description.task_id}: {error}")
 
 
 def check_executor(
@@ -48,7 +48,7 @@ def check_executor(
     launched: Mapping[str, TaskLaunched],
     description: TaskDescription,
 ) -> Refused | None:
-    """Check that the task's executor is running on this agent or is launched earlier in the accept."""
+    """Check that the task's executor runs on this agent or is launched earlier in the accept."""
     name = description.execution.executor
     if not name:
         return None
@@ -84,13 +84,13 @@ def check_checks(description: TaskDescription) -> Refused | None:
         text = f"{len(description.checks)} checks in one task, at most {CHECKS_MAX} are allowed"
         return Refused(Reason.TOO_MANY, text)
     for check in description.checks:
-        if fault := _fault_of(description, check):
-            text = f"a check of task {description.task_id}: {fault}"
+        if error := _validate_check(description, check):
+            text = f"a check of task {description.task_id}: {error}"
             return Refused(Reason.BAD_DESCRIPTION, text)
     return None
 
 
-def _fault_of(description: TaskDescription, check: Check) -> str:
+def _validate_check(description: TaskDescription, check: Check) -> str:
     if check.kind is CheckKind.UNKNOWN:
         return "the kind is missing: use command, http, https or tcp"
     if check.kind is CheckKind.COMMAND:
@@ -100,7 +100,7 @@ def _fault_of(description: TaskDescription, check: Check) -> str:
         return f"{check.kind.name.lower()} checks cannot have a command"
     elif not check.port and not description.resources.ranges.get("ports"):
         return "no port is specified, and the task has no ports"
-    if check.path and (not check.path.startswith("/") or not _is_sendable(check.path)):
+    if check.path and (not check.path.startswith("/") or not _is_valid_path(check.path)):
         return f"path {check.path[:80]!r} is not a valid HTTP path"
     if check.failures_max > FAILURES_MAX:
         return f"{check.failures_max} failures, at most {FAILURES_MAX} are allowed"
@@ -113,48 +113,48 @@ def _fault_of(description: TaskDescription, check: Check) -> str:
     return ""
 
 
-def _is_sendable(path: str) -> bool:
+def _is_valid_path(path: str) -> bool:
     is_short = len(path) <= PATH_CHARACTERS_MAX
     return is_short and path.isascii() and path.isprintable() and " " not in path
 
 
-class Roll:
+class GroupValidator:
     """Checks that the task groups in an accept are complete and in order."""
 
     def __init__(self) -> None:
         self._next: Group | None = None  # The member that must come next, inside a group.
         self._names: dict[str, None] = {}
 
-    def call(self, description: TaskDescription) -> Refused | None:
+    def add(self, description: TaskDescription) -> Refused | None:
         """Check the next task of the accept. Refuses: BAD_GROUP."""
         group = description.group
-        told = replace(group, is_expendable=False, is_leading=False)
-        if self._next is not None and told != self._next:
+        member = replace(group, is_expendable=False, is_leading=False)
+        if self._next is not None and member != self._next:
             return self.close()
         if not group.size:
             return None
-        if self._next is None and (fault := self._fault_of(group)):
-            text = f"task {description.task_id} is in group {group.name[:140]!r}: {fault}"
+        if self._next is None and (error := self._validate(group)):
+            text = f"task {description.task_id} is in group {group.name[:140]!r}: {error}"
             return Refused(Reason.BAD_GROUP, text)
         self._names[group.name] = None
         is_last = group.place == group.size - 1
-        self._next = None if is_last else replace(told, place=group.place + 1)
+        self._next = None if is_last else replace(member, place=group.place + 1)
         return None
 
     def close(self) -> Refused | None:
         """Check that the current group is complete. Refuses: BAD_GROUP."""
-        lacked = self._next
-        if lacked is None:
+        missing = self._next
+        if missing is None:
             return None
         text = (
-            f"group {lacked.name} has {lacked.size} tasks, which must be consecutive in "
-            f"one accept; its task {lacked.place} is missing"
+            f"group {missing.name} has {missing.size} tasks, which must be consecutive in "
+            f"one accept; its task {missing.place} is missing"
         )
         return Refused(Reason.BAD_GROUP, text)
 
-    def _fault_of(self, group: Group) -> str:
-        if fault := check_id(group.name):
-            return fault
+    def _validate(self, group: Group) -> str:
+        if error := check_id(group.name):
+            return error
         if group.size > GROUP_MAX:
             return f"it has {group.size} tasks, at most {GROUP_MAX} are allowed"
         if group.place:

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from master.allocator.demand import Demand, Want
-from master.core.allocation.eligibility import Taker, obstacle_of
+from master.core.allocation.eligibility import FrameworkRole, obstacle_of
 from master.core.settings import Settings
 from master.core.state import State
 from protocol.constraints import format_constraints
@@ -15,10 +15,10 @@ WANTS_NAMED_MAX = 5
 
 
 def explain_demand(
-    state: State, settings: Settings, taker: Taker, demand: Demand
+    state: State, settings: Settings, claim: FrameworkRole, demand: Demand
 ) -> Iterator[Finding]:
     """Yield each request, how much of it is offered, and any shortage that blocks it."""
-    _, role = taker
+    _, role = claim
     pairs = [
         (want, count, left)
         for (want, count), left in zip(demand.all_left, demand.left, strict=True)
@@ -31,18 +31,18 @@ def explain_demand(
         offered = "all offered" if not left else f"{left} not offered yet"
         yield Finding(role, "DEMAND", f"requests {tasks} of {describe_want(want)}: {offered}")
     for want, _, left in pairs[:WANTS_NAMED_MAX]:
-        if left and (text := find_shortage(state, settings, taker, want)):
+        if left and (text := find_shortage(state, settings, claim, want)):
             yield Finding(role, "SHORTAGE", text)
 
 
-def find_shortage(state: State, settings: Settings, taker: Taker, want: Want) -> str:
+def find_shortage(state: State, settings: Settings, claim: FrameworkRole, want: Want) -> str:
     """Describe the shortage if no agent can fit one task of the request. Otherwise return "".
 
     Resources that are offered to or reserved for other frameworks count as free, because they may
     be released.
     """
     agents = [state.agents[agent_id] for agent_id in state.soft.agent_links]
-    admitted = [each for each in agents if obstacle_of(state, settings, taker, each, want) is None]
+    admitted = [each for each in agents if obstacle_of(state, settings, claim, each, want) is None]
     if not admitted:
         where = f" with {format_constraints(want.constraints)}" if want.constraints else ""
         return f"no agent offers resources{where}"

@@ -3,13 +3,13 @@
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
-from master.allocator.allocate import Ledger, Supply
+from master.allocator.allocate import Allocator, Supply
 from master.allocator.demand import Want
-from master.allocator.drf_sorter import SHARE_UNITS, Sorter
-from master.allocator.quota_tracker import Quota, Rations
+from master.allocator.drf_sorter import SHARE_UNITS, DrfSorter
+from master.allocator.quota_tracker import Quota, QuotaTracker
 from master.allocator.role_tree import HERE, WEIGHT_MILLI, is_within, lineage, sum_up
-from master.core.allocation.candidates import Wishes
-from master.core.allocation.cycle import standings, supply_of
+from master.core.allocation.candidates import Candidates
+from master.core.allocation.cycle import allocator_input, supply_of
 from master.core.allocation.demand_state import back_off_of, demand_of
 from master.core.allocation.eligibility import Obstacle
 from master.core.allocation.policies import policy_of
@@ -17,8 +17,8 @@ from master.core.allocation.regions import region_of
 from master.core.allocation.scarce import scarce_of
 from master.core.frameworks.filters import describe_filters
 from master.core.records import Agent, Framework
-from master.core.roles.revocable import explain_lending
-from master.core.roles.revocable_pool import takes_only_lent
+from master.core.roles.revocable import explain_revocable
+from master.core.roles.revocable_pool import takes_only_revocable
 from master.core.settings import Settings
 from master.core.state import State, charged_by_role, free_of
 from master.core.validation import format_duration
@@ -54,7 +54,7 @@ def explain(
 
 
 @dataclass(frozen=True, slots=True)
-class _Reason:
+class _AgentReason:
     code: str
     text: str
 
@@ -62,10 +62,10 @@ class _Reason:
 class _Explainer:
     def __init__(self, state: State, settings: Settings, now_ns: int) -> None:
         self._state, self._now_ns = state, now_ns
-        self._taking_part = standings(state, settings.fairness_excludes)
-        self._order = Ledger(self._taking_part).order()
-        self._wishes = Wishes(state, settings, now_ns)
-        self._rations = Rations(state.quotas, charged_by_role(state), state.capacity)
+        self._input = allocator_input(state, settings.fairness_excludes)
+        self._order = Allocator(self._input).order()
+        self._candidates = Candidates(state, settings, now_ns)
+        self._quota_tracker = QuotaTracker(state.quotas, charged_by_role(state), state.capacity)
         self._settings = settings
 
     def explain_framework(self, framework: Framework) -> Iterator[Finding]:
@@ -92,16 +92,16 @@ class _Explainer:
             if policy_of(self._state, role).is_open:
                 yield self._explain_open(role)
                 continue
-            yield from self._explain_reclaims(role)
+            yield from self._explain_preemptions(role)
             yield from self._explain_back_off(framework.id, role)
             demand = demand_of(self._state, framework.id, role)
             if demand is not None:
-                taker = framework.id, role
-                yield from explain_demand(self._state, self._settings, taker, demand)
-            yield from explain_lending(self._state, framework.id, role)
-            if takes_only_lent(self._state, framework.id):
+                claim = framework.id, role
+                yield from explain_demand(self._state, self._settings, claim, demand)
+            yield from explain_revocable(self._state, framework.id, role)
+            if takes_only_revocable(self._state, framework.id):
                 continue
-            yield from self._explain_turn(role)
+            yield from self._explain_order(role)
             yield from self._explain_rank(framework.id, role)
             yield from self._explain_quota(role)
             yield from self._explain_agents(framework.id, role)
@@ -118,7 +118,7 @@ class _Explainer:
         ]
         text = f"{count_of(len(inside), 'framework')} in this role or its sub-roles"
         yield Finding(role, "FRAMEWORKS", text, len(inside), _named(each.id for each in inside))
-        wanting = {claim.role for claim in self._taking_part.claimants}
+        wanting = {claim.role for claim in self._input.claimants}
         if not self._state.soft.is_leading:
             yield from self._explain_leaderless(role)
         elif not any(role in lineage(each) for each in wanting):
@@ -126,42 +126,43 @@ class _Explainer:
         elif policy_of(self._state, role).is_open:
             yield self._explain_open(role)
         elif role in wanting:
-            yield from self._explain_turn(role)
+            yield from self._explain_order(role)
         yield from self._explain_quota(role)
 
     def _explain_open(self, role: str) -> Finding:
         text = "open role: frameworks use transactions, and only reserved resources are offered"
         return Finding(role, "OPEN", text)
 
-    def _explain_turn(self, role: str) -> Iterator[Finding]:
+    def _explain_order(self, role: str) -> Iterator[Finding]:
         """Report the role's position in the offer order and the shares that determine it."""
         order = list(dict.fromkeys(each for each, _ in self._order))
         if role not in order:
             return
-        place = order.index(role) + 1
-        before = order[: place - 1]
-        text = (
-            f"position {place} of {len(order)} roles in offer order, {self._shares_of(role, order)}"
-        )
+        position = order.index(role) + 1
+        before = order[: position - 1]
+        shares = self._shares_of(role, order)
+        text = f"position {position} of {len(order)} roles in offer order, {shares}"
         yield Finding(role, "TURN", text, len(before), _named(before, NAMED_MAX))
 
     def _shares_of(self, role: str, order: list[str]) -> str:
         """Format the weighted dominant shares of the role and its ancestors."""
-        held, weights = self._taking_part.held, self._taking_part.weights_milli
+        held, weights = self._input.held, self._input.weights_milli
         sums = sum_up(held)
-        shares = Sorter(self._taking_part.total)
+        shares = DrfSorter(self._input.total)
         for branch in lineage(role):
             shares.add(branch, sums.get(branch, {}), weights.get(branch, WEIGHT_MILLI))
         branches = {branch: branch for branch in lineage(role)}
         if any(other != role and is_within(other, role) for other in order):
             shares.add(HERE, held.get(role, {}), WEIGHT_MILLI)
             branches[HERE] = "its own frameworks"
-        told = {name: f"{100 * shares.share_of(name) / SHARE_UNITS:.1f}%" for name in branches}
-        if len(told) == 1:
-            return f"weighted share {told[role]}"
-        return "weighted shares: " + ", ".join(f"{branches[name]} at {told[name]}" for name in told)
+        percent = {name: f"{100 * shares.share_of(name) / SHARE_UNITS:.1f}%" for name in branches}
+        if len(percent) == 1:
+            return f"weighted share {percent[role]}"
+        return "weighted shares: " + ", ".join(
+            f"{branches[name]} at {percent[name]}" for name in percent
+        )
 
-    def _explain_reclaims(self, role: str) -> Iterator[Finding]:
+    def _explain_preemptions(self, role: str) -> Iterator[Finding]:
         found = [key for key, each in self._state.soft.reclaims.items() if each.role == role]
         if found:
             text = f"{count_of(len(found), 'task')} being preempted for this role: {found[0]}"
@@ -182,9 +183,9 @@ class _Explainer:
         """Report the frameworks of the same role that are ahead of this one."""
         order = [each for of_role, each in self._order if of_role == role]
         if framework_id in order and len(order) > 1:
-            place = order.index(framework_id) + 1
-            text = f"position {place} of {len(order)} frameworks in the role"
-            before = order[: place - 1]
+            position = order.index(framework_id) + 1
+            text = f"position {position} of {len(order)} frameworks in the role"
+            before = order[: position - 1]
             yield Finding(role, "RANK", text, len(before), _named(before, NAMED_MAX))
 
     def _explain_quota(self, role: str) -> Iterator[Finding]:
@@ -192,12 +193,14 @@ class _Explainer:
             quota = self._state.quotas.get(branch)
             if quota is not None:
                 yield from self._explain_limit(branch, quota)
-        if owed := {name: amount for name, amount in self._rations.owed(role).items() if amount}:
+        if owed := {
+            name: amount for name, amount in self._quota_tracker.owed(role).items() if amount
+        }:
             text = f"served first: {format_quantities(owed)} below its quota guarantee"
             yield Finding(role, "GUARANTEED", text)
 
     def _explain_limit(self, branch: str, quota: Quota) -> Iterator[Finding]:
-        held = self._rations.held(branch)
+        held = self._quota_tracker.held(branch)
         for name, limit in sorted(quota.limit.items()):
             has = held.get(name, 0)
             is_reached = has >= limit
@@ -209,59 +212,65 @@ class _Explainer:
 
     def _explain_agents(self, framework_id: str, role: str) -> Iterator[Finding]:
         """Report why each agent is not offered now, grouping the agents by reason."""
-        found: dict[_Reason, list[str]] = {}
+        found: dict[_AgentReason, list[str]] = {}
         for agent in self._state.agents.values():
             found.setdefault(self._reason_of(agent, framework_id, role), []).append(agent.id)
         for reason, agents in sorted(found.items(), key=lambda item: -len(item[1])):
             yield Finding(role, reason.code, reason.text, len(agents), _named(agents))
 
-    def _reason_of(self, agent: Agent, framework_id: str, role: str) -> _Reason:
+    def _reason_of(self, agent: Agent, framework_id: str, role: str) -> _AgentReason:
         state = self._state
         if agent.is_unreachable:
-            return _Reason("UNREACHABLE", "unreachable")
+            return _AgentReason("UNREACHABLE", "unreachable")
         if agent.id not in state.soft.agent_links and state.soft.is_leading:
-            return _Reason("NOT_LINKED", "not connected to the leader")
+            return _AgentReason("NOT_LINKED", "not connected to the leader")
         if not agent.is_active:
-            return _Reason("NOT_ACTIVE", "deactivated or drained by an operator")
+            return _AgentReason("NOT_ACTIVE", "deactivated or drained by an operator")
         supply = supply_of(state, agent)
         free = supply.resources
-        own = tuple(stock for stock in supply.reserved if is_within(role, stock.role))
-        if not own and not self._wishes.is_worth_offering(free):
+        own = tuple(
+            reserved_part
+            for reserved_part in supply.reserved
+            if is_within(role, reserved_part.role)
+        )
+        if not own and not self._candidates.is_worth_offering(free):
             holders = [
                 offer.framework_id
                 for each in state.soft.offers_by_agent.get(agent.id, ())
                 if not (offer := state.soft.offers[each]).is_revocable
             ]
             if framework_id in holders:
-                return _Reason("OFFERED_TO_IT", "already offered to this framework")
+                return _AgentReason("OFFERED_TO_IT", "already offered to this framework")
             if holders:
-                return _Reason("OFFERED", "offered to other frameworks, not yet answered")
+                return _AgentReason("OFFERED", "offered to other frameworks, not yet answered")
             if supply.reserved:
-                return _Reason("RESERVED", "the free resources are reserved for other roles")
-            return _Reason("IN_USE", f"in use, less than {self._smallest()} free")
+                return _AgentReason("RESERVED", "the free resources are reserved for other roles")
+            return _AgentReason("IN_USE", f"in use, less than {self._smallest()} free")
         caps: Mapping[str, int] = {}
         if state.quotas:
-            caps = self._rations.caps(role, free.quantities, is_owed=False)
+            caps = self._quota_tracker.caps(role, free.quantities, is_owed=False)
         supply = Supply(agent.id, free.capped(caps), own)
-        if not own and not self._wishes.is_worth_offering(supply.resources):
-            return _Reason("KEPT_BY_QUOTAS", "withheld by a quota limit or guarantee")
+        if not own and not self._candidates.is_worth_offering(supply.resources):
+            return _AgentReason("KEPT_BY_QUOTAS", "withheld by a quota limit or guarantee")
         back_off = back_off_of(state, FrameworkId(framework_id), role)
         if back_off is not None and back_off.is_paused:
-            return _Reason("BACKED_OFF", "free, but the framework is backed off")
-        if unfit := self._unfit(agent, framework_id, role, supply):
-            return unfit
-        if self._wishes.part_for(framework_id, role, supply, {}) is None:
+            return _AgentReason("BACKED_OFF", "free, but the framework is backed off")
+        if mismatch := self._mismatch(agent, framework_id, role, supply):
+            return mismatch
+        if self._candidates.part_for(framework_id, role, supply, {}) is None:
             refusal = state.soft.refusals.get(FrameworkId(framework_id), {}).get((role, agent.id))
             if refusal is None:  # Quotas leave too little for the request.
-                return _Reason("KEPT_BY_QUOTAS", "withheld by a quota limit or guarantee")
+                return _AgentReason("KEPT_BY_QUOTAS", "withheld by a quota limit or guarantee")
             seconds = max(1, (refusal.until_ns - self._now_ns) // SECOND_NS)
             limit = format_duration(_rounded(seconds) * SECOND_NS)
-            return _Reason(
+            return _AgentReason(
                 "REFUSED", f"declined for up to {limit} more; a revive clears the filter"
             )
-        return _Reason("FREE", "free: will be offered in fair-share order")
+        return _AgentReason("FREE", "free: will be offered in fair-share order")
 
-    def _unfit(self, agent: Agent, framework_id: str, role: str, supply: Supply) -> _Reason | None:
+    def _mismatch(
+        self, agent: Agent, framework_id: str, role: str, supply: Supply
+    ) -> _AgentReason | None:
         """Return why the agent does not suit the framework or its role, or None if it does."""
         demand = demand_of(self._state, FrameworkId(framework_id), role)
         wants: list[Want | None] = [None]
@@ -270,27 +279,27 @@ class _Explainer:
             wants = [want for want, left in pairs if left]
         if not wants:
             text = "free, but the framework has no unmet request"
-            return _Reason("NOT_NEEDED", text)
-        found = [self._wishes.obstacle(framework_id, role, supply, want) for want in wants]
+            return _AgentReason("NOT_NEEDED", text)
+        found = [self._candidates.obstacle(framework_id, role, supply, want) for want in wants]
         if found[0] and all(found):
             return self._describe(found[0], agent, (framework_id, role), wants[0])
         fitting = [want for want, obstacle in zip(wants, found, strict=True) if not obstacle]
-        own = sum_resources(stock.resources for stock in supply.reserved)
+        own = sum_resources(reserved_part.resources for reserved_part in supply.reserved)
         free = (free_of(self._state, agent) + own).quantities
         if fitting[0] and not any(want and want.fits(free) for want in fitting):
             least = format_quantities(fitting[0].amounts)
-            return _Reason("TOO_SMALL", f"less than {least} free")
-        if self._wishes.is_filtered(framework_id, role, supply):
+            return _AgentReason("TOO_SMALL", f"less than {least} free")
+        if self._candidates.is_filtered(framework_id, role, supply):
             return self._describe(Obstacle.FILTERED, agent, (framework_id, role), None)
-        if not self._wishes.is_large_enough(role, supply.resources):
+        if not self._candidates.is_large_enough(role, supply.resources):
             least = format_quantities(policy_of(self._state, role).least)
-            return _Reason("BELOW_LEAST", f"less free than the role's minimum offer: {least}")
+            return _AgentReason("BELOW_LEAST", f"less free than the role's minimum offer: {least}")
         return None
 
     def _describe(
-        self, obstacle: Obstacle, agent: Agent, taker: tuple[str, str], want: Want | None
-    ) -> _Reason:
-        framework_id, role = taker
+        self, obstacle: Obstacle, agent: Agent, claim: tuple[str, str], want: Want | None
+    ) -> _AgentReason:
+        framework_id, role = claim
         match obstacle:
             case Obstacle.SCARCE:
                 names = " or ".join(scarce_of(agent, self._settings.scarce_resources))
@@ -304,7 +313,7 @@ class _Explainer:
             case Obstacle.FILTERED:
                 filters = self._state.soft.filters[FrameworkId(framework_id)]
                 text = f"excluded by the offer filters: {describe_filters(filters, role)}"
-        return _Reason(obstacle.name, text)
+        return _AgentReason(obstacle.name, text)
 
     def _smallest(self) -> str:
         settings = self._settings

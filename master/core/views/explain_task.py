@@ -12,7 +12,7 @@ from protocol.model.port_mappings import find_published, format_published
 from protocol.model.task import HEALTH, READINESS, describe_check, members_of
 from protocol.resources import format_resources
 
-PORTS_TOLD_MAX = 5
+PORTS_LISTED_MAX = 5
 
 
 def find_launch(state: State, framework_id: FrameworkId, task_id: TaskId) -> Task | None:
@@ -29,11 +29,11 @@ def explain_task(state: State, task: Task, now_ns: int) -> Iterator[Finding]:
     for reason, text in (
         _describe(state, task, now_ns),
         *(() if task.is_ended else _obstacles(state, task, now_ns)),
-        *_grouped(state, task),
-        *_executed(state, task),
-        *_checked(task),
-        *(() if task.is_ended else _ports(state, task)),
-        *_unheard(state, task),
+        *_explain_group(state, task),
+        *_explain_executor(state, task),
+        *_explain_checks(task),
+        *(() if task.is_ended else _explain_ports(state, task)),
+        *_explain_unacknowledged(state, task),
     ):
         yield Finding(task.key, reason, text)
 
@@ -43,7 +43,10 @@ def _describe(state: State, task: Task, now_ns: int) -> tuple[str, str]:
     where = f"{task.agent_id} ({agent.hostname})" if agent is not None else task.agent_id
     if task.is_ended:
         ended = _ago(now_ns - task.ended_ns)
-        return "ENDED", f"{task.status.state.name} on {where} {ended}: {_why(task.status)}"
+        return (
+            "ENDED",
+            f"{task.status.state.name} on {where} {ended}: {_describe_reason(task.status)}",
+        )
     since = _ago(now_ns - task.launched_ns)
     held = format_resources(task.resources)
     if task.is_revocable:
@@ -51,7 +54,7 @@ def _describe(state: State, task: Task, now_ns: int) -> tuple[str, str]:
     return task.status.state.name, f"{task.status.state.name} on {where}, launched {since}, {held}"
 
 
-def _why(status: TaskStatus) -> str:
+def _describe_reason(status: TaskStatus) -> str:
     reason = "" if status.reason == TaskReason.NONE else status.reason.name.lower()
     parts = (reason.replace("_", " "), status.message)
     return ", ".join(part for part in parts if part) or "no reason was given"
@@ -61,9 +64,9 @@ def _obstacles(state: State, task: Task, now_ns: int) -> Iterator[tuple[str, str
     agent = state.agents.get(task.agent_id)
     is_linked = task.agent_id in state.soft.agent_links or not state.soft.is_leading
     if agent is not None and agent.is_unreachable:
-        silent = _ago(now_ns - agent.unreachable_ns)
+        since = _ago(now_ns - agent.unreachable_ns)
         text = (
-            f"its agent became unreachable {silent}: the task may still be running; its state is "
+            f"its agent became unreachable {since}: the task may still be running; its state is "
             "resolved when the agent reconnects or is removed"
         )
         yield "AGENT_UNREACHABLE", text
@@ -87,7 +90,7 @@ def _obstacles(state: State, task: Task, now_ns: int) -> Iterator[tuple[str, str
         yield "KILL_ORDERED", f"kill requested {ordered} ({by}); SIGKILL follows {grace}"
 
 
-def _grouped(state: State, task: Task) -> Iterator[tuple[str, str]]:
+def _explain_group(state: State, task: Task) -> Iterator[tuple[str, str]]:
     """Report the other tasks of the task's group and their states."""
     group = task.description.group
     if not group.size or task.is_ended:
@@ -102,7 +105,7 @@ def _grouped(state: State, task: Task) -> Iterator[tuple[str, str]]:
     yield "GROUP", f"in group {group.name} with {', '.join(others) or 'no other active task'}"
 
 
-def _executed(state: State, task: Task) -> Iterator[tuple[str, str]]:
+def _explain_executor(state: State, task: Task) -> Iterator[tuple[str, str]]:
     """Report the state of the task's executor."""
     name = task.description.execution.executor
     executor = state.tasks.get(task_key(task.framework_id, name)) if name else None
@@ -110,7 +113,7 @@ def _executed(state: State, task: Task) -> Iterator[tuple[str, str]]:
         yield "EXECUTOR", f"runs in executor {name}, which is {executor.status.state.name}"
 
 
-def _checked(task: Task) -> Iterator[tuple[str, str]]:
+def _explain_checks(task: Task) -> Iterator[tuple[str, str]]:
     """Report the task's health and readiness checks and their results."""
     if not task.description.checks or task.is_ended:
         return
@@ -118,37 +121,37 @@ def _checked(task: Task) -> Iterator[tuple[str, str]]:
         ("HEALTH", HEALTH.get(task.status.health), False),
         ("READINESS", READINESS.get(task.status.readiness), True),
     ):
-        asked = [
+        checks = [
             describe_check(each)
             for each in task.description.checks
             if each.is_readiness == is_readiness
         ]
-        if asked:
-            yield name, f"{word or 'no result yet'}, checked by {', '.join(asked)}"
+        if checks:
+            yield name, f"{word or 'no result yet'}, checked by {', '.join(checks)}"
 
 
-def _ports(state: State, task: Task) -> Iterator[tuple[str, str]]:
+def _explain_ports(state: State, task: Task) -> Iterator[tuple[str, str]]:
     """Report the host and ports at which the task can be reached."""
     agent = state.agents.get(task.agent_id)
     network = task.description.container.network
-    found = find_published(network, task.resources, PORTS_TOLD_MAX + 1)
+    found = find_published(network, task.resources, PORTS_LISTED_MAX + 1)
     if agent is not None and found:
         host = agent.address.rpartition(":")[0]
-        ports = ", ".join(map(format_published, found[:PORTS_TOLD_MAX]))
-        more = ", …" if len(found) > PORTS_TOLD_MAX else ""
+        ports = ", ".join(map(format_published, found[:PORTS_LISTED_MAX]))
+        more = ", …" if len(found) > PORTS_LISTED_MAX else ""
         yield "REACHED_AT", f"reachable at {host}, port {ports}{more}"
 
 
-def _unheard(state: State, task: Task) -> Iterator[tuple[str, str]]:
+def _explain_unacknowledged(state: State, task: Task) -> Iterator[tuple[str, str]]:
     """Report unacknowledged status updates and whether the scheduler is connected."""
     if not task.pending:
         return
     count = len(task.pending)
     statuses = "1 status update" if count == 1 else f"{count} status updates"
     is_connected = task.framework_id in state.soft.framework_links
-    whose = "connected" if is_connected else "not connected"
+    connection = "connected" if is_connected else "not connected"
     oldest = task.pending[0].state.name
-    text = f"{statuses} unacknowledged (oldest: {oldest}); the scheduler is {whose}"
+    text = f"{statuses} unacknowledged (oldest: {oldest}); the scheduler is {connection}"
     yield "UNACKNOWLEDGED", text
 
 

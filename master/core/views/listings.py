@@ -217,7 +217,7 @@ def agent_state(state: State, agent: Agent) -> str:
     return "connected" if agent.id in state.soft.agent_links else "disconnected"
 
 
-def duty_of(agent: Agent) -> str:
+def eligibility_of(agent: Agent) -> str:
     """Return the agent's scheduling eligibility, as set by operators."""
     if agent.gone:
         return "gone"
@@ -258,7 +258,7 @@ def _view_agent(state: State, agent: Agent) -> AgentView:
         registered_ns=agent.registered_ns,
         version=agent.version,
         isolation=agent.isolation,
-        duty=duty_of(agent),
+        duty=eligibility_of(agent),
         by=drain.by if drain else "",
         drain_ns=drain.began_ns if drain else 0,
         kill_ns=drain.kill_ns if drain else 0,

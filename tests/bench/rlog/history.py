@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 
 from master.core.machine import Command
-from master.state_machine import Registrar
+from master.state_machine import MasterStateMachine
 from protocol.messages.values import TaskState
 from protocol.support.decision import Decision
 from rlog.messages import Entry
@@ -35,7 +35,7 @@ class Historian(Bench):
 
     def __init__(self, store: Store) -> None:
         self._store = store
-        self._registrar = Registrar()
+        self._registrar = MasterStateMachine()
         self.bytes = 0
         super().__init__(AGENTS, FRAMEWORKS)
 

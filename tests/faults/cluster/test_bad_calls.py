@@ -63,8 +63,8 @@ def hold(cluster: EmbeddedCluster, scene: Scene) -> None:
 @pytest.mark.parametrize(
     ("resources", "reason", "text"),
     [
-        (parse_resources("cpus:64;mem:32MiB"), "OVER_CLAIMED", "asks for cpus 64"),
-        (parse_resources("cpus:0.1;mem:32MiB;gpus:1"), "OVER_CLAIMED", "asks for gpus 1"),
+        (parse_resources("cpus:64;mem:32MiB"), "OVER_CLAIMED", "requests cpus 64"),
+        (parse_resources("cpus:0.1;mem:32MiB;gpus:1"), "OVER_CLAIMED", "requests gpus 1"),
         (parse_resources("cpus:0.1;mem:32MiB;ports:[80]"), "OVER_CLAIMED", "ports 80"),
         (Resources({"cpus": -1000, "mem": 32 * MIB}), "BAD_RESOURCES", "cpus"),
         (Resources({"cpus": 100, "mem": -(2**63)}), "BAD_RESOURCES", "mem"),

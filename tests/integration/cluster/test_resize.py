@@ -64,12 +64,12 @@ def test_resize_that_cannot_fit_says_what_there_is(cluster: Cluster) -> None:
     task = cluster.running("greedy-0")
     ran = cluster.quorate("task", "resize", "greedy-0", "--cpus", "1000")
     assert ran.returncode == 1
-    assert "asks for cpus 999.8 more" in ran.stderr
+    assert "requests cpus 999.8 more" in ran.stderr
     plan = cluster.quorate("task", "resize", "greedy-0", "--cpus", "1000", "--plan")
     assert (plan.returncode, plan.stderr) == (1, ran.stderr)
     plan = cluster.quorate("task", "resize", "greedy-0", "--cpus", "0.3", "--plan")
     assert plan.returncode == 0, plan.stderr
-    assert "would be given cpus:0.3;mem:64MiB" in plan.stdout
+    assert "would be resized to cpus:0.3;mem:64MiB" in plan.stdout
     assert cluster.quorate("task", "resize", "greedy-0").returncode == 2
     assert cluster.quorate("task", "resize", "greedy-0", "--cpus", "much").returncode == 2
     assert cluster.running("greedy-0")["resources"] == task["resources"]
@@ -83,7 +83,7 @@ def test_task_that_uses_more_than_it_would_have_keeps_what_it_has(cluster: Clust
     wait_for(lambda: "ready" in cluster.quorate("logs", "hog-0").stdout, "the hog to have it all")
     ran = cluster.quorate("task", "resize", "hog-0", "--mem", "64MiB", "--cpus", "0.2")
     assert ran.returncode == 1
-    assert "refused by its agent: it uses" in ran.stderr
+    assert "refused by its agent: the task uses" in ran.stderr
     after = cluster.running("hog-0")
     assert (after["pid"], after["resources"]) == (task["pid"], task["resources"])
     assert after["reason"] == "RESIZE_REFUSED"

@@ -90,7 +90,7 @@ def test_archive_and_directory_are_roots_as_well(cluster: Cluster, shelf: Path) 
     assert not (root / "mine").exists()
     ran = cluster.quorate("run", "--image", "dir:/", "--", "cat", "/etc/shadow")
     assert (ran.returncode != 0, ran.stdout) == (True, "")
-    assert "asks for path:/:ro, which agent" in ran.stderr
+    assert "requests path:/:ro, which agent" in ran.stderr
 
 
 def test_commands_of_operators_run_in_the_image_too(cluster: Cluster, layout: Path) -> None:

@@ -24,7 +24,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 def test_what_no_agent_allows_is_refused_in_one_line(cluster: Cluster) -> None:
     ran = cluster.quorate("run", "--cap", "NET_ADMIN", "--", "true")
     assert ran.returncode != 0
-    wanted = "asks for capability:NET_ADMIN, which agent"
+    wanted = "requests capability:NET_ADMIN, which agent"
     assert [wanted in line for line in ran.stderr.splitlines() if "NET_ADMIN" in line] == [True]
 
 
@@ -51,9 +51,9 @@ def test_what_an_agent_allows_is_given(cluster: Cluster, tmp_path: Path) -> None
     ran, refused = asyncio.run(run())
     assert ran.returncode == 0, ran.stderr
     assert ran.stdout.split() == ["sharedCapEff:", "0000000000800000", "99"]
-    assert "asks for user:nobody, which agent" in refused.stderr
+    assert "requests user:nobody, which agent" in refused.stderr
 
 
 def test_operator_learns_what_a_permission_is() -> None:
-    with pytest.raises(ConfigError, match="allow: 'all': it is none of unfiltered"):
+    with pytest.raises(ConfigError, match="allow: 'all': expected one of unfiltered"):
         load_config(flags={"insecure": True, "allow": ("all",)})

@@ -14,7 +14,7 @@ from master.core import snapshot
 from master.core.machine import Machine
 from master.core.snapshot import dump
 from master.core.state import State
-from protocol.codegen.reflection import Noun, reflect
+from protocol.codegen.reflection import Declaration, reflect
 from tests.unit.master.core.test_machine import restored_leader
 
 RELEASED = 0  # the newest version that others may have in their logs
@@ -29,24 +29,24 @@ def schema() -> dict[str, list[str]]:
 
 def made_of(struct: str) -> dict[str, list[str]]:
     """Return the same of one struct that a log holds."""
-    nouns = reflect(("protocol/values.capnp", "rlog/spaces.capnp", SCHEMA))
-    [found] = [noun for noun in nouns.values() if noun.name == struct]
-    parts = _parts(found, nouns)
-    return {f"{part.schema}:{part.name}": list(_members(part, nouns)) for part in parts}
+    declarations = reflect(("protocol/values.capnp", "rlog/spaces.capnp", SCHEMA))
+    [found] = [declaration for declaration in declarations.values() if declaration.name == struct]
+    parts = _parts(found, declarations)
+    return {f"{part.schema}:{part.name}": list(_members(part, declarations)) for part in parts}
 
 
-def _parts(noun: Noun, nouns: dict[int, Noun]) -> Iterator[Noun]:
-    yield noun
-    for field in noun.fields:
-        if field.shape.noun:
-            yield from _parts(nouns[field.shape.noun], nouns)
+def _parts(declaration: Declaration, declarations: dict[int, Declaration]) -> Iterator[Declaration]:
+    yield declaration
+    for field in declaration.fields:
+        if field.shape.node:
+            yield from _parts(declarations[field.shape.node], declarations)
 
 
-def _members(noun: Noun, nouns: dict[int, Noun]) -> Iterator[str]:
-    yield from noun.members
-    for field in noun.fields:
+def _members(declaration: Declaration, declarations: dict[int, Declaration]) -> Iterator[str]:
+    yield from declaration.members
+    for field in declaration.fields:
         shape = field.shape
-        kind = shape.plain or nouns[shape.noun].name
+        kind = shape.plain or declarations[shape.node].name
         yield f"{field.wire_name} {'list of ' if shape.is_list else ''}{kind}"
 
 

@@ -62,7 +62,7 @@ def test_config_refuses_nested_keys_with_their_path() -> None:
 
 def test_config_refuses_peers_without_this_master() -> None:
     assert refusal({"listen": "127.0.0.1:7001", "peers": ["127.0.0.1:7003"], **SECURE}) == (
-        "peers: 127.0.0.1:7003 is not this master's address 127.0.0.1:7001; "
+        "peers: 127.0.0.1:7003 does not include this master (127.0.0.1:7001); "
         "add it or set --advertise"
     )
 
@@ -78,13 +78,16 @@ def test_config_refuses_an_address_without_port() -> None:
 
 
 def test_config_refuses_to_choose_between_secrets_and_none() -> None:
-    assert refusal({}) == "credentials: give either --credentials FILE, or --insecure for a trial"
+    assert (
+        refusal({})
+        == "credentials: pass either --credentials FILE or, for local testing, --insecure"
+    )
 
 
 def test_config_refuses_text_that_is_not_toml(tmp_path: Path) -> None:
     path = tmp_path / "m1.toml"
     path.write_text("listen:")
-    assert refusal({}, path=str(path)).startswith(f"{path}: not TOML: ")
+    assert refusal({}, path=str(path)).startswith(f"{path}: invalid TOML: ")
 
 
 def test_config_names_a_missing_file() -> None:
@@ -93,7 +96,7 @@ def test_config_names_a_missing_file() -> None:
 
 def test_config_warns_of_an_even_number_of_masters() -> None:
     config = MasterConfig(listen="a:7000", peers=("a:7000", "b:7000"), insecure=True)
-    assert config.warnings()[0].startswith("peers: 2 masters survive no more failures than 1")
+    assert config.warnings()[0].startswith("peers: 2 masters tolerate no more failures than 1")
 
 
 def test_config_warns_of_open_ports_without_secrets() -> None:

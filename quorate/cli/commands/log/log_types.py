@@ -7,17 +7,17 @@ from typing import Any, TypeAlias
 from master.core import invariants
 from master.core.snapshot import digest
 from master.core.state import State
-from master.state_machine import Registrar
+from master.state_machine import MasterStateMachine
 from rlog.kv import invariants as space_invariants
-from rlog.standalone.core import state as lone
-from rlog.standalone.state_machine import LoneRegistrar
+from rlog.standalone.core import state as standalone
+from rlog.standalone.state_machine import StandaloneStateMachine
 from rlog.storage.readonly import ReadOnlyLog
 
-AnyState: TypeAlias = State | lone.State
+AnyState: TypeAlias = State | standalone.State
 
 
 @dataclass(frozen=True, slots=True)
-class Kind:
+class LogType:
     """The operations needed to replay and verify one type of log."""
 
     machine: Any  # The log's state machine; see `rlog.core.state_machine`.
@@ -30,32 +30,32 @@ def _durable(kind: type) -> Sequence[str]:
     return [each.name for each in fields(kind) if each.name != "soft"]
 
 
-MASTERS = Kind(
-    Registrar(),
+MASTERS = LogType(
+    MasterStateMachine(),
     invariants.check,
     digest,
     _durable(State),
 )
-LONE = Kind(
-    LoneRegistrar(),
+STANDALONE = LogType(
+    StandaloneStateMachine(),
     lambda state: space_invariants.check(state.spaces),
-    lone.digest,
-    _durable(lone.State),
+    standalone.digest,
+    _durable(standalone.State),
 )
 
 
-def kind_of_archive(archive: ReadOnlyLog) -> Kind:
+def log_type_of_archive(archive: ReadOnlyLog) -> LogType:
     """Return the type of the log in a directory. An empty log counts as the masters'.
 
     Raises: CorruptLog.
     """
     outline = archive.summary
     if outline.snapshot.index:
-        return kind_of_contents(archive.snapshot_chunks())
-    return kind_of_contents(entry.payload for entry in archive.payloads(outline.last))
+        return log_type_of_contents(archive.snapshot_chunks())
+    return log_type_of_contents(entry.payload for entry in archive.payloads(outline.last))
 
 
-def kind_of_contents(contents: Iterable[bytes]) -> Kind:
+def log_type_of_contents(contents: Iterable[bytes]) -> LogType:
     """Detect the log's type from its first snapshot chunk or payload."""
     first = next(iter(contents), b"")
-    return LONE if lone.is_ours(first) else MASTERS
+    return STANDALONE if standalone.is_ours(first) else MASTERS

@@ -3,20 +3,20 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from master.allocator.drf_sorter import SHARE_UNITS, Sorter
+from master.allocator.drf_sorter import SHARE_UNITS, DrfSorter
 
 TOTAL = {"cpus": 9_000, "mem": 18_000}
 
 
 def test_poorest_goes_first() -> None:
-    sorter = Sorter(TOTAL)
+    sorter = DrfSorter(TOTAL)
     sorter.add("rich", {"cpus": 6_000}, 1000)
     sorter.add("poor", {"mem": 6_000}, 1000)
     assert list(sorter) == ["poor", "rich"]
 
 
 def test_weight_divides_the_share() -> None:
-    sorter = Sorter(TOTAL)
+    sorter = DrfSorter(TOTAL)
     sorter.add("light", {"cpus": 3_000}, 1000)
     sorter.add("heavy", {"cpus": 4_500}, 2000)
     assert list(sorter) == ["heavy", "light"]
@@ -24,14 +24,14 @@ def test_weight_divides_the_share() -> None:
 
 
 def test_names_break_ties() -> None:
-    sorter = Sorter(TOTAL)
+    sorter = DrfSorter(TOTAL)
     for name in ("c", "a", "b"):
         sorter.add(name, {}, 1000)
     assert list(sorter) == ["a", "b", "c"]
 
 
 def test_who_was_served_longest_ago_goes_first_of_equal_ones() -> None:
-    sorter = Sorter(TOTAL)
+    sorter = DrfSorter(TOTAL)
     for name in ("a", "b", "c"):
         sorter.add(name, {}, 1000)
     for turn, name in enumerate(("b", "a"), 1):
@@ -41,20 +41,20 @@ def test_who_was_served_longest_ago_goes_first_of_equal_ones() -> None:
 
 
 def test_resource_that_nobody_has_does_not_count() -> None:
-    sorter = Sorter(TOTAL)
+    sorter = DrfSorter(TOTAL)
     sorter.add("a", {"gpus": 8_000}, 1000)
     assert sorter.share_of("a") == 0
 
 
 @given(st.lists(st.tuples(st.sampled_from("abcd"), st.integers(1, 5_000)), max_size=40))
 def test_order_after_charges_is_that_of_a_new_sorter(charges: list[tuple[str, int]]) -> None:
-    sorter, held = Sorter(TOTAL), dict.fromkeys("abcd", 0)
+    sorter, held = DrfSorter(TOTAL), dict.fromkeys("abcd", 0)
     for name in held:
         sorter.add(name, {}, 1000)
     for name, amount in charges:
         sorter.charge(name, {"cpus": amount})
         held[name] += amount
-    again = Sorter(TOTAL)
+    again = DrfSorter(TOTAL)
     for name, amount in held.items():
         again.add(name, {"cpus": amount}, 1000)
     assert list(sorter) == list(again)

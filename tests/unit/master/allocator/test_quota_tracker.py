@@ -5,10 +5,10 @@ from collections import Counter
 from hypothesis import assume, given
 from hypothesis import strategies as st
 
-from master.allocator.allocate import Allotment, Claimant, Ledger, Standings, Supply
-from master.allocator.quota_tracker import Quota, Rations, guaranteed
+from master.allocator.allocate import AllocationResult, Allocator, AllocatorInput, Claimant, Supply
+from master.allocator.quota_tracker import Quota, QuotaTracker, guaranteed
 from protocol.resources import Resources
-from tests.unit.master.allocator.test_allocate import Wishes, nobody
+from tests.unit.master.allocator.test_allocate import Candidates, nobody
 
 ROLES = ("a", "a/b", "a/b/c", "a/d", "e", "e/f")
 Amounts = dict[str, int]
@@ -26,14 +26,14 @@ def give(
     held: dict[str, Amounts] | None = None,
     cpus: int = 1000,
     capacity: int = 0,
-) -> Allotment:
+) -> AllocationResult:
     whole = {"cpus": capacity or agents * cpus}
     claimants = tuple(Claimant(f"f-{role}", role, {}) for role in roles)
-    taking_part = Standings(whole, held or {}, {}, claimants, quotas, whole)
-    return Ledger(taking_part).allocate(supplies(agents, cpus), Wishes(nobody))
+    taking_part = AllocatorInput(whole, held or {}, {}, claimants, quotas, whole)
+    return Allocator(taking_part).allocate(supplies(agents, cpus), Candidates(nobody))
 
 
-def given_to(allotment: Allotment) -> Amounts:
+def given_to(allotment: AllocationResult) -> Amounts:
     count: Counter[str] = Counter()
     for grant in allotment.grants:
         count[grant.role] += grant.supply.resources.scalars["cpus"]
@@ -84,8 +84,8 @@ def test_numbers_of_ports_can_be_bounded() -> None:
     claimants = (Claimant("f1", "a", {}),)
     whole = supply.resources.quantities
     quotas = {"a": Quota({}, {"ports": 12_000})}
-    taking_part = Standings({"cpus": 1000}, {}, {}, claimants, quotas, whole)
-    (grant,) = Ledger(taking_part).allocate([supply], Wishes(nobody)).grants
+    taking_part = AllocatorInput({"cpus": 1000}, {}, {}, claimants, quotas, whole)
+    (grant,) = Allocator(taking_part).allocate([supply], Candidates(nobody)).grants
     assert grant.supply.resources.ranges == {"ports": ((31_000, 31_009), (32_000, 32_001))}
 
 
@@ -97,7 +97,7 @@ def test_children_owe_together_what_their_parent_is_promised() -> None:
     }
     assert guaranteed(quotas) == {"cpus": 5000}
     assert guaranteed(quotas, "a") == {"cpus": 3000}
-    rations = Rations(quotas, {"a/d": {"cpus": 4500}}, {"cpus": 10_000})
+    rations = QuotaTracker(quotas, {"a/d": {"cpus": 4500}}, {"cpus": 10_000})
     assert rations.lacking_below("") == {"cpus": 2000}  # a/b's own, though a lacks only 500
     assert rations.owed("a/b") == {"cpus": 2000}
     assert rations.owed("a/d") == {}  # what a lacks is kept for a/b
@@ -109,7 +109,7 @@ def test_siblings_divide_what_their_parent_is_promised_beyond_their_own() -> Non
         "a/b": Quota({"cpus": 2000}),
         "a/d": Quota({"cpus": 1000}),
     }
-    rations = Rations(quotas, {}, {"cpus": 10_000})
+    rations = QuotaTracker(quotas, {}, {"cpus": 10_000})
     owed = [rations.owed(role)["cpus"] for role in ("a", "a/b", "a/d", "a/x")]
     assert owed == [2000, 4000, 3000, 2000]
 
@@ -135,7 +135,7 @@ def test_grants_break_no_limit_and_take_no_promised_thing(
     in_use = sum(each["cpus"] for each in held.values())
     capacity = in_use + agents * 1000
     allotment = give(quotas, tuple(sorted(roles)), agents, held=held, capacity=capacity)
-    account = Rations(quotas, held, {"cpus": capacity})
+    account = QuotaTracker(quotas, held, {"cpus": capacity})
     for grant in allotment.grants:
         lacked = account.lacking_below("").get("cpus", 0)
         account.charge(grant.role, grant.supply.resources.quantities)

@@ -26,10 +26,10 @@ from rlog.kv.messages import (
 )
 from rlog.kv.records import SpaceReason
 from rlog.server.rate_limit import BURST_S, WAIT_S_MAX
-from tests.unit.master.core.test_hostile import Victim, encode_keep
+from tests.unit.master.core.test_malformed_input import Victim, encode_keep
 from tests.unit.master.leader import Leader
-from tests.unit.master.rpc.links import RecordedLink
-from tests.unit.master.rpc.shell import REQUESTS_PER_S, Shell, play
+from tests.unit.master.rpc.fake_connection import RecordedLink
+from tests.unit.master.rpc.harness import REQUESTS_PER_S, Shell, play
 
 TTL_NS = 2 * SECOND_NS
 

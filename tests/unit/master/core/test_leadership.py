@@ -1,7 +1,7 @@
 """Leadership: what a leader finds again, and that offers' ids never come twice."""
 
 from master.core.agents.maintenance import ScheduleWindow
-from master.core.agents.registration import AgentUnlinked, RegisterAgent
+from master.core.agents.registration import AgentConnectionLost, RegisterAgent
 from master.core.effects import SendKill, SendLaunch, SendOffers, SendUpdates
 from master.core.frameworks.lifecycle import SubscribeFramework
 from master.core.leadership import Tick
@@ -55,7 +55,7 @@ def test_reconcile_says_nothing_to_who_is_away() -> None:
     leader.submit(SubscribeFramework(subscription(), "p", 2))
     leader.advance(SECOND_NS)
     leader.submit(AcceptOffers(F1, acceptance(offers_of(leader)[0], description())))
-    leader.submit(AgentUnlinked(A1, 1))
+    leader.submit(AgentConnectionLost(A1, 1))
     assert leader.machine.reconcile(leader.state) == ()
 
 

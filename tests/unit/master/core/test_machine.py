@@ -7,11 +7,11 @@ from master.core import leader_state, machine
 from master.core.agents.drain import ActivateAgent, DeactivateAgent, DeclareGone, DrainAgent
 from master.core.agents.failure_guard import LiftGuard
 from master.core.agents.maintenance import EndWindow, ScheduleWindow
-from master.core.agents.registration import AgentUnlinked, RegisterAgent
+from master.core.agents.registration import AgentConnectionLost, RegisterAgent
 from master.core.allocation.policies import SetPolicy
 from master.core.events import Event
 from master.core.frameworks.lifecycle import (
-    FrameworkUnlinked,
+    FrameworkConnectionLost,
     LeaveFramework,
     SubscribeFramework,
     TeardownFramework,
@@ -104,14 +104,14 @@ def busy_leader() -> Leader:
     leader.submit(DeactivateAgent(A2, "op"))
     leader.submit(ActivateAgent(A2, "op"))
     leader.submit(DrainAgent(A1, "op", deadline_ns=DAY_NS))
-    leader.submit(AgentUnlinked(A2, 4))
+    leader.submit(AgentConnectionLost(A2, 4))
     leader.submit(DeclareGone(A2, "op"))
     leader.submit(LiftGuard("op", SECOND_NS))
     keep_spaces(leader)
     leader.submit(LeaveFramework(F1))
-    leader.submit(FrameworkUnlinked(F1, 2))
+    leader.submit(FrameworkConnectionLost(F1, 2))
     leader.submit(TeardownFramework(F1))
-    leader.submit(AgentUnlinked(A1, 1))
+    leader.submit(AgentConnectionLost(A1, 1))
     leader.submit(ScheduleWindow("w", (A1,), leader.now_ns + DAY_NS, 0, 0, "op"))
     leader.advance(8 * DAY_NS)
     leader.submit(EndWindow("w", "op"))

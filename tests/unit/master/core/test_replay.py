@@ -9,11 +9,11 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from master.core import invariants
-from master.core.agents.registration import AgentUnlinked, RegisterAgent
+from master.core.agents.registration import AgentConnectionLost, RegisterAgent
 from master.core.allocation.demand import RequestResources
 from master.core.allocation.policies import SetPolicy
 from master.core.frameworks.lifecycle import (
-    FrameworkUnlinked,
+    FrameworkConnectionLost,
     LeaveFramework,
     SubscribeFramework,
     TeardownFramework,
@@ -76,9 +76,9 @@ class Chaos:
             update_resend_ns=90 * DAY_NS,
             offer_timeout_ns=5 * DAY_NS,
             offer_turn_ns=DAY_NS,
-            reclaim_look_ns=DAY_NS,
-            absence_look_ns=DAY_NS,
-            tick_alarms_max=4,
+            preemption_interval_ns=DAY_NS,
+            guard_check_interval_ns=DAY_NS,
+            tick_timers_max=4,
         )
         self.leader = Leader.with_settings(quiet)
         self.links = 0
@@ -110,7 +110,7 @@ class Chaos:
     def unlink_agent(self, a: int, b: int, c: int) -> None:
         agent_id = AgentId(f"a{a % 3}")
         link = self.leader.state.soft.agent_links.get(agent_id, 0) + b % 5 // 4
-        self.leader.submit(AgentUnlinked(agent_id, link))
+        self.leader.submit(AgentConnectionLost(agent_id, link))
 
     def framework(self, a: int, b: int, c: int) -> None:
         self.links += 1
@@ -126,7 +126,7 @@ class Chaos:
     def unlink_framework(self, a: int, b: int, c: int) -> None:
         framework_id = self._framework(a)
         link = self.leader.state.soft.framework_links.get(framework_id, 0) + b % 5 // 4
-        self.leader.submit(FrameworkUnlinked(framework_id, link))
+        self.leader.submit(FrameworkConnectionLost(framework_id, link))
 
     def accept(self, a: int, b: int, c: int) -> None:
         if b % 4:

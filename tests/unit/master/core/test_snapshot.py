@@ -69,5 +69,5 @@ def test_states_that_differ_have_other_digests() -> None:
 
 @pytest.mark.parametrize("content", [b"", b"\x00abc"])
 def test_snapshot_of_another_format_is_refused(content: bytes) -> None:
-    with pytest.raises(ValueError, match="begins with"):
+    with pytest.raises(ValueError, match="invalid version byte"):
         load(content)

@@ -3,7 +3,7 @@
 import pytest
 
 from master.core.agents.drain import DEADLINE_MAX_NS, DeclareGone, DrainAgent
-from master.core.agents.registration import GONE_MAX, AgentUnlinked, RegisterAgent
+from master.core.agents.registration import GONE_MAX, AgentConnectionLost, RegisterAgent
 from master.core.effects import RefuseAgent, SendKill
 from master.core.invariants import check
 from master.core.reasons import Reason
@@ -25,7 +25,7 @@ def reason_of(outcome: object) -> Reason:
 
 def test_crowd_on_an_agent_that_is_given_up_is_told_of_by_portions() -> None:
     leader = crowded()
-    leader.submit(AgentUnlinked(A1, 2))
+    leader.submit(AgentConnectionLost(A1, 2))
     entries = len(leader.log)
     leader.submit(DeclareGone(A1, "op"))
     check(leader.state)
@@ -41,7 +41,7 @@ def test_crowd_on_an_agent_that_is_given_up_is_told_of_by_portions() -> None:
 
 def test_agent_that_returns_while_it_is_given_up_is_refused() -> None:
     leader = crowded()
-    leader.submit(AgentUnlinked(A1, 2))
+    leader.submit(AgentConnectionLost(A1, 2))
     leader.submit(DeclareGone(A1, "op"))
     assert A1 in leader.state.agents
     assert reason_of(leader.submit(RegisterAgent(registration(), "p", 9))) is Reason.AGENT_GONE
@@ -107,7 +107,7 @@ def test_ids_of_agents_that_are_gone_are_bounded() -> None:
     leader.state.gone |= {AgentId(f"g{number}"): declared for number in range(GONE_MAX)}
     leader.is_checking = False
     leader.submit(RegisterAgent(registration(), "p", 1))
-    leader.submit(AgentUnlinked(A1, 1))
+    leader.submit(AgentConnectionLost(A1, 1))
     leader.submit(DeclareGone(A1, "op"))
     assert len(leader.state.gone) == GONE_MAX
     assert A1 in leader.state.gone and AgentId("g0") not in leader.state.gone

@@ -4,9 +4,9 @@ from collections.abc import Iterator
 
 import pytest
 
-from master.core.agents.failure_guard import LiftGuard, survey, view_guard
-from master.core.agents.registration import AgentUnlinked, RegisterAgent
-from master.core.effects import Effect, SendUpdates, TellHeld
+from master.core.agents.failure_guard import LiftGuard, evaluate_guard, view_guard
+from master.core.agents.registration import AgentConnectionLost, RegisterAgent
+from master.core.effects import Effect, LogGuardState, SendUpdates
 from master.core.frameworks.lifecycle import SubscribeFramework
 from master.core.invariants import check
 from master.core.leadership import Tick
@@ -52,7 +52,7 @@ def register(leader: Leader, number: int, boot: str, *tasks: TaskStatus, zones: 
 
 def unlink(leader: Leader, number: int) -> None:
     link = leader.state.soft.agent_links[agent_id(number)]
-    leader.submit(AgentUnlinked(agent_id(number), link))
+    leader.submit(AgentConnectionLost(agent_id(number), link))
 
 
 def service(settings: Settings | None = None, zones: int = 0) -> Leader:
@@ -83,7 +83,7 @@ def test_power_that_comes_back_after_an_outage_of_all_racks_loses_no_task_of_a_s
         unlink(leader, number)
     effects = list(effects_of([*leader.advance(60 * SECOND_NS)]))
     assert not [each for each in effects if isinstance(each, SendUpdates)]
-    [held] = [each for each in effects if isinstance(each, TellHeld)]
+    [held] = [each for each in effects if isinstance(each, LogGuardState)]
     assert [(zone.absent, zone.known) for zone in held.zones] == [(AGENTS, AGENTS)]
     leader.crash()  # the masters were without power, too
     leader.submit(SubscribeFramework(subscription(framework_id=F1), "p", 2))
@@ -159,9 +159,9 @@ def test_those_that_went_long_ago_do_not_count_as_going_together() -> None:
     for number in range(19):
         unlink(leader, number)
     leader.advance(30 * SECOND_NS)
-    assert survey(leader.state, settings, leader.now_ns)[0].absent == 19
+    assert evaluate_guard(leader.state, settings, leader.now_ns)[0].absent == 19
     leader.advance(60 * SECOND_NS)
-    assert survey(leader.state, settings, leader.now_ns)[0].known == AGENTS - 19
+    assert evaluate_guard(leader.state, settings, leader.now_ns)[0].known == AGENTS - 19
     for number in range(19, 25):
         unlink(leader, number)
     leader.advance(30 * SECOND_NS)

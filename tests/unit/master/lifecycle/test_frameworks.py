@@ -6,10 +6,10 @@ import pytest
 
 from master.core.agents.registration import RegisterAgent
 from master.core.decision_builder import Outcome
-from master.core.effects import SendKill, SendUpdates, TellRest
+from master.core.effects import ContinueReconciliation, SendKill, SendUpdates
 from master.core.frameworks import lifecycle
 from master.core.frameworks.lifecycle import (
-    FrameworkUnlinked,
+    FrameworkConnectionLost,
     SubscribeFramework,
     TeardownFramework,
 )
@@ -99,14 +99,14 @@ def test_framework_without_failover_timeout_ends_with_its_link() -> None:
     leader = Leader()
     leader.advance(100 * SECOND_NS)
     leader.submit(SubscribeFramework(subscription(failover_timeout_ns=0), "p", 1))
-    leader.submit(FrameworkUnlinked(FrameworkId("fw-1"), 1))
+    leader.submit(FrameworkConnectionLost(FrameworkId("fw-1"), 1))
     leader.advance(0)
     assert leader.state.frameworks[FrameworkId("fw-1")].is_removed
 
 
 def test_end_of_an_unknown_link_means_nothing() -> None:
     leader = Leader()
-    assert leader.submit(FrameworkUnlinked(FrameworkId("fw-9"), 1)) == Decision()
+    assert leader.submit(FrameworkConnectionLost(FrameworkId("fw-9"), 1)) == Decision()
 
 
 def leader_with_tasks(count: int) -> Leader:
@@ -131,8 +131,8 @@ def answered(outcomes: list[Outcome]) -> list[list[str]]:
 
 
 def test_many_tasks_are_told_to_a_subscriber_by_portions(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(tasks, "PORTION_BYTES_MAX", 1)
-    monkeypatch.setattr(tasks, "PORTIONS_AT_ONCE", 3)
+    monkeypatch.setattr(tasks, "PAGE_BYTES_MAX", 1)
+    monkeypatch.setattr(tasks, "PAGES_AT_ONCE", 3)
     leader = leader_with_tasks(7)
     outcome = leader.submit(SubscribeFramework(replace(GOOD, framework_id="fw-1"), "p", 3))
     assert isinstance(outcome, Decision)
@@ -143,7 +143,7 @@ def test_many_tasks_are_told_to_a_subscriber_by_portions(monkeypatch: pytest.Mon
     for rest in [["t3"], ["t4"], ["t5"]], [["t6"]]:
         last = outcomes[-1]
         assert isinstance(last, Decision)
-        (more,) = [each for each in last.effects if isinstance(each, TellRest)]
+        (more,) = [each for each in last.effects if isinstance(each, ContinueReconciliation)]
         asked = leader.submit(ReconcileTasks(FrameworkId("fw-1"), (), more.after))
         outcomes = [asked, *leader.advance(0)]
         assert answered(outcomes) == rest
@@ -152,7 +152,7 @@ def test_many_tasks_are_told_to_a_subscriber_by_portions(monkeypatch: pytest.Mon
 def test_crowd_of_a_removed_framework_is_killed_by_portions(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(lifecycle, "DOOMED_MAX", 2)
+    monkeypatch.setattr(lifecycle, "KILL_BATCH_MAX", 2)
     leader = leader_with_tasks(5)
     leader.submit(TeardownFramework(FrameworkId("fw-1")))
     leader.advance(0)

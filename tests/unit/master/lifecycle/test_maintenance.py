@@ -6,7 +6,7 @@ from master.core.agents.inverse_offer_state import Inverse
 from master.core.agents.inverse_offers import AnswerInverseOffers
 from master.core.agents.maintenance import AGENTS_MAX, WINDOWS_MAX, EndWindow, ScheduleWindow
 from master.core.agents.registration import RegisterAgent
-from master.core.frameworks.lifecycle import FrameworkUnlinked, SubscribeFramework
+from master.core.frameworks.lifecycle import FrameworkConnectionLost, SubscribeFramework
 from master.core.leadership import reconcile
 from master.core.offers.offers import AcceptOffers
 from master.core.reasons import Reason
@@ -96,7 +96,7 @@ def test_answer_may_be_changed() -> None:
 
 def test_question_ends_with_the_link_of_who_was_asked() -> None:
     leader = asked_leader()
-    leader.submit(FrameworkUnlinked(F1, 2))
+    leader.submit(FrameworkConnectionLost(F1, 2))
     assert leader.state.soft.asked.inverse == {}
     again = subscription(framework_id=F1)  # an older scheduler, that cannot be asked
     leader.submit(SubscribeFramework(again, "p", 3))

@@ -4,9 +4,9 @@ from dataclasses import replace
 
 import pytest
 
-from master.core.agents.registration import AgentUnlinked, RegisterAgent
+from master.core.agents.registration import AgentConnectionLost, RegisterAgent
 from master.core.decision_builder import ToBeContinued
-from master.core.effects import AnswerAgent
+from master.core.effects import ConfirmRegistration
 from master.core.frameworks.lifecycle import SubscribeFramework
 from master.core.invariants import check
 from master.core.leadership import Tick
@@ -55,11 +55,11 @@ def test_agents_are_bounded() -> None:
 def test_unchanged_agent_comes_back_without_an_event() -> None:
     leader = Leader()
     leader.submit(RegisterAgent(GOOD, "p", 1))
-    leader.submit(AgentUnlinked(AgentId("a1"), 1))
+    leader.submit(AgentConnectionLost(AgentId("a1"), 1))
     outcome = leader.submit(RegisterAgent(GOOD, "p", 2))
     assert isinstance(outcome, Decision)
     assert outcome.events == ()
-    assert [type(effect).__name__ for effect in outcome.effects] == ["AnswerAgent"]
+    assert [type(effect).__name__ for effect in outcome.effects] == ["ConfirmRegistration"]
 
 
 def test_agent_without_memory_is_admitted_but_not_offered() -> None:
@@ -72,11 +72,11 @@ def test_agent_without_memory_is_admitted_but_not_offered() -> None:
 
 def test_many_silent_agents_are_dealt_with_by_portions() -> None:
     leader = Leader.with_settings(
-        Settings(tick_alarms_max=3, tick_events_max=3, absent_milli_max=1000)
+        Settings(tick_timers_max=3, tick_events_max=3, absent_milli_max=1000)
     )
     for number in range(10):
         leader.submit(RegisterAgent(registration(f"a{number}"), "p", number))
-        leader.submit(AgentUnlinked(AgentId(f"a{number}"), number))
+        leader.submit(AgentConnectionLost(AgentId(f"a{number}"), number))
     outcomes = leader.advance(11 * SECOND_NS)
     events = [len(each.events) for each in outcomes if isinstance(each, Decision)]
     assert max(events) <= 3
@@ -102,7 +102,7 @@ def crowded() -> Leader:
 
 def test_crowd_on_a_silent_agent_is_told_of_by_portions() -> None:
     leader = crowded()
-    leader.submit(AgentUnlinked(A1, 2))
+    leader.submit(AgentConnectionLost(A1, 2))
     entries = len(leader.log)
     leader.advance(11 * SECOND_NS)
     assert len(leader.log) == entries + 2
@@ -114,15 +114,15 @@ def test_crowd_on_a_silent_agent_is_told_of_by_portions() -> None:
 
 def test_crowd_on_an_agent_that_returns_is_brought_back_by_portions() -> None:
     leader = crowded()
-    leader.submit(AgentUnlinked(A1, 2))
+    leader.submit(AgentConnectionLost(A1, 2))
     leader.advance(11 * SECOND_NS)
     entries = len(leader.log)
     back = RegisterAgent(registration("a1", "cpus:100;mem:100GiB"), "p", 3)
     first, second = leader.submit(back), leader.submit(back)
     assert isinstance(first, Decision) and isinstance(second, Decision)
     assert first.reply == ToBeContinued() and second.reply is None
-    assert not any(isinstance(effect, AnswerAgent) for effect in first.effects)
-    assert any(isinstance(effect, AnswerAgent) for effect in second.effects)
+    assert not any(isinstance(effect, ConfirmRegistration) for effect in first.effects)
+    assert any(isinstance(effect, ConfirmRegistration) for effect in second.effects)
     assert max(map(len, leader.log[entries:])) < 400_000
     assert not leader.state.agents[A1].is_unreachable
     assert leader.state.task_counts == {"STAGING": CROWD}
@@ -131,7 +131,7 @@ def test_crowd_on_an_agent_that_returns_is_brought_back_by_portions() -> None:
 
 def test_crowd_on_an_agent_that_stays_away_is_given_up_by_portions() -> None:
     leader = crowded()
-    leader.submit(AgentUnlinked(A1, 2))
+    leader.submit(AgentConnectionLost(A1, 2))
     entries = len(leader.log)
     leader.advance(50 * SECOND_NS)
     assert max(map(len, leader.log[entries:])) < 400_000
@@ -142,7 +142,7 @@ def test_crowd_on_an_agent_that_stays_away_is_given_up_by_portions() -> None:
 
 def test_new_leader_goes_on_telling_of_a_silent_agents_crowd() -> None:
     leader = crowded()
-    leader.submit(AgentUnlinked(A1, 2))
+    leader.submit(AgentConnectionLost(A1, 2))
     leader.now_ns += 10 * SECOND_NS
     while "UNREACHABLE" not in leader.state.task_counts:
         leader.submit(Tick())

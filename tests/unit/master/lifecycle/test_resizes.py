@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from master.core.agents.registration import RegisterAgent
-from master.core.decision_builder import Said
+from master.core.decision_builder import OperatorReply
 from master.core.frameworks.lifecycle import SubscribeFramework
 from master.core.leadership import reconcile
 from master.core.offers.offers import AcceptOffers
@@ -87,7 +87,7 @@ def test_plan_is_refused_for_quotas_in_the_words_of_the_command(quota: SetQuota)
     leader.submit(UpdateStatuses(A1, (replace(status(sequence=2), resize=1),)))
     leader.submit(quota)
     more = ResizeTask(F1, T1, parse_resources("cpus:4"))
-    refused = leader.machine.foresee(leader.state, more)
+    refused = leader.machine.dry_run(leader.state, more)
     assert isinstance(refused, Refused)
     assert refused.reason is Reason.QUOTA_EXCEEDED
     assert leader.submit(more) == refused
@@ -99,7 +99,7 @@ def test_plan_says_what_is_taken_back_and_does_nothing() -> None:
     leader.submit(SubscribeFramework(subscription("ops"), "p", 3))
     leader.advance(SECOND_NS)
     before = digest(leader.state)
-    told = leader.machine.foresee(leader.state, ResizeTask(F1, T1, parse_resources("cpus:4")))
-    assert told == Said("given cpus:4;mem:1GiB; 1 offer taken back")
+    told = leader.machine.dry_run(leader.state, ResizeTask(F1, T1, parse_resources("cpus:4")))
+    assert told == OperatorReply("resized to cpus:4;mem:1GiB; 1 offer rescinded")
     assert digest(leader.state) == before
     assert len(leader.state.soft.offers) == 1

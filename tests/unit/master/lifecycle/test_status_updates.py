@@ -18,7 +18,7 @@ from master.core.tasks.status_updates import (
     AcknowledgeUpdates,
     UpdateStatuses,
 )
-from master.core.validation import weigh_description
+from master.core.validation import estimate_description_bytes
 from protocol.messages.framework import Acknowledgement
 from protocol.messages.values import TaskState, Variable
 from protocol.model.ids import AgentId, FrameworkId, TaskId, task_key
@@ -122,7 +122,7 @@ def test_history_keeps_little_of_a_big_description() -> None:
     leader.submit(UpdateStatuses(A1, (status(state=TaskState.FINISHED),)))
     leader.submit(AcknowledgeUpdates(F1, (Acknowledgement("t1", 1, 1),)))
     kept = leader.state.frameworks[F1].history[TaskId("t1")].description
-    assert weigh_description(kept) <= HISTORY_BYTES_MAX
+    assert estimate_description_bytes(kept) <= HISTORY_BYTES_MAX
     assert kept.command[0] == "run" and kept.command[1].startswith("éé")
     assert (kept.resources, kept.user) == (big.resources, "nobody")
     leader.crash()

@@ -13,7 +13,7 @@ from master.core.reasons import Reason
 from master.core.settings import SECOND_NS, Settings
 from master.core.tasks.lifecycle import KillTasks, ReconcileTasks
 from master.core.tasks.status_updates import AcknowledgeUpdates, UpdateStatuses
-from master.core.validation import weigh_description
+from master.core.validation import estimate_description_bytes
 from master.core.views.listings import view_tasks
 from protocol.messages.framework import Accept, Acknowledgement, Decline, KillTask, LaunchTask
 from protocol.messages.values import (
@@ -137,12 +137,14 @@ def test_call_with_too_many_items_is_refused(command: Command) -> None:
 
 def test_descriptions_of_a_framework_are_bounded() -> None:
     tasks = [replace(description(f"t{number}"), command=("x" * 1000,)) for number in range(3)]
-    bytes_max = 2 * weigh_description(tasks[0])
+    bytes_max = 2 * estimate_description_bytes(tasks[0])
     leader = leader_with_offer(Settings(framework_bytes_max=bytes_max))
     outcome = leader.submit(AcceptOffers(F1, acceptance(offers_of(leader)[0], *tasks)))
     assert isinstance(outcome, Refused)
     assert outcome.reason is Reason.TOO_MANY
-    assert outcome.text.startswith(f"{bytes_max * 3 // 2} bytes of descriptions")
+    assert outcome.text.startswith(
+        f"{bytes_max * 3 // 2} bytes in the framework's task descriptions"
+    )
     assert f"at most {bytes_max} " in outcome.text
     leader.submit(AcceptOffers(F1, acceptance(offers_of(leader)[0], *tasks[:2])))
     leader.advance(10 * SECOND_NS)
@@ -152,7 +154,7 @@ def test_descriptions_of_a_framework_are_bounded() -> None:
 
 
 def test_description_of_an_ended_task_makes_room() -> None:
-    bytes_max = weigh_description(GOOD)
+    bytes_max = estimate_description_bytes(GOOD)
     leader = leader_with_offer(Settings(framework_bytes_max=bytes_max))
     leader.submit(AcceptOffers(F1, acceptance(offers_of(leader)[0], GOOD)))
     leader.submit(UpdateStatuses(AgentId("a1"), (status(state=TaskState.FINISHED),)))

@@ -11,7 +11,7 @@ from master.core.reservations.booking_amounts import (
     OPEN,
     OVER,
     WAITING,
-    next_turn_ns,
+    next_phase_ns,
     phase_of,
 )
 from master.core.reservations.booking_schedule import SECOND_NS, check_cron, window_at
@@ -64,7 +64,7 @@ def test_phases_follow_each_other_at_their_turns(
 ) -> None:
     booking = Booking("b", "r", begin_ns=begin, end_ns=begin + length, lead_ns=lead)
     order = (WAITING, ANNOUNCED, OPEN, OVER)
-    turn = next_turn_ns(booking, now)
+    turn = next_phase_ns(booking, now)
     if turn is None:
         assert phase_of(booking, now) == OVER
         return

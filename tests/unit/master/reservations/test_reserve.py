@@ -8,7 +8,7 @@ from master.core.reasons import Reason
 from master.core.reservations.bookings import SetBooking
 from master.core.reservations.operations import ReconcileOperations
 from master.core.reservations.reserve import ReserveByOperator
-from master.core.reservations.tree import PARTS_TOLD_MAX
+from master.core.reservations.tree import RESERVATION_PARTS_MAX
 from master.core.settings import SECOND_NS, Settings
 from master.core.snapshot import dump, load
 from protocol.codecs.framework import encode_framework_message
@@ -78,7 +78,7 @@ def test_offer_of_an_agent_that_is_reserved_to_the_limit_fits_in_a_frame() -> No
     steps = []
     for number in range(most):
         first = 1 + number * 512
-        ports = tuple((first + 2 * n, first + 2 * n) for n in range(PARTS_TOLD_MAX))
+        ports = tuple((first + 2 * n, first + 2 * n) for n in range(RESERVATION_PARTS_MAX))
         held = Resources({"cpus": 1}, {"ports": ports})
         label = (Label("k", "v" * 1000),)
         steps.append(Reserve("", f"n{number}", "web", held, labels=label))

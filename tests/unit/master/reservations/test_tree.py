@@ -6,7 +6,13 @@ from hypothesis import strategies as st
 
 from master.core.events import ResourcesReserved, ResourcesUnreserved
 from master.core.records import Agent
-from master.core.reservations.tree import Reservations, depth_first, reserve, settle, unreserve
+from master.core.reservations.tree import (
+    Reservations,
+    depth_first,
+    rebuild_reservations,
+    reserve,
+    unreserve,
+)
 from protocol.messages.values import Reservation, StaticReservation
 from protocol.model.ids import AgentId
 from protocol.resources import Resources, parse_resources, sum_resources
@@ -42,17 +48,17 @@ def made(name: str, role: str, text: str, parent: str = "") -> ResourcesReserved
 
 
 def test_refined_resources_leave_what_they_were_refined_out_of() -> None:
-    found = settle(None, TOTAL, [static("eng", "cpus:4;mem:1GiB")])
+    found = rebuild_reservations(None, TOTAL, [static("eng", "cpus:4;mem:1GiB")])
     reserve(found, made("s", "eng/search", "cpus:3", "static:eng"), 0)
     assert found["static:eng"].resources == parse_resources("cpus:1;mem:1GiB")
     assert [each.id for each in depth_first(found)] == ["s", "static:eng"]
 
 
 def test_configuration_may_change_around_what_was_refined_out_of_it() -> None:
-    found = settle(None, TOTAL, [static("eng", "cpus:4")])
+    found = rebuild_reservations(None, TOTAL, [static("eng", "cpus:4")])
     reserve(found, made("s", "eng/search", "cpus:3", "static:eng"), 0)
     known = agent(found, static("eng", "cpus:4"))
-    again = settle(known, TOTAL, [static("eng", "cpus:5"), static("ops", "cpus:3")])
+    again = rebuild_reservations(known, TOTAL, [static("eng", "cpus:5"), static("ops", "cpus:3")])
     assert again["static:eng"].resources == parse_resources("cpus:2")
     assert again["static:ops"].resources == parse_resources("cpus:3")
     assert again["s"].resources == parse_resources("cpus:3")
@@ -62,29 +68,29 @@ def test_configuration_may_change_around_what_was_refined_out_of_it() -> None:
 @pytest.mark.parametrize(
     ("total", "configured", "fault"),
     [
-        ("cpus:8", "cpus:2", "refined out of static:eng"),
+        ("cpus:8", "cpus:2", "static:eng is smaller than its refinements"),
         ("cpus:5", "cpus:4", "too little for reservation mine"),
     ],
 )
 def test_configuration_that_leaves_too_little_is_refused(
     total: str, configured: str, fault: str
 ) -> None:
-    found = settle(None, TOTAL, [static("eng", "cpus:4")])
+    found = rebuild_reservations(None, TOTAL, [static("eng", "cpus:4")])
     reserve(found, made("s", "eng/search", "cpus:3", "static:eng"), 0)
     reserve(found, made("mine", "ops", "cpus:2"), 0)
     known = agent(found, static("eng", "cpus:4"))
     with pytest.raises(ValueError, match=fault):
-        settle(known, parse_resources(total), [static("eng", configured)])
+        rebuild_reservations(known, parse_resources(total), [static("eng", configured)])
 
 
 def test_configuration_that_is_gone_stays_as_long_as_it_is_needed() -> None:
-    found = settle(None, TOTAL, [static("eng", "cpus:4")])
+    found = rebuild_reservations(None, TOTAL, [static("eng", "cpus:4")])
     reserve(found, made("s", "eng/search", "cpus:3", "static:eng"), 0)
-    again = settle(agent(found, static("eng", "cpus:4")), TOTAL, [])
+    again = rebuild_reservations(agent(found, static("eng", "cpus:4")), TOTAL, [])
     assert not again["static:eng"].resources
     unreserve(again, ResourcesUnreserved("a1", "s", parse_resources("cpus:3")))
     assert again["static:eng"].resources == parse_resources("cpus:3")
-    assert not settle(agent(again), TOTAL, [])
+    assert not rebuild_reservations(agent(again), TOTAL, [])
 
 
 @st.composite
@@ -102,7 +108,7 @@ def some_of(draw: st.DrawFn, whole: Resources) -> Resources:
 
 @given(st.data())
 def test_nothing_is_lost_or_made_by_reserving_and_unreserving(data: st.DataObject) -> None:
-    found = settle(None, TOTAL, [static("eng", "cpus:4;mem:1GiB;ports:[10-20]")])
+    found = rebuild_reservations(None, TOTAL, [static("eng", "cpus:4;mem:1GiB;ports:[10-20]")])
     free = TOTAL - sum_resources(each.resources for each in found.values())
     for step in range(data.draw(st.integers(1, 12))):
         before = free + sum_resources(each.resources for each in found.values())

@@ -7,10 +7,10 @@ from typing import Any
 
 import pytest
 
-from master.core.agents.registration import AgentUnlinked, RegisterAgent
+from master.core.agents.registration import AgentConnectionLost, RegisterAgent
 from master.core.decision_builder import ToBeContinued
 from master.core.frameworks.lifecycle import (
-    FrameworkUnlinked,
+    FrameworkConnectionLost,
     LeaveFramework,
     SubscribeFramework,
     TeardownFramework,
@@ -41,8 +41,8 @@ from protocol.messages.link import Leader
 from protocol.messages.values import TaskStatus
 from protocol.model.ids import FrameworkId
 from protocol.support.decision import Refused
-from tests.unit.master.rpc.links import RecordedLink
-from tests.unit.master.rpc.shell import A1, F1, Shell, play
+from tests.unit.master.rpc.fake_connection import RecordedLink
+from tests.unit.master.rpc.harness import A1, F1, Shell, play
 
 
 def test_agent_registers_as_the_principal_and_number_of_its_link() -> None:
@@ -94,7 +94,7 @@ def test_agent_comes_back_to_an_overloaded_master() -> None:
     link = RecordedLink("a1")
 
     def act(shell: Shell) -> None:
-        shell.outcomes[RegisterAgent] = Overloaded("too many commands wait")
+        shell.outcomes[RegisterAgent] = Overloaded("too many commands are queued")
         shell.agents.connected(link)
         shell.agent(link, Registration("a1"))
 
@@ -150,7 +150,7 @@ def test_agent_statuses_are_those_of_the_seats_owner() -> None:
     def act(shell: Shell) -> None:
         link = RecordedLink("a1")
         shell.agents.connected(link)
-        shell.sessions.agents.take(A1, link)
+        shell.sessions.agents.bind(A1, link)
         shell.agent(link, StatusUpdates(statuses))
 
     assert play(act).submitted == [UpdateStatuses(A1, statuses)]
@@ -160,10 +160,10 @@ def test_agent_that_is_gone_is_unlinked_under_its_number() -> None:
     def act(shell: Shell) -> None:
         link = RecordedLink("a1")
         shell.agents.connected(link)
-        shell.sessions.agents.take(A1, link)
+        shell.sessions.agents.bind(A1, link)
         shell.agents.disconnected(link, "reset")
 
-    assert play(act).submitted == [AgentUnlinked(A1, 1)]
+    assert play(act).submitted == [AgentConnectionLost(A1, 1)]
 
 
 def test_agent_that_left_while_it_was_admitted_is_unlinked() -> None:
@@ -175,7 +175,7 @@ def test_agent_that_left_while_it_was_admitted_is_unlinked() -> None:
         shell.agents.disconnected(link, "reset")
         shell.waiting[0](None)
 
-    assert play(act).submitted[-1] == AgentUnlinked(A1, 1)
+    assert play(act).submitted[-1] == AgentConnectionLost(A1, 1)
 
 
 def test_agent_that_speaks_as_a_master_is_dropped() -> None:
@@ -195,7 +195,7 @@ def test_framework_gets_the_seat_with_its_answer() -> None:
     links: list[RecordedLink] = []
     play(lambda shell: links.append(shell.subscribed()), shell)
     assert links[0].to_framework == [Subscribed(1, F1)]
-    assert shell.sessions.frameworks.link_of(F1) is links[0]
+    assert shell.sessions.frameworks.connection_of(F1) is links[0]
 
 
 def test_framework_calls_are_answered_under_their_number() -> None:
@@ -258,19 +258,19 @@ def test_framework_that_is_gone_is_unlinked_under_its_number() -> None:
     def act(shell: Shell) -> None:
         shell.frameworks.disconnected(shell.subscribed(), "reset")
 
-    assert play(act).submitted[-1] == FrameworkUnlinked(F1, 1)
+    assert play(act).submitted[-1] == FrameworkConnectionLost(F1, 1)
 
 
 def test_link_that_is_lost_is_noted_however_much_waits() -> None:
     def act(shell: Shell) -> None:
         agent, framework = RecordedLink("a1"), shell.subscribed()
         shell.agents.connected(agent)
-        shell.sessions.agents.take(A1, agent)
+        shell.sessions.agents.bind(A1, agent)
         shell.is_full = True
         shell.agents.disconnected(agent, "reset")
         shell.frameworks.disconnected(framework, "reset")
 
-    assert play(act).submitted[-2:] == [AgentUnlinked(A1, 2), FrameworkUnlinked(F1, 1)]
+    assert play(act).submitted[-2:] == [AgentConnectionLost(A1, 2), FrameworkConnectionLost(F1, 1)]
 
 
 def test_framework_that_left_while_it_subscribed_is_unlinked() -> None:
@@ -282,7 +282,7 @@ def test_framework_that_left_while_it_subscribed_is_unlinked() -> None:
         shell.frameworks.disconnected(link, "reset")
         shell.waiting[0](Subscribed(1, F1))
 
-    assert play(act).submitted[-1] == FrameworkUnlinked(F1, 1)
+    assert play(act).submitted[-1] == FrameworkConnectionLost(F1, 1)
 
 
 def test_framework_link_that_was_replaced_does_not_unlink_the_newer_one() -> None:
@@ -319,7 +319,7 @@ def test_link_that_subscribes_a_second_framework_leaves_the_first() -> None:
         link = shell.subscribed()
         shell.outcomes[SubscribeFramework] = Subscribed(2, FrameworkId("fw-2"))
         shell.call(link, Subscribe(2, name="web"))
-        assert shell.sessions.frameworks.link_of(FrameworkId("fw-2")) is link
+        assert shell.sessions.frameworks.connection_of(FrameworkId("fw-2")) is link
         return shell.submitted
 
-    assert asyncio.run(act())[-1] == FrameworkUnlinked(F1, 1)
+    assert asyncio.run(act())[-1] == FrameworkConnectionLost(F1, 1)

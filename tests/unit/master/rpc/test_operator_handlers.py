@@ -16,8 +16,8 @@ from master.core.reservations.reserve import ReserveByOperator
 from master.core.roles.quotas import SetQuota
 from master.core.roles.weights import SetWeight
 from master.core.tasks.lifecycle import KillByOperator
-from master.metrics_hooks import SilentMasterProbe
-from master.rpc.operator_handlers import Answers, AsOf, OperatorReceiver, page_of
+from master.metrics_hooks import NullMasterHooks
+from master.rpc.operator_handlers import AsOf, OperatorReceiver, QueryHandlers, page_of
 from protocol.codecs.operator import decode_operator_message, encode_operator_message
 from protocol.errors import Malformed, NotLeader, QuorateError, TimedOut
 from protocol.messages.framework import Reserve
@@ -63,11 +63,11 @@ from protocol.messages.operator import SetWeight as SetWeightCall
 from protocol.messages.values import Quantity
 from protocol.model.ids import AgentId, FrameworkId, TaskId
 from protocol.support.decision import Refused
-from rlog.admin.compact_online import Cleared
-from rlog.admin.handlers import LogDesk
+from rlog.admin.compact_online import CompactionResult
+from rlog.admin.handlers import LogRequestHandler
 from rlog.admin.log_tail import Caller, Say
 from rlog.raft.conf_change import ChangeRefused
-from tests.unit.master.rpc.links import RecordedLink
+from tests.unit.master.rpc.fake_connection import RecordedLink
 
 MASTERS = (MasterView("m1:7000", "leader", is_reachable=True),)
 
@@ -86,8 +86,8 @@ class Desk:
         self.receiver = OperatorReceiver(
             self.submit,
             self.query,
-            LogDesk(lambda: MASTERS, self.change_members, self),
-            Answers(
+            LogRequestHandler(lambda: MASTERS, self.change_members, self),
+            QueryHandlers(
                 lambda state, asked: (),
                 lambda state, command: self.outcome,
                 lambda state: GuardView(waiting=3),
@@ -95,7 +95,7 @@ class Desk:
                 lambda: AsOf("m2:7000", 17, 5),
                 lambda: 5,
             ),
-            SilentMasterProbe(),
+            NullMasterHooks(),
         )
 
     def submit(
@@ -168,7 +168,7 @@ def test_a_master_that_does_not_lead_changes_nothing_for_who_asks_it() -> None:
 
 
 def test_compaction_is_answered_with_what_has_come_of_it() -> None:
-    cleared = Cleared(index=9, size_bytes=100, dropped=8, kept=1, used_bytes=4096)
+    cleared = CompactionResult(index=9, size_bytes=100, dropped=8, kept=1, used_bytes=4096)
     assert Desk(outcome=cleared).ask(CompactLog(5)) == LogCompacted(5, 9, 100, 8, 1, 4096)
     answer = Desk(outcome=TimedOut("no snapshot")).ask(CompactLog(5))
     assert isinstance(answer, Failed)
@@ -234,7 +234,7 @@ def test_change_under_a_token_is_submitted_with_it() -> None:
 
 
 def test_only_changes_have_tokens() -> None:
-    with pytest.raises(Malformed, match="ListAgents under a token"):
+    with pytest.raises(Malformed, match="ListAgents cannot have an idempotency token"):
         Desk().ask(ChangeOnceCall(7, "k1", encode_operator_message(ListAgents())))
 
 
@@ -280,5 +280,5 @@ def test_change_that_is_refused_says_why() -> None:
 
 
 def test_operator_that_speaks_as_a_master_is_dropped() -> None:
-    with pytest.raises(Malformed, match="Done to a master"):
+    with pytest.raises(Malformed, match="unexpected Done from an operator"):
         Desk().ask(Done(1))

@@ -5,13 +5,13 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from typing import Any
 
-from master.core.effects import TellRest
+from master.core.effects import ContinueReconciliation
 from master.core.tasks.lifecycle import ReconcileTasks
-from master.rpc.reconcile_pager import Portions
+from master.rpc.reconcile_pager import ReconcilePager
 from master.rpc.sessions import Sessions
 from protocol.errors import NotLeader
 from protocol.model.ids import FrameworkId
-from tests.unit.master.rpc.links import RecordedLink
+from tests.unit.master.rpc.fake_connection import RecordedLink
 
 F1 = FrameworkId("fw-1")
 PORTION = 10  # launches in each answer
@@ -28,8 +28,8 @@ class Teller:
 
     def __post_init__(self) -> None:
         sessions = Sessions()
-        sessions.frameworks.take(F1, self.link)
-        self.portions = Portions(self.submit, sessions)
+        sessions.frameworks.bind(F1, self.link)
+        self.portions = ReconcilePager(self.submit, sessions)
 
     def submit(
         self, command: Any, done: Callable[[Any], None] | None = None, size_bytes: int = 512
@@ -45,7 +45,7 @@ class Teller:
 
     def tell(self, after: int) -> None:
         if after + PORTION < self.tasks:
-            self.portions.go_on(TellRest(F1, after + PORTION))
+            self.portions.resume(ContinueReconciliation(F1, after + PORTION))
 
 
 def play(scene: Callable[[], Awaitable[None]]) -> None:
@@ -97,10 +97,10 @@ def test_answer_comes_to_its_end_whatever_is_asked_meanwhile() -> None:
 def test_nothing_more_is_told_without_a_link_or_without_leadership() -> None:
     async def scene() -> None:
         teller = Teller(tasks=45, faults=[NotLeader("m2:7000")])
-        teller.portions.go_on(TellRest(F1, 40))
+        teller.portions.resume(ContinueReconciliation(F1, 40))
         await settle()
         teller.link.is_writable = False
-        teller.portions.go_on(TellRest(F1, 30))
+        teller.portions.resume(ContinueReconciliation(F1, 30))
         await settle()
         teller.portions.forget(teller.link)
         teller.link.make_room()

@@ -10,7 +10,7 @@ from master.core import snapshot as masters_snapshot
 from master.core.events import Batch
 from master.core.events import LeadershipTaken as MasterLed
 from master.core.state import State as MastersState
-from master.state_machine import Registrar
+from master.state_machine import MasterStateMachine
 from protocol.errors import CorruptLog
 from protocol.support.decision import Refused
 from rlog.kv import invariants
@@ -35,7 +35,7 @@ from rlog.standalone.core import state as lone
 from rlog.standalone.core.events import LogEvent
 from rlog.standalone.core.machine import Command, TakeOver, Tick
 from rlog.standalone.core.state import State, digest, dump, is_ours, load
-from rlog.standalone.state_machine import LoneRegistrar
+from rlog.standalone.state_machine import StandaloneStateMachine
 
 SECOND_NS = 1_000_000_000
 
@@ -44,7 +44,7 @@ SECOND_NS = 1_000_000_000
 class Leader:
     """A leader whose log the test reads: what is submitted is committed at once."""
 
-    machine: LoneRegistrar = field(default_factory=LoneRegistrar)
+    machine: StandaloneStateMachine = field(default_factory=StandaloneStateMachine)
     state: State = field(default_factory=State)
     now_ns: int = 100 * SECOND_NS
     log: list[bytes] = field(default_factory=list)
@@ -177,7 +177,7 @@ def test_log_under_a_new_id_has_lost_its_end(leader: Leader) -> None:
 
 
 def test_limits_are_those_that_were_set() -> None:
-    leader = Leader(LoneRegistrar(SpaceLimits(keys_max=1)))
+    leader = Leader(StandaloneStateMachine(SpaceLimits(keys_max=1)))
     leader.change(Transact(1, "s", changes=(Change("a", b""),)))
     more = ChangeSpace("p", Transact(2, "s", changes=(Change("b", b""),)))
     refused = leader.machine.decide(leader.state, more, leader.now_ns)
@@ -190,18 +190,18 @@ def test_masters_log_is_none_of_ours() -> None:
     content = masters_snapshot.dump(MastersState())
     assert not is_ours(payload)
     assert not is_ours(content)
-    with pytest.raises(CorruptLog, match="not of a log that runs by itself"):
-        LoneRegistrar().decode(payload)
+    with pytest.raises(CorruptLog, match="does not belong to a standalone log"):
+        StandaloneStateMachine().decode(payload)
     with pytest.raises(CorruptLog, match="it begins with"):
-        LoneRegistrar().load(content)
+        StandaloneStateMachine().load(content)
 
 
 def test_our_log_is_none_of_the_masters(leader: Leader) -> None:
     assert all(map(is_ours, (*leader.log, lone.dump(leader.state))))
     with pytest.raises(CorruptLog):
-        Registrar().decode(leader.log[0])
+        MasterStateMachine().decode(leader.log[0])
     with pytest.raises(CorruptLog):
-        Registrar().load(lone.dump(leader.state))
+        MasterStateMachine().load(lone.dump(leader.state))
 
 
 def test_damaged_entry_is_refused(leader: Leader) -> None:

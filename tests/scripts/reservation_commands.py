@@ -27,7 +27,7 @@ from protocol.messages.values import (
 from protocol.model.ids import AgentId, FrameworkId
 from protocol.resources import parse_resources
 from tests.scripts.names import Names
-from tests.scripts.words import Options, duration, resources_of
+from tests.scripts.parsing import Options, duration, resources_of
 from tests.unit.master.leader import Leader
 
 TERMS = {"name", "from", "ttl", "label", "kept", "id"}  # options of a reservation, not resources

@@ -7,8 +7,8 @@ from typing import Any
 
 from master.core.frameworks.lifecycle import SubscribeFramework
 from master.core.state import State
-from master.metrics_hooks import SilentMasterProbe
-from master.rpc.effects import Performer
+from master.metrics_hooks import NullMasterHooks
+from master.rpc.effects import EffectSender
 from master.rpc.handlers import AgentReceiver, FrameworkReceiver
 from master.rpc.sessions import Sessions
 from protocol.codecs.agent import encode_agent_message
@@ -22,9 +22,9 @@ from protocol.messages.framework import (
     Subscribed,
 )
 from protocol.model.ids import AgentId, FrameworkId
-from rlog.apply.command_queue import OWED
+from rlog.apply.command_queue import UNDROPPABLE
 from rlog.server.kv_handlers import SpaceReceiver
-from tests.unit.master.rpc.links import RecordedLink
+from tests.unit.master.rpc.fake_connection import RecordedLink
 
 A1, F1 = AgentId("a1"), FrameworkId("fw-1")
 REQUESTS_PER_S = 20
@@ -43,15 +43,13 @@ class Shell:
     is_full: bool = False  # what may be turned away is
 
     def __post_init__(self) -> None:
-        probe = SilentMasterProbe()
-        self.performer = Performer(self.sessions, probe)
-        self.performer.begin(3)
-        self.agents = AgentReceiver(self.submit, self.sessions, self.performer, probe)
-        say, rates = self.performer.say_kept, (REQUESTS_PER_S, 10 * REQUESTS_PER_S)
+        hooks = NullMasterHooks()
+        self.sender = EffectSender(self.sessions, hooks)
+        self.sender.begin(3)
+        self.agents = AgentReceiver(self.submit, self.sessions, self.sender, hooks)
+        say, rates = self.sender.send_kv_response, (REQUESTS_PER_S, 10 * REQUESTS_PER_S)
         spaces = SpaceReceiver(self.submit, self.query, say, *rates, lambda: self.now_s)
-        self.frameworks = FrameworkReceiver(
-            self.submit, self.sessions, self.performer, spaces, probe
-        )
+        self.frameworks = FrameworkReceiver(self.submit, self.sessions, self.sender, spaces, hooks)
 
     def query(self, view: Callable[[State], Any], done: Callable[[Any], None]) -> None:
         done(view(self.state))
@@ -59,7 +57,7 @@ class Shell:
     def submit(
         self, command: Any, done: Callable[[Any], None] | None = None, size_bytes: int = 512
     ) -> None:
-        if self.is_full and size_bytes != OWED:
+        if self.is_full and size_bytes != UNDROPPABLE:
             return
         self.submitted.append(command)
         if done is None:

@@ -9,7 +9,7 @@ from protocol.messages.framework import OfferFilter, Placement, Revocable, Want
 from protocol.messages.values import Attribute, Execution, Group, TaskDescription
 from protocol.model.quantities import listed_quantities, parse_quantities
 from protocol.resources import Resources, parse_resources
-from schedulers.run.task_flags import AS_AGENTS_DO, parse_checks
+from schedulers.run.task_flags import DEFAULT_TIMING, parse_checks
 
 UNITS_NS = {"ns": 1, "ms": 10**6, "s": SECOND_NS, "m": 60 * SECOND_NS, "h": 3600 * SECOND_NS}
 Options = dict[str, str]
@@ -34,7 +34,7 @@ def describe(task_id: str, words: Options) -> TaskDescription:
     limits = parse_resources(spec.pop("limits", ""))
     priority = spec.pop("preemptible", "")
     health, readiness = (spec.pop(name, "").split() for name in ("check", "ready"))
-    checks = parse_checks(health, readiness, AS_AGENTS_DO)
+    checks = parse_checks(health, readiness, DEFAULT_TIMING)
     execution = Execution(bool(spec.pop("executor", "")), spec.pop("in", ""))
     group = group_of(spec.pop("group", ""))
     resources = resources_of(spec)

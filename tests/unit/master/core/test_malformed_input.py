@@ -18,12 +18,12 @@ from master.core.leadership import Tick
 from master.core.settings import Settings
 from master.core.snapshot import digest
 from master.core.views.explain_framework import explain
-from master.metrics_hooks import SilentMasterProbe
-from master.rpc.effects import Performer
+from master.metrics_hooks import NullMasterHooks
+from master.rpc.effects import EffectSender
 from master.rpc.handlers import AgentReceiver, FrameworkReceiver
-from master.rpc.operator_handlers import Answers, AsOf, OperatorReceiver
+from master.rpc.operator_handlers import AsOf, OperatorReceiver, QueryHandlers
 from master.rpc.sessions import Sessions
-from master.state_machine import Registrar
+from master.state_machine import MasterStateMachine
 from protocol.codecs.agent import encode_agent_message
 from protocol.codecs.framework import encode_framework_message
 from protocol.codecs.operator import encode_operator_message
@@ -44,15 +44,15 @@ from protocol.messages.link import LinkRole
 from protocol.messages.operator import OperatorMessage, RemoveFramework
 from protocol.resources import Resources, parse_resources
 from protocol.security.handshake import LinkIdentity
-from rlog.admin.handlers import LogDesk
+from rlog.admin.handlers import LogRequestHandler
 from rlog.admin.log_stream import LogCopier
-from rlog.apply.loop import Loop
+from rlog.apply.loop import ApplyLoop
 from rlog.config import LogConfig
 from rlog.kv.codec import encode_space_request
 from rlog.kv.messages import SpaceRequest
 from rlog.replicated_log import ReplicatedLog
 from rlog.server.kv_handlers import SpaceReceiver
-from tests.unit.master.rpc.links import RecordedLink
+from tests.unit.master.rpc.fake_connection import RecordedLink
 from tests.unit.rlog.apply.memory_log import MemoryLog
 
 SECOND_NS = 1_000_000_000
@@ -142,7 +142,7 @@ class Imagination:
         return Resources({name: self.rng.choice(NUMBERS)}, {name: ((5, 1), (0, 2**60))}, {})
 
 
-class FaultCounter(SilentMasterProbe):
+class FaultCounter(NullMasterHooks):
     """Remembers where our own code failed."""
 
     def __init__(self) -> None:
@@ -162,40 +162,40 @@ class Victim:
     """A leading master's shell over a log in memory."""
 
     def __init__(self) -> None:
-        self.probe = FaultCounter()
+        self.hooks = FaultCounter()
         self.log = MemoryLog()
         self.now_ns = 1_000 * SECOND_NS
         sessions = Sessions()
-        performer = Performer(sessions, self.probe)
-        self.registrar = Registrar(Settings())
-        self.loop = Loop(
-            self.registrar, self.log, performer.perform, lambda: self.now_ns, self.probe
+        sender = EffectSender(sessions, self.hooks)
+        self.registrar = MasterStateMachine(Settings())
+        self.loop = ApplyLoop(
+            self.registrar, self.log, sender.perform, lambda: self.now_ns, self.hooks
         )
-        self.loop.on_lead = performer.begin
+        self.loop.on_lead = sender.begin
         submit = self.loop.submit
-        self.agents = AgentReceiver(submit, sessions, performer, self.probe)
+        self.agents = AgentReceiver(submit, sessions, sender, self.hooks)
         spaces = SpaceReceiver(
             submit,
             self.loop.query,
-            performer.say_kept,
+            sender.send_kv_response,
             2_000,
             10_000,
         )
-        self.frameworks = FrameworkReceiver(submit, sessions, performer, spaces, self.probe)
+        self.frameworks = FrameworkReceiver(submit, sessions, sender, spaces, self.hooks)
         copier = LogCopier(closed_log(), "c", lambda: self.now_ns)
         self.operators = OperatorReceiver(
             submit,
             self.loop.query,
-            LogDesk(lambda: (), lambda verb, name, done: done(None), copier),
-            Answers(
+            LogRequestHandler(lambda: (), lambda verb, name, done: done(None), copier),
+            QueryHandlers(
                 lambda state, asked: explain(Settings(), state, asked, self.now_ns),
-                self.registrar.foresee,
+                self.registrar.dry_run,
                 lambda state: view_guard(state, Settings(), self.now_ns),
                 self.loop.query,
                 lambda: AsOf("m1:7000", 1, self.now_ns),
                 lambda: self.now_ns,
             ),
-            self.probe,
+            self.hooks,
         )
         self.agent, self.framework = RecordedLink("a1"), RecordedLink("web")
         self.operator = RecordedLink("me")
@@ -264,7 +264,7 @@ async def torment(seed: int) -> Victim:
 @pytest.mark.parametrize("seed", range(30))
 def test_master_stays_sound_whatever_it_hears(seed: int) -> None:
     victim = asyncio.run(torment(seed))
-    assert victim.probe.stages == []
+    assert victim.hooks.stages == []
     assert victim.loop.is_serving
 
 

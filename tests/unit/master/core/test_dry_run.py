@@ -5,7 +5,7 @@ from dataclasses import replace
 from master.core.agents.registration import RegisterAgent
 from master.core.allocation.demand import RequestResources
 from master.core.allocation.policies import SetPolicy
-from master.core.decision_builder import Said
+from master.core.decision_builder import OperatorReply
 from master.core.frameworks.lifecycle import SubscribeFramework
 from master.core.machine import Command
 from master.core.offers.offers import AcceptOffers
@@ -28,8 +28,8 @@ from tests.unit.master.leader import (
 
 def plan(leader: Leader, command: Command) -> str:
     before = digest(leader.state)
-    outcome = leader.machine.foresee(leader.state, command)
-    assert isinstance(outcome, Said)
+    outcome = leader.machine.dry_run(leader.state, command)
+    assert isinstance(outcome, OperatorReply)
     assert digest(leader.state) == before
     return outcome.text
 
@@ -41,7 +41,7 @@ def test_quota_that_promises_what_is_lent_says_how_many_offers_go() -> None:
     leader.advance(SECOND_NS)
     assert len(leader.state.soft.offers) == 1
     promise = SetQuota("ops", {"cpus": 4000}, {})
-    assert plan(leader, promise) == "changed; 1 offer taken back"
+    assert plan(leader, promise) == "changed; 1 offer rescinded"
     assert len(leader.state.soft.offers) == 1  # nothing was done
     leader.submit(promise)
     assert plan(leader, promise) == "unchanged"
@@ -63,13 +63,13 @@ def crowded() -> Leader:
 
 def test_policy_that_reclaims_names_all_tasks_that_would_go() -> None:
     leader = crowded()
-    told = "changed; no offer taken back; 2 tasks of others asked to end within 10 s: "
+    told = "changed; no offer rescinded; 2 tasks preempted within 10 s: "
     assert plan(leader, SetPolicy("prod", {}, reclaims=True)) == f"{told}fw-1/t3, fw-1/t2"
-    assert plan(leader, SetPolicy("prod", {"cpus": 1000})) == "changed; no offer taken back"
+    assert plan(leader, SetPolicy("prod", {"cpus": 1000})) == "changed; no offer rescinded"
 
 
 def test_weight_names_only_tasks_that_would_stay_without_it() -> None:
     leader = crowded()
     leader.submit(SetPolicy("prod", {}, reclaims=True))
-    told = "changed; no offer taken back; 1 task of others asked to end within 10 s: fw-1/t1"
+    told = "changed; no offer rescinded; 1 task preempted within 10 s: fw-1/t1"
     assert plan(leader, SetWeight("prod", 3000)) == told

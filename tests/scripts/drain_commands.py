@@ -5,7 +5,7 @@ from master.core.agents.failure_guard import LiftGuard
 from master.core.agents.maintenance import EndWindow, ScheduleWindow
 from master.core.machine import Command
 from protocol.model.ids import AgentId
-from tests.scripts.words import Options, duration
+from tests.scripts.parsing import Options, duration
 from tests.unit.master.leader import Leader
 
 

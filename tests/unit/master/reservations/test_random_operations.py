@@ -8,7 +8,7 @@ from dataclasses import replace
 
 import pytest
 
-from master.core.agents.registration import AgentUnlinked, RegisterAgent
+from master.core.agents.registration import AgentConnectionLost, RegisterAgent
 from master.core.allocation.policies import SetPolicy
 from master.core.frameworks.lifecycle import SubscribeFramework, TeardownFramework
 from master.core.offers.offers import AcceptOffers, DeclineOffers
@@ -177,7 +177,7 @@ class Storm:
                 good = VolumeState.GONE if volume.is_doomed else VolumeState.READY
                 told = self.dice.choice((good, good, good, VolumeState.FAILED))
                 number = volume.number if self.dice.random() < 0.9 else 99
-                report = replace(volume.tell("eng"), state=told, number=number)
+                report = replace(volume.to_wire("eng"), state=told, number=number)
                 self.leader.submit(ReportVolumes(agent.id, (VolumeReport(report, "no"),)))
 
     def end_task(self) -> None:
@@ -230,7 +230,7 @@ class Storm:
         agent_id = AgentId(self.dice.choice(AGENTS))
         link = self.leader.state.soft.agent_links.get(agent_id)
         if link is not None and self.dice.random() < 0.3:
-            self.leader.submit(AgentUnlinked(agent_id, link))
+            self.leader.submit(AgentConnectionLost(agent_id, link))
 
     def rare(self) -> None:
         """What does not happen often."""

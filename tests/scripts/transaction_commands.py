@@ -5,7 +5,7 @@ from master.core.offers.transactions import ObserveCluster, TransactLaunches
 from protocol.messages.framework import Observe, Transact
 from protocol.model.ids import FrameworkId
 from tests.scripts.names import Names
-from tests.scripts.words import Options, parse_placements
+from tests.scripts.parsing import Options, parse_placements
 
 
 class Transacting:

@@ -13,7 +13,7 @@ from master.core.settings import Settings
 from protocol.model.ids import AgentId, FrameworkId
 from protocol.model.quantities import parse_quantities
 from tests.scripts.names import Names
-from tests.scripts.words import Options, parse_filter, resources_of
+from tests.scripts.parsing import Options, parse_filter, resources_of
 from tests.unit.master.leader import Leader
 
 

@@ -11,7 +11,7 @@ from protocol.messages.operator import OperatorMessage
 
 
 class RecordedLink:
-    """A `master.rpc.sessions.Link` whose other end is the test."""
+    """A `master.rpc.sessions.Connection` whose other end is the test."""
 
     def __init__(
         self, name: str = "a1", principal: str = "p", payload_bytes_max: int = 1 << 20
