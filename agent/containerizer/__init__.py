@@ -1,1 +1,1 @@
-"""Containers: started by a launcher process that outlives the agent, watched by the agent."""
+"""The containerizer: runs tasks in containers that outlive the agent."""

@@ -1,4 +1,4 @@
-"""Burials: that nothing is left of a container: no process, no control group, no record."""
+"""Container cleanup: kill the processes, then remove the cgroups and the runtime directory."""
 
 import asyncio
 import os
@@ -12,7 +12,7 @@ from agent.containerizer.container import kill_directly
 from agent.containerizer.linux.processes import has_ended, open_process, send_signal
 from agent.containerizer.runtime_dir import PidRecord
 
-END_TRIES_MAX = 2000  # at PAUSE_S: a killed container that is not empty yet
+END_TRIES_MAX = 2000  # At PAUSE_S each: a killed container gets 10 s to become empty.
 PAUSE_S = 0.005
 REMOVED_PREFIX = ".gone-"
 
@@ -20,7 +20,7 @@ log = structlog.get_logger()
 
 
 async def kill_container(hierarchy: Hierarchy | None, container: str, record: PidRecord) -> None:
-    """End whatever still runs of a container, by its supervisor if that lives."""
+    """Kill all remaining processes of a container, through its supervisor if that is alive."""
     supervisor = open_process(record.supervisor, record.supervisor_ticks)
     if supervisor is not None:
         try:
@@ -32,22 +32,22 @@ async def kill_container(hierarchy: Hierarchy | None, container: str, record: Pi
         if hierarchy is None or not hierarchy.processes(container):
             return
         await asyncio.sleep(PAUSE_S)
-    log.warning("processes of a container do not end", container=container)
+    log.warning("container processes did not exit after SIGKILL", container=container)
 
 
 async def remove_cgroups(hierarchy: Hierarchy, container: str) -> bool:
-    """End whoever is in the groups of a container, and take them away; False: somebody stays."""
+    """Empty and remove a container's cgroups. Return False if one stays busy."""
     for _ in range(END_TRIES_MAX):
         hierarchy.kill(container)
         if hierarchy.remove(container):
             return True
         await asyncio.sleep(PAUSE_S)
-    log.warning("a control group stays busy", container=container)
+    log.warning("cannot remove a busy cgroup", container=container)
     return False
 
 
 def remove_runtime_dir(directory: str) -> None:
-    """Remove a runtime directory at once: half a record would tell another story."""
+    """Remove a runtime directory. It is renamed first, so recovery never sees a part of it."""
     gone = f"{os.path.dirname(directory)}/{REMOVED_PREFIX}{os.path.basename(directory)}"
     try:
         os.rename(directory, gone)
@@ -57,7 +57,7 @@ def remove_runtime_dir(directory: str) -> None:
 
 
 async def remove_orphans(containers: str, hierarchy: Hierarchy | None) -> None:
-    """Remove what a removal that was cut short, or a launch that never was, left over."""
+    """Remove half-deleted runtime directories, and cgroups that have no runtime directory."""
     names = os.listdir(containers)
     for name in names:
         if name.startswith(REMOVED_PREFIX):
@@ -70,7 +70,7 @@ async def remove_orphans(containers: str, hierarchy: Hierarchy | None) -> None:
 
 
 async def _end_supervisor(supervisor: int) -> None:
-    """Have the supervisor behind a pidfd end its container, and return once it is gone."""
+    """Send SIGTERM to a supervisor's pidfd, which kills its container, and wait for it to exit."""
     send_signal(supervisor, signal.SIGTERM)
     for _ in range(END_TRIES_MAX):
         if has_ended(supervisor):

@@ -1,4 +1,4 @@
-"""One running container as the agent holds it: through descriptors of its processes."""
+"""The agent's view of one container: watch it through pidfds, signal it and describe its exit."""
 
 from __future__ import annotations
 
@@ -28,18 +28,19 @@ from protocol.messages.values import CONTAINER_USAGE_UNSET, ContainerUsage
 TICK_NS = 1_000_000_000 // os.sysconf("SC_CLK_TCK")
 PAGE_BYTES = os.sysconf("SC_PAGE_SIZE")
 EXIT_NOT_RUN = 127
-EXITS_OF_STEPS = {LOOKUP: 127, EXEC: 126}  # what a shell returns for such a command
+EXITS_OF_STEPS = {LOOKUP: 127, EXEC: 126}  # The exit codes that a shell uses.
 
 
 def describe_start(record: PidRecord) -> Started:
-    """Return the first process."""
+    """Return the launch result for a pid record."""
     return Started(record.pid, record.start_ticks)
 
 
 def describe_exit(record: ExitRecord, usage: ContainerUsage = CONTAINER_USAGE_UNSET) -> Exited:
-    """Return the end with a sentence about it, and what was used as far as that is known.
+    """Convert an exit record to an `Exited` with a readable message.
 
-    Out of memory: the kernel killed something for it, and the container did not end well.
+    A container counts as out of memory if the OOM killer killed one of its processes and the task
+    failed.
     """
     if record.failed_step in EXITS_OF_STEPS:
         return describe_unrunnable(record.failed_step, record.text)
@@ -67,13 +68,13 @@ def describe_exit(record: ExitRecord, usage: ContainerUsage = CONTAINER_USAGE_UN
 
 
 def describe_unrunnable(step: str, text: str) -> Exited:
-    """Return the end of a command that is not there or cannot be run."""
+    """Return the exit of a command that was not found or is not executable."""
     return Exited(EXITS_OF_STEPS[step], 0, 0, 0, False, text)
 
 
 def describe_loss(reason: str) -> Exited:
-    """Return an end that nobody saw."""
-    return Exited(0, 0, 0, 0, False, f"ended unseen: {reason}", was_lost=True)
+    """Return the exit of a container whose exit status is lost."""
+    return Exited(0, 0, 0, 0, False, f"exit status lost: {reason}", was_lost=True)
 
 
 def name_signal(number: int) -> str:
@@ -84,7 +85,7 @@ def name_signal(number: int) -> str:
 
 
 def measure_process(pid: int) -> ContainerUsage:
-    """Return what one process and its reaped children used: all there is without groups."""
+    """Return the usage of one process and its reaped children. Used when there are no cgroups."""
     fields = read_stat(pid)
     if not fields:
         return ContainerUsage()
@@ -93,23 +94,25 @@ def measure_process(pid: int) -> ContainerUsage:
     return ContainerUsage(cpu_ns=ticks * TICK_NS, memory_bytes=resident_bytes, pids=1)
 
 
-SUPERVISOR_END_S = 2.0  # what a supervisor may take to kill its tree before we do it ourselves
+SUPERVISOR_END_S = 2.0  # The time for a supervisor to kill its container before the agent does.
 RETRY_S = 1.0
-METERS_MAX = 1000  # each has ten files open
+METERS_MAX = 1000  # Each meter keeps ten files open.
 
 
 class ContainerWatch:
-    """Tells when the supervisor ends, or, that being lost, the task; and ends both."""
+    """Watches a container's supervisor, or its task if the supervisor is gone, and kills on
+    request.
+    """
 
     def __init__(self, record: PidRecord, on_end: Callable[[], None]) -> None:
-        """Take handles of the processes that are still there; see `is_empty`."""
+        """Open pidfds for the supervisor and the task. `is_empty` is true if both have exited."""
         self.record = record
         self._on_end = on_end
         self._loop = asyncio.get_running_loop()
         self._supervisor = open_process(record.supervisor, record.supervisor_ticks)
         self._task = open_process(record.pid, record.start_ticks)
         self._timer: asyncio.TimerHandle | None = None
-        self._timer_due_s = 0.0  # that timer; uvloop's own know no time when they are due at once
+        self._timer_due_s = 0.0  # uvloop returns a handle without `when()` for a zero delay.
         self._meter: Meter | None = None
 
     @property
@@ -117,13 +120,13 @@ class ContainerWatch:
         return self._supervisor is None and self._task is None
 
     def begin(self) -> None:
-        """Call back from now on when the supervisor, or else the task, has ended."""
+        """Call `on_end` when the supervisor exits, or the task if there is no supervisor."""
         handle = self._task if self._supervisor is None else self._supervisor
         assert handle is not None
         self._loop.add_reader(handle, self._on_process_exit)
 
     def follow_task(self) -> bool:
-        """Watch the task instead of a supervisor that is gone; False when it has ended too."""
+        """Watch the task after its supervisor has died. Return False if the task has exited too."""
         if self._task is None or has_ended(self._task):
             return False
         self.begin()
@@ -132,7 +135,7 @@ class ContainerWatch:
     def measure(
         self, hierarchy: Hierarchy | None, container: str, containers: int
     ) -> ContainerUsage:
-        """Return what its control groups count; they stay open unless there are too many."""
+        """Read the container's usage. The files stay open if `containers` is at most METERS_MAX."""
         if hierarchy is None:
             return measure_process(self.record.pid)
         is_kept = containers <= METERS_MAX
@@ -147,7 +150,7 @@ class ContainerWatch:
         return ContainerUsage(**found)
 
     def signal(self, number: int) -> None:
-        """Signal the first process."""
+        """Send a signal to the task's main process."""
         if self._task is not None:
             send_signal(self._task, number)
 
@@ -158,19 +161,19 @@ class ContainerWatch:
         container: str,
         number: int,
     ) -> None:
-        """Send a signal to the first process group, and end everything after the grace."""
+        """Signal the task's process group, and kill the container after the grace period."""
         if grace_s <= 0:
             self.kill_tree(hierarchy, container)
             return
         if self._task is not None and send_signal(self._task, 0):
             with contextlib.suppress(ProcessLookupError):
-                os.killpg(self.record.pid, number)  # it leads the group that it made
+                os.killpg(self.record.pid, number)  # The task leads its process group.
         due = self._loop.time() + grace_s
         if self._timer is None or self._timer_due_s > due:
             self._set_timer(grace_s, lambda: self.kill_tree(hierarchy, container))
 
     def kill_tree(self, hierarchy: Hierarchy | None, container: str) -> None:
-        """Kill every process, by the supervisor if there is one."""
+        """Kill every process of the container, through the supervisor if it is alive."""
         if self._supervisor is not None and send_signal(self._supervisor, signal.SIGTERM):
             pause_s = SUPERVISOR_END_S
         else:
@@ -178,17 +181,19 @@ class ContainerWatch:
             pause_s = RETRY_S
         self._set_timer(pause_s, lambda: self._kill_and_retry(hierarchy, container))
 
-    def conclude(self, hierarchy: Hierarchy | None, container: str) -> ContainerUsage:
-        """Let go of one that ended; its groups tell what it used until they are removed."""
+    def finish(self, hierarchy: Hierarchy | None, container: str) -> ContainerUsage:
+        """Close the watch and return the final usage, which the cgroups keep until they are
+        removed.
+        """
         try:
             return self.measure(hierarchy, container, 1) if hierarchy else ContainerUsage()
-        except OSError:  # too many files are open
+        except OSError:  # Too many open files.
             return ContainerUsage()
         finally:
             self.close()
 
     def close(self) -> None:
-        """Let go; idempotent."""
+        """Close the pidfds and cancel the timer. Idempotent."""
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
@@ -226,16 +231,16 @@ class ContainerWatch:
 
 
 def kill_directly(record: PidRecord, hierarchy: Hierarchy | None, container: str) -> None:
-    """Kill a container without its supervisor; pid 1 of a namespace takes all along."""
+    """Kill a container without its supervisor's help. Killing init kills its whole namespace."""
     task = open_process(record.pid, record.start_ticks)
     if task is not None:
         if hierarchy is None:
-            kill_all(find_session(record.pid))  # its leader lives, so it is the one we mean
+            kill_all(find_session(record.pid))  # The leader is alive, so its id is not reused.
         send_signal(task, signal.SIGKILL)
         os.close(task)
     for pid, ticks, number in (
         (record.init, record.init_ticks, signal.SIGKILL),
-        (record.supervisor, record.supervisor_ticks, signal.SIGCONT),  # it tells the end
+        (record.supervisor, record.supervisor_ticks, signal.SIGCONT),  # It must record the exit.
     ):
         process = open_process(pid, ticks) if pid else None
         if process is not None:

@@ -1,4 +1,4 @@
-"""Pins: cpus for containers that want them without other pinned ones beside them."""
+"""CPU pinning: choose CPUs that no other pinned container uses."""
 
 import os
 
@@ -8,12 +8,14 @@ from agent.containerizer.runtime_dir import StepError
 
 
 def choose_cpus(containers: str, cpus_milli: int, hierarchy: Hierarchy | None) -> str:
-    """Return as many cpus as a container has, rounded up, as the kernel lists them.
+    """Return a cpuset list, such as "0,2", with `cpus_milli` rounded up to whole CPUs.
 
-    What others have is read from their orders in the directory of all. Raises: StepError.
+    The CPUs in use are read from the specs of the running containers in the directory `containers`.
+
+    Raises: StepError.
     """
     if hierarchy is None or "cpuset" not in hierarchy.name:
-        raise StepError("pin", "no cpus can be set apart: no cpuset cgroup is mounted")
+        raise StepError("pin", "cannot pin CPUs: the cpuset cgroup controller is not available")
     taken: set[int] = set()
     for name in os.listdir(containers):
         directory = f"{containers}/{name}"
@@ -22,11 +24,11 @@ def choose_cpus(containers: str, cpus_milli: int, hierarchy: Hierarchy | None) -
                 taken.update(
                     map(int, filter(None, runtime_dir.read_spec(directory).cpus.split(",")))
                 )
-        except (OSError, ValueError):  # it comes or goes
+        except (OSError, ValueError):  # The container is being created or destroyed.
             continue
     count = max(1, -(-cpus_milli // 1000))
     free = sorted(os.sched_getaffinity(0) - taken)
     if len(free) < count:
-        text = f"{count} cpus are wanted that no other pinned task has, {len(free)} are left"
+        text = f"cannot pin {count} CPUs: only {len(free)} are not pinned by other tasks"
         raise StepError("pin", text)
     return ",".join(map(str, free[:count]))

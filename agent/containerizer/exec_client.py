@@ -1,4 +1,4 @@
-"""The agent's end of a command that joined a container: its streams, and how it ended."""
+"""The agent's side of exec and attach sessions: the streams and the exit status."""
 
 from __future__ import annotations
 
@@ -18,16 +18,18 @@ from agent.containerizer.supervisor.console import TERMINAL as CONSOLE_TERMINAL
 from agent.containerizer.supervisor.log_forwarder import open_pipe
 
 MESSAGE_BYTES_MAX = 8192
-END_KEY = b"\x04"  # ctrl-D: a terminal has no other end of input
+END_KEY = b"\x04"  # Ctrl-D, the only way to signal end of input on a terminal.
 
 T = TypeVar("T")
 
 
 class NativeExecHandle:
-    """Implements `containerizer.ExecHandle`."""
+    """Implements `interface.ExecHandle`."""
 
     def __init__(self, control: socket.socket, descriptors: dict[int, int]) -> None:
-        """Take the visitor's socket, and our ends of the streams by number."""
+        """Take the socket to the exec helper or console, and the agent's pipe ends by stream
+        number.
+        """
         self.terminal: int | None = None
         self.input = descriptors.get(0)
         self.outputs = {number: each for number, each in descriptors.items() if number}
@@ -36,7 +38,7 @@ class NativeExecHandle:
         self.started: asyncio.Future[LaunchFailed | None] = self._loop.create_future()
         self.missed_bytes = 0
         self._control = control
-        self._is_attached = False  # to the task itself
+        self._is_attached = False  # True for an attach session, False for an exec command.
         self._loop.add_reader(control, self._receive)
 
     def signal(self, number: int) -> None:
@@ -85,7 +87,7 @@ class NativeExecHandle:
         os.close(descriptor)
 
     def _receive(self) -> None:
-        """Take the terminal, a failure, or the end."""
+        """Handle one message: a terminal, a console, the start, a failure or the exit status."""
         try:
             content, ancillary, _, _ = self._control.recvmsg(
                 MESSAGE_BYTES_MAX, socket.CMSG_SPACE(HANDLES_BYTES_MAX), socket.MSG_CMSG_CLOEXEC
@@ -95,7 +97,7 @@ class NativeExecHandle:
         except OSError:
             content, ancillary = b"", []
         message: Any = (
-            json.loads(content) if content else ["enter", "the command could not be begun"]
+            json.loads(content) if content else ["enter", "the command could not be started"]
         )
         if "input" in message:
             self._drop_input()
@@ -121,7 +123,7 @@ class NativeExecHandle:
 
 
 async def attach_console(directory: str) -> NativeExecHandle | LaunchFailed:
-    """Return the streams of the task itself, or why there are none."""
+    """Attach to the task's own streams, or return the reason why that is not possible."""
     control = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
     control.setblocking(False)
     try:
@@ -132,7 +134,9 @@ async def attach_console(directory: str) -> NativeExecHandle | LaunchFailed:
             os.close(directory_fd)
     except FileNotFoundError:
         control.close()
-        return LaunchFailed("attach", "it was launched with neither a terminal nor input")
+        return LaunchFailed(
+            "attach", "the task was launched with neither a terminal nor open input"
+        )
     except OSError as error:
         control.close()
         return LaunchFailed("attach", error.strerror or str(error))
@@ -142,9 +146,9 @@ async def attach_console(directory: str) -> NativeExecHandle | LaunchFailed:
 async def start_exec(
     connection: LauncherConnection, container: str, command: ExecRequest
 ) -> NativeExecHandle | LaunchFailed:
-    """Return a command that runs in a container, or why it does not.
+    """Start a command in a running container, or return the reason why it did not start.
 
-    Raises: OSError for want of something that is not the task's.
+    Raises: OSError if the agent runs out of resources, such as file descriptors.
     """
     request = json.dumps(command._asdict()).encode()
     if len(request) > REQUEST_BYTES_MAX:
@@ -152,28 +156,32 @@ async def start_exec(
         return LaunchFailed("enter", text)
     control, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
     control.setblocking(False)
-    given: list[int] = []
-    kept: dict[int, int] = {}
+    remote_ends: list[int] = []
+    local_ends: dict[int, int] = {}
     try:
         if not command.has_terminal:
             for number in range(3):
                 reading, writing = open_pipe() if number else os.pipe()
-                kept[number] = reading if number else writing
-                given.append(writing if number else reading)
-                os.set_blocking(kept[number], False)
-        rights = [(socket.SOL_SOCKET, socket.SCM_RIGHTS, STREAMS.pack(*given))] if given else []
+                local_ends[number] = reading if number else writing
+                remote_ends.append(writing if number else reading)
+                os.set_blocking(local_ends[number], False)
+        rights = (
+            [(socket.SOL_SOCKET, socket.SCM_RIGHTS, STREAMS.pack(*remote_ends))]
+            if remote_ends
+            else []
+        )
         control.sendmsg([request], rights)
         connection.request_exec(container, theirs)
     except OSError:
         control.close()
-        for descriptor in kept.values():
+        for descriptor in local_ends.values():
             os.close(descriptor)
         raise
     finally:
         theirs.close()
-        for descriptor in given:
+        for descriptor in remote_ends:
             os.close(descriptor)
-    return await _wait_until_started(NativeExecHandle(control, kept))
+    return await _wait_until_started(NativeExecHandle(control, local_ends))
 
 
 async def _wait_until_started(handle: NativeExecHandle) -> NativeExecHandle | LaunchFailed:

@@ -1,8 +1,7 @@
-"""A visitor: a command that joins a running container, for somebody who looks on through the agent.
+"""The exec helper: a fork of the launcher that runs one more command in a running container.
 
-Forked off the launcher. It gets what the task has: namespaces, control groups, user, and the same
-things forbidden. It lives no longer than the task, nor than the connection on which it was asked
-for.
+The command gets the task's namespaces, cgroups, user and restrictions. It is killed when the task
+exits or the agent closes the connection.
 """
 
 import contextlib
@@ -43,26 +42,26 @@ from agent.containerizer.runtime_dir import LaunchSpec, StepError, read_pid, rea
 from agent.containerizer.supervisor.child_exec import confine, reset_process_state, run_command
 from agent.containerizer.supervisor.control import exit_with_failure
 
-WINDOW_SIZE = struct.Struct("4H")  # struct winsize: rows, columns, and pixels that nobody knows
-LAUNCHER = "launcher"  # the step that fails for want of something that is not the task's
-HANG_UP_S = 2.0  # from SIGHUP to SIGKILL, when nobody looks on any more
+WINDOW_SIZE = struct.Struct("4H")  # struct winsize: rows, columns, and two unused pixel sizes
+LAUNCHER = "launcher"  # The failed step when the launcher, not the task, lacks a resource.
+HANG_UP_S = 2.0  # From SIGHUP to SIGKILL after the client disconnects.
 
 
 def run_exec_helper(control: socket.socket, directory: str, oom: str) -> NoReturn:
-    """Run what `control` asks for first, and tell it how that ended; the process ends with it."""
+    """Run the command that `control` requests, report its exit status there, and exit."""
     try:
         _run_session(control, directory, oom)
     except (StepError, OSError) as error:
         exit_with_failure(control, _step_of(error), error)
     except BaseException:
-        traceback.print_exc()  # into the launcher's log
+        traceback.print_exc()  # to launcher.log
         os._exit(1)
     os._exit(0)
 
 
 def _step_of(error: BaseException) -> str:
-    is_short = isinstance(error, OSError) and error.errno in (errno.EMFILE, errno.ENFILE)
-    return LAUNCHER if is_short else "enter"
+    is_exhausted = isinstance(error, OSError) and error.errno in (errno.EMFILE, errno.ENFILE)
+    return LAUNCHER if is_exhausted else "enter"
 
 
 def _run_session(control: socket.socket, directory: str, oom: str) -> None:
@@ -76,11 +75,12 @@ def _run_session(control: socket.socket, directory: str, oom: str) -> None:
     spec, record = read_spec(directory), read_pid(directory)
     task = open_process(record.pid, record.start_ticks) if record else None
     if record is None or task is None:
-        raise StepError("enter", "the task does not run")
+        raise StepError("enter", "the task is not running")
     namespaces = find_foreign_namespaces(record.pid)
     set_subreaper()
     if spec.runtime:
-        from agent.containerizer.oci.exec import enter_container  # few need what it takes
+        # Imported late, to keep these modules out of the memory of every supervisor.
+        from agent.containerizer.oci.exec import enter_container
 
         join_namespaces(task, namespaces & CLONE_NEWNET)
         command, failure = enter_container(control, spec, directory, request, streams), b""
@@ -92,7 +92,7 @@ def _run_session(control: socket.socket, directory: str, oom: str) -> None:
     with contextlib.suppress(OSError):
         control.send(failure or b'{"begun": true}')
     status = _wait_for_command(control, command, task)
-    if not namespaces & CLONE_NEWPID:  # else pid 1 takes care of them, and the task's end ends them
+    if not namespaces & CLONE_NEWPID:  # In a pid namespace, orphans die with the container.
         end_descendants()
     with contextlib.suppress(OSError):
         control.send(json.dumps({"exited": status}).encode())
@@ -106,9 +106,9 @@ def _fork_command(
     oom: str,
     joined: tuple[int, int, int],
 ) -> tuple[int, bytes]:
-    """Return the pid of the command, and what it says if it could not be begun.
+    """Fork the command. Return its pid and its failure message, which is empty if it started.
 
-    `joined`: the task, its namespaces that are not ours, and its pid.
+    `joined` holds the task's pidfd, the flags of the namespaces to join, and the task's pid.
     """
     task, namespaces, pid = joined
     join_namespaces(task, namespaces & CLONE_NEWPID)
@@ -121,7 +121,7 @@ def _fork_command(
         except BaseException as error:
             exit_with_failure(report, _step_of(error), error)
     report.close()
-    return command, received.recv(REQUEST_BYTES_MAX)  # empty: exec closed the other end
+    return command, received.recv(REQUEST_BYTES_MAX)  # Empty if the exec closed the socket.
 
 
 def _exec_in_container(
@@ -132,13 +132,13 @@ def _exec_in_container(
     oom: str,
     joined: tuple[int, int, int],
 ) -> NoReturn:
-    """Become the command, inside. Raises: StepError, OSError."""
-    for entrance in open_cgroups(find_cgroup_paths(spec)):
-        enter_cgroup(entrance)  # whose files are not to be seen inside
+    """Enter the container and execute the command. Raises: StepError, OSError."""
+    for join_file in open_cgroups(find_cgroup_paths(spec)):
+        enter_cgroup(join_file)  # Now, because these files are read-only inside.
     task, namespaces, pid = joined
     users = open_userns(pid)
     first_id = read_first_id(pid) if users >= 0 else 0
-    account = None if spec.layers else find_account(spec.user)  # as the task does
+    account = None if spec.layers else find_account(spec.user)
     outside = os.openpty() if request.has_terminal else None
     join_namespaces(task, namespaces)
     if spec.layers:
@@ -153,7 +153,7 @@ def _exec_in_container(
         rights = (socket.SOL_SOCKET, socket.SCM_RIGHTS, TERMINAL.pack(leader))
         control.sendmsg([b'{"terminal": true}'], [rights])
         streams = (follower, follower, follower)
-    if account is not None or users >= 0:  # or it could not open them by name, as /dev/stderr
+    if account is not None or users >= 0:  # Lets the command reopen /dev/stderr.
         for stream in set(streams):
             os.fchown(stream, find_owner(account, first_id)[0], -1)
     for target, stream in enumerate(streams):
@@ -163,7 +163,7 @@ def _exec_in_container(
 
 
 def _open_terminal(outside: tuple[int, int]) -> tuple[int, int]:
-    """Return a terminal that has a name inside; one without where there is none to be had."""
+    """Open a pty of the container's own devpts, or fall back to the host's pty `outside`."""
     try:
         return os.openpty()
     except OSError:
@@ -171,7 +171,7 @@ def _open_terminal(outside: tuple[int, int]) -> tuple[int, int]:
 
 
 def _wait_for_command(control: socket.socket, command: int, task: int) -> int:
-    """Return the command's wait status; ended when the task has, or nobody looks on any more."""
+    """Relay signals and return the wait status. Hang up if the task exits or the client leaves."""
     ended = os.pidfd_open(command)
     poll = select.poll()
     for descriptor in (ended, task, control.fileno()):

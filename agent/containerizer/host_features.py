@@ -57,7 +57,7 @@ NO_ISOLATION = Isolation(
 def choose_isolation(
     work_dir: str, missing_features: MissingFeatures, runtime: Runtime = NO_RUNTIME
 ) -> Isolation:
-    """Prepare the cgroups and return the available isolation, given the launcher's probe results."""
+    """Prepare the cgroups and return the available isolation, given the launcher's probes."""
     enforced: list[str] = []
     reductions: list[str] = []
     hierarchy, missing = _prepare_hierarchy(work_dir, runtime)
@@ -93,7 +93,7 @@ def choose_isolation(
 
 
 def find_port_groups(work_dir: str) -> str:
-    """Return the v2 cgroup that the launcher must join to restrict ports, or "" if there is none."""
+    """Return the v2 cgroup that the launcher must join to restrict ports. Empty if none."""
     if os.geteuid() != 0:
         return ""
     hierarchy = _find_hierarchy(work_dir)[0]

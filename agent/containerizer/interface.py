@@ -1,4 +1,4 @@
-"""What an agent may ask of whatever runs its containers, and the answers."""
+"""The interface between the agent and a containerizer, with its argument and result types."""
 
 from __future__ import annotations
 
@@ -12,12 +12,12 @@ from agent.usage.pressure import Memory
 from protocol.errors import Broken, Unavailable
 from protocol.messages.values import CONTAINER_USAGE_UNSET, ContainerUsage, Isolation
 
-DEFAULT_ISOLATION = Isolation()  # all that there is
+DEFAULT_ISOLATION = Isolation()  # The strictest isolation.
 
 
 @dataclass(frozen=True, slots=True)
 class MountedVolume:
-    """A directory that appears in the sandbox, under this path."""
+    """A host directory that is mounted at `path`, relative to the sandbox."""
 
     directory: str
     path: str
@@ -26,25 +26,26 @@ class MountedVolume:
 
 @dataclass(frozen=True, slots=True)
 class ContainerSpec:
-    """What to run and how to fence it.
+    """The command, resources and isolation of a container.
 
-    `container` is unique on the agent; `sandbox` exists and becomes the working directory, where
-    stdout and stderr are made; `directory` is made here. `user` empty: the agent's own. Amounts
-    below what a container can live with are raised to it, 0 `pids_max` sets no limit. Other limits
-    let it use more than is set aside; 0: no more. A revocable one has what others leave.
-    Of each output the newest `output_bytes_max` stay.
-
-    `network`: a namespace, which the caller keeps open meanwhile; -1: the machine's, of which it
-    may listen on `ports` (ranges). `files` of the machine are seen under other paths.
-
-    `huge_bytes`: of memory in huge pages, beside the rest.
-
-    `layers`: directories, the topmost first, that together are its root file system; none: the
-    machine's own, of which it changes nothing. `changes`: a directory that takes what it changes of
-    the layers; empty: they are read-only. Then `user` is one of that root's, by name or number.
-    `working_directory` is one there, made if it is not; empty: the sandbox.
-
-    `hidden`: paths of the machine of which it sees nothing, whoever it is and whatever is shown.
+    - `container`: a name that is unique on the agent.
+    - `sandbox`: an existing directory. It receives the files stdout and stderr.
+    - `directory`: the runtime directory, which the containerizer creates.
+    - `user`: empty for the agent's user. With `layers`, a name or id in the image.
+    - `cpus_milli`, `memory_bytes`: the request. Amounts below the minimum are raised to it.
+    - `cpus_limit_milli`, `memory_limit_bytes`: limits above the request. 0 limits to the request.
+    - `pids_max`: 0 for no limit.
+    - `is_revocable`: the container gets only the resources that others leave idle.
+    - `network`: a network namespace, which the caller keeps open during the launch. With -1 the
+      container uses the host's network and may listen on the ranges in `ports`.
+    - `files`: pairs of a host file and its path in the container.
+    - `layers`: the directories of the root file system, topmost first. Without layers the container
+      gets a read-only view of the host's root.
+    - `changes`: the writable overlay directory. If it is empty, the layers are read-only.
+    - `huge_bytes`: huge-page memory, in addition to `memory_bytes`.
+    - `output_bytes_max`: the number of newest bytes to keep of stdout and of stderr.
+    - `working_directory`: created if it is missing. The default is the sandbox.
+    - `hidden`: host paths that the container never sees, whatever its user and mounts are.
     """
 
     container: str
@@ -69,15 +70,15 @@ class ContainerSpec:
     isolation: Isolation = DEFAULT_ISOLATION
     huge_bytes: int = 0
     output_bytes_max: int = 0
-    console: str = ""  # "terminal" or "input": what `attach` finds
+    console: str = ""  # "terminal" or "input" makes `attach` possible.
     working_directory: str = ""
-    groups: tuple[int, ...] = ()  # in which the user is too, whoever that is
+    groups: tuple[int, ...] = ()  # Supplementary group ids.
     hidden: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
 class Amounts:
-    """What is set aside for a container, and its limits as in `ContainerSpec`."""
+    """A container's request and limits, as in `ContainerSpec`."""
 
     cpus_milli: int
     memory_bytes: int
@@ -88,7 +89,7 @@ class Amounts:
 
 @dataclass(frozen=True, slots=True)
 class Started:
-    """The first process of a container; the pid with its start ticks names one process."""
+    """The task's main process. The start time tells it apart from a later one with the same pid."""
 
     pid: int
     start_ticks: int
@@ -96,7 +97,7 @@ class Started:
 
 @dataclass(frozen=True, slots=True)
 class LaunchFailed:
-    """Nothing of the command ran: `step` could not be done, `text` says why."""
+    """The command never ran. `step` names the step that failed, and `text` gives the reason."""
 
     step: str
     text: str
@@ -104,9 +105,10 @@ class LaunchFailed:
 
 @dataclass(frozen=True, slots=True)
 class Exited:
-    """How a container ended; `exit_code` counts when `signal` is 0.
+    """The exit of a container. `exit_code` is valid if `signal` is 0.
 
-    `was_lost`: it ended, but nobody was left to see how.
+    `was_lost` means that the exit status is unknown, because the supervisor died or the host
+    rebooted. `usage` is the final usage, if it is known.
     """
 
     exit_code: int
@@ -116,110 +118,111 @@ class Exited:
     is_out_of_memory: bool
     message: str
     was_lost: bool = False
-    usage: ContainerUsage = (
-        CONTAINER_USAGE_UNSET  # what it had used when it ended, if that is known
-    )
+    usage: ContainerUsage = CONTAINER_USAGE_UNSET
 
 
 class ExecHandle(Protocol):
-    """A command that runs in a container beside its task, until it ends or nobody wants it.
+    """An exec or attach session in a running container.
 
-    Descriptors are non-blocking and belong to the visit. With a terminal, it is input and only
-    output.
+    The descriptors are non-blocking and belong to the handle. With a terminal, that descriptor is
+    both the input and the only output.
     """
 
     terminal: int | None
     input: int | None
-    outputs: dict[int, int]  # 1, 2 → where it is read
-    ended: asyncio.Future[int]  # the wait status
-    missed_bytes: int  # of what was written, known at the end
+    outputs: dict[int, int]  # The descriptors to read, by stream number (1 and 2).
+    ended: asyncio.Future[int]  # The wait status.
+    missed_bytes: int  # Output that was dropped because the client was slow. Set at the end.
 
     def signal(self, number: int) -> None:
-        """Signal the command's process group."""
+        """Send a signal to the command's process group."""
 
     def close_input(self) -> None:
-        """Let the command read the end of its input."""
+        """Send end of file to the command's input."""
 
     def close(self) -> None:
-        """Let go; the command is ended if it still runs."""
+        """Close the session. An exec command that is still running is killed."""
 
 
 class WorkDirectoryInUse(Broken):
-    """Another agent runs its containers from this work directory."""
+    """Another agent is running containers from this work directory."""
 
 
 class LauncherUnavailable(Unavailable):
-    """The launcher process could not be started or does not answer."""
+    """The launcher could not be started or does not respond."""
 
 
 class Containerizer(Protocol):
-    """Runs containers that outlive the agent; one per work directory."""
+    """Runs containers that outlive the agent. There is one per work directory.
 
-    isolation: tuple[str, ...]  # what is enforced, such as "cgroups-v1:cpu,memory,pids"
-    reductions: tuple[str, ...]  # sentences: what is not isolated here and why
-    on_exit: Callable[[str, Exited], None]  # set by the owner; called in the loop
+    Call `start` first, then `launch` or `adopt` for each container, and `destroy` after its exit.
+    """
+
+    isolation: tuple[str, ...]  # The enforced features, such as "cgroups-v1:cpu,memory,pids".
+    reductions: tuple[str, ...]  # One sentence for each missing feature, with the reason.
+    on_exit: Callable[[str, Exited], None]  # Set by the owner and called in the event loop.
 
     async def start(self) -> None:
-        """Make the launcher run and be connected; idempotent.
+        """Start the launcher if necessary and connect to it. Idempotent.
 
         Raises: WorkDirectoryInUse, LauncherUnavailable.
         """
 
     async def launch(self, spec: ContainerSpec) -> Started | LaunchFailed:
-        """Run the command; the container is watched when this returns Started.
+        """Start a container. After `Started`, its exit is reported through `on_exit`.
 
-        Raises: LauncherUnavailable in the rare case that it cannot be known yet; `adopt` later.
+        Raises: LauncherUnavailable if the outcome is not known yet. Call `adopt` later.
         """
 
     async def adopt(self, container: str) -> Started | Exited | None:
-        """Find a container of an earlier agent: running and now watched, ended, or never launched.
+        """Recover a container that an earlier agent launched, and watch it if it is running.
 
-        None is definite: it does not run and may be launched.
-        Raises: LauncherUnavailable when it can be known only later.
+        Returns: None if the container never started and never will, so it can be launched.
+        Raises: LauncherUnavailable if its state is not known yet.
         """
 
     async def signal(self, container: str, signal: int) -> None:
-        """Signal the first process; SIGKILL reaches every process of the container."""
+        """Signal the task's main process. SIGKILL goes to every process of the container."""
 
     async def kill(self, container: str, grace_s: float, signal: int = 15) -> None:
-        """Ask the first process group by a signal to end and kill everything after the grace.
+        """Send a signal to the task's process group, and kill the container after the grace period.
 
-        Returns at once; the end is told by `on_exit`.
+        Returns immediately. `on_exit` reports the exit.
         """
 
     async def resize(self, container: str, amounts: Amounts) -> str:
-        """Give a running container other amounts; it goes on undisturbed.
+        """Change the resources of a running container without restarting it.
 
-        Returns why it cannot be, and then nothing has changed; empty when it is done, also where
-        nothing is limited.
+        Returns: an empty string on success, also if nothing is limited. Otherwise the reason for
+        the failure; the old limits then stay in force.
         """
 
     def allow_ports(self, container: str, ports: tuple[tuple[int, int], ...]) -> None:
-        """Let a running container that was launched with ports listen on these instead.
+        """Replace the port ranges of a running container that was launched with ports.
 
         Raises: OSError.
         """
 
     async def enter(self, container: str, command: ExecRequest) -> ExecHandle | LaunchFailed:
-        """Run another command in a container, with the same namespaces, limits and user.
+        """Run another command in a container, with the task's namespaces, limits and user.
 
         Raises: LauncherUnavailable.
         """
 
     async def attach(self, container: str) -> ExecHandle | LaunchFailed:
-        """Join the terminal or the streams of the task itself, if it has such; it may end us."""
+        """Attach to the task's terminal or streams. The session ends when the task exits."""
 
     def usage(self, container: str) -> ContainerUsage | None:
-        """What a container uses now; None when it is not running here."""
+        """Return a container's current usage, or None if it is not running."""
 
     def memory(self) -> Memory:
-        """How the machine stands that all containers share."""
+        """Return the memory state of the host."""
 
     async def destroy(self, container: str) -> None:
-        """Remove what an ended container left outside its sandbox; idempotent.
+        """Kill a container if necessary and remove everything but its sandbox. Idempotent.
 
-        Raises: Unavailable, OSError when that takes another try.
+        Raises: Unavailable or OSError if the caller must retry.
         """
 
     async def stop(self) -> None:
-        """Let go of everything; containers and launcher run on."""
+        """Release all descriptors and locks. The containers and the launcher keep running."""

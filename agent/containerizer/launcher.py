@@ -1,9 +1,12 @@
-"""The launcher: a small process that forks a supervisor per container and outlives the agent.
+"""The launcher: a small daemon that starts a supervisor for each container and outlives the agent.
 
-Run by file path as `python -I -S -E launcher.py <work_dir> <descriptors> <group> <version>`: it
-imports only the standard library and its siblings, for every page it holds is copied into every
-container's supervisor. It serves one connection at a time to its end, so what an old agent asked is
-done before a new one is heard, and steps aside for one of another version.
+The agent runs it by path:
+
+    python -I -S -E launcher.py <work_dir> <RLIMIT_NOFILE> <port cgroup> <version>
+
+Every supervisor is a fork of it, so it imports only the standard library, `agent.containerizer` and
+`agent.cgroups`. It serves one connection at a time, so the requests of a dead agent are finished
+before those of its successor are read. It exits when an agent of another version connects.
 """
 
 import contextlib
@@ -42,23 +45,23 @@ REQUEST_BYTES_MAX = 4096
 CONTROL = struct.Struct("i")
 LOG_BYTES_MAX = 1 << 20
 BACKLOG = 8
-IDLE_S = 60.0  # without agent and containers; the next one starts a new launcher in some 50 ms
-MAINTENANCE_MS = 1000  # between looks at what containers write while there is no agent
+IDLE_S = 60.0  # Exit after this long without an agent or a container. A restart is cheap.
+MAINTENANCE_MS = 1000  # The interval of log trimming while no agent is connected.
 SEND_TIMEOUT_S = 10
-REFILL_MS = 20  # of quiet: forking ahead must not slow down a launch
+REFILL_MS = 20  # Refill the pool only after this much idle time, so that no launch is delayed.
 OOM_SCORE = -500
-GLIBC_RESERVED_SIGNALS = (32, 33)  # signals
+GLIBC_RESERVED_SIGNALS = (32, 33)
 
 
 class Launcher:
-    """Serves agents of one work directory, one after the other."""
+    """Serves the agents of one work directory, one after the other."""
 
     def __init__(
         self, work_dir: str, port_groups: str, version: str, lock: int, listener: socket.socket
     ) -> None:
         self._version = version
         self._containers = f"{work_dir}/{CONTAINERS}"
-        self._lock = lock  # held by this process alone, to its end
+        self._lock = lock  # Held until this process exits. Its forks close it.
         self._listener = listener
         self._agent: socket.socket | None = None
         self._supervisors: dict[int, str] = {}
@@ -69,34 +72,32 @@ class Launcher:
         state = LauncherState(read_boot_id(), self._task_oom_score, template)
         self._pool = Pool(not self._missing_features.namespaces, state)
         self._trimmer = LogTrimmer(self._containers)
-        self._disconnected_s = self._maintained_s = (
-            time.monotonic()
-        )  # when the last agent did, and `_maintain` ran
-        self._woken, self._waker = os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK)
+        self._disconnected_s = self._maintained_s = time.monotonic()
+        self._wakeup_read, self._wakeup_write = os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK)
 
     def serve(self) -> None:
-        """Answer until no agent has been there for a while, nor a container."""
+        """Serve until SIGTERM, a version change, or IDLE_S without an agent or a container."""
         for number in (signal.SIGCHLD, signal.SIGTERM):
             signal.signal(number, _wake)
-        signal.set_wakeup_fd(self._waker, warn_on_full_buffer=False)
+        signal.set_wakeup_fd(self._wakeup_write, warn_on_full_buffer=False)
         gc.collect()
-        gc.freeze()  # no page is written in children for the sake of counting garbage
+        gc.freeze()  # Otherwise a collection in a forked process would copy every shared page.
         while True:
             source = self._agent or self._listener
             poll = select.poll()
             poll.register(source, select.POLLIN)
-            poll.register(self._woken, select.POLLIN)
+            poll.register(self._wakeup_read, select.POLLIN)
             wants_more = self._agent is not None and not self._pool.is_full
             ready = poll.poll(self._choose_timeout_ms(wants_more))
             if not ready and wants_more:
                 self._refill()
             elif not self._agent and not self._until_maintenance_ms and not self._maintain():
-                self._end()
+                self._shut_down()
                 return
             for descriptor, _ in ready:
-                if descriptor == self._woken:
-                    if signal.SIGTERM in os.read(self._woken, 4096):
-                        self._end()
+                if descriptor == self._wakeup_read:
+                    if signal.SIGTERM in os.read(self._wakeup_read, 4096):
+                        self._shut_down()
                         return
                     self._reap()
                 elif self._agent:
@@ -105,8 +106,8 @@ class Launcher:
                 else:
                     self._accept()
 
-    def _end(self) -> None:
-        """Leave nothing of ours but what containers need."""
+    def _shut_down(self) -> None:
+        """Stop the idle supervisors and leave the port cgroup."""
         self._pool.clear()
         leave_group(self._port_groups)
 
@@ -117,11 +118,11 @@ class Launcher:
 
     @property
     def _until_maintenance_ms(self) -> float:
-        """How long it is until `_maintain` is due, however often tasks end meanwhile."""
+        """The time until `_maintain` is due. Exits of tasks do not postpone it."""
         return max(0.0, MAINTENANCE_MS - 1000 * (time.monotonic() - self._maintained_s))
 
     def _maintain(self) -> bool:
-        """Do without an agent what cannot wait for it; False when nobody needs us any more."""
+        """Trim the logs in the agent's absence. Return whether the launcher is still needed."""
         self._trimmer.sweep()
         self._maintained_s = time.monotonic()
         return time.monotonic() - self._disconnected_s < IDLE_S or self._trimmer.has_running
@@ -129,7 +130,7 @@ class Launcher:
     def _refill(self) -> None:
         try:
             self._pool.refill()
-        except OSError:  # the next launch tells why
+        except OSError:  # The next launch reports the error.
             time.sleep(REFILL_MS / 1000)
 
     def _accept(self) -> None:
@@ -139,7 +140,7 @@ class Launcher:
         self._agent = agent
 
     def _handle_request(self) -> bool:
-        """Do what one message asks; False when this launcher shall step aside."""
+        """Handle one message from the agent. Return False if this launcher must exit."""
         assert self._agent
         try:
             content, ancillary, _, _ = self._agent.recvmsg(
@@ -154,30 +155,30 @@ class Launcher:
             return True
         request = json.loads(content)
         if "launch" in request:
-            given = CONTROL.unpack(ancillary[0][2]) if ancillary else ()
-            self._launch(request["launch"], given)
-            for handle in given:  # a network namespace
+            descriptors = CONTROL.unpack(ancillary[0][2]) if ancillary else ()
+            self._launch(request["launch"], descriptors)
+            for handle in descriptors:  # The network namespace.
                 os.close(handle)
             return True
         if "enter" in request:
             (control,) = CONTROL.unpack(ancillary[0][2])
             self._fork_exec_helper(request["enter"], control)
             return True
-        is_installed = os.path.exists(f"{PACKAGES}/agent")  # else there is nothing to import late
+        is_installed = os.path.exists(f"{PACKAGES}/agent")  # Late imports need the files.
         version = self._version if is_installed else ""
         self._reply(
-            {"version": version, "pid": os.getpid(), "obstacles": self._missing_features._asdict()}
+            {"version": version, "pid": os.getpid(), "missing": self._missing_features._asdict()}
         )
         return bool(request["version"] == version)
 
-    def _launch(self, container: str, given: tuple[int, ...]) -> None:
+    def _launch(self, container: str, descriptors: tuple[int, ...]) -> None:
         assert self._agent
         assert "/" not in container
         directory = f"{self._containers}/{container}"
         try:
             claim = take_claim(directory)
         except FileExistsError:
-            text = "a container of this name was launched before"
+            text = "a container with this name was already launched"
             self._reply({"container": container, "failed": ["claim", text]})
             return
         except OSError as error:
@@ -186,8 +187,10 @@ class Launcher:
         try:
             spec = read_spec(directory)
             agent = self._agent.fileno()
-            supervisor = self._pool.assign(LaunchRequest(directory, spec, claim, agent, given))
-        except (OSError, StepError) as error:  # nobody has our claim: it may be tried again
+            supervisor = self._pool.assign(
+                LaunchRequest(directory, spec, claim, agent, descriptors)
+            )
+        except (OSError, StepError) as error:  # No supervisor holds the claim: allow a retry.
             drop_claim(directory)
             failed = error if isinstance(error, StepError) else StepError("fork", str(error))
             self._reply({"container": container, "failed": [failed.step, failed.text]})
@@ -197,7 +200,7 @@ class Launcher:
             os.close(claim)
 
     def _fork_exec_helper(self, container: str, control: int) -> None:
-        """Let somebody run a command in a container; `control` closing unused says: not now."""
+        """Fork an exec helper that talks to the agent over `control`."""
         assert "/" not in container
         try:
             pid = os.fork()
@@ -216,7 +219,7 @@ class Launcher:
         os.close(control)
 
     def _reap(self) -> None:
-        """Forget supervisors that ended; tell the agent of one that may not have answered."""
+        """Reap children. Report each supervisor that failed, because it may not have replied."""
         while True:
             try:
                 pid, status = os.waitpid(-1, os.WNOHANG)
@@ -231,16 +234,16 @@ class Launcher:
 
     def _reply(self, message: dict[str, object]) -> None:
         assert self._agent
-        with contextlib.suppress(OSError):  # it went: the next read says so
+        with contextlib.suppress(OSError):  # The next read detects that the agent is gone.
             self._agent.send(json.dumps(message).encode())
 
 
 def _wake(number: int, frame: FrameType | None) -> None:
-    """Be there, so that Python writes the signal to the wakeup descriptor."""
+    """Do nothing. Python writes a signal to the wakeup descriptor only if it has a handler."""
 
 
 def reset_inherited_signals() -> None:
-    """Undo what our starter ignored or blocked: commands expect the defaults."""
+    """Restore the signals that the parent ignored or blocked. Commands expect the defaults."""
     for number in range(1, signal.NSIG):
         if number in GLIBC_RESERVED_SIGNALS:
             restore_signal(number)
@@ -264,14 +267,14 @@ def protect_from_oom() -> str:
 
 
 def lock_work_dir(work_dir: str) -> int:
-    """Return the locked file that makes this the only launcher. Raises BlockingIOError."""
+    """Take the lock that admits one launcher per work directory. Raises: BlockingIOError."""
     handle = os.open(f"{work_dir}/{LOCK}", os.O_CREAT | os.O_RDWR | os.O_CLOEXEC, 0o600)
     fcntl.flock(handle, fcntl.LOCK_EX | fcntl.LOCK_NB)
     return handle
 
 
 def listen(work_dir: str) -> socket.socket:
-    """Return the listening socket; named through its directory's descriptor, for any length."""
+    """Return the listening socket. Binding through /proc/self/fd avoids the path length limit."""
     with contextlib.suppress(FileNotFoundError):
         os.unlink(f"{work_dir}/{SOCKET}")
     listener = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
@@ -285,7 +288,7 @@ def listen(work_dir: str) -> socket.socket:
 
 
 def daemonize(work_dir: str) -> None:
-    """Go on as a process of our own session; the starter ends, which says that we listen."""
+    """Continue in a new session. The parent's exit shows the agent that the socket is listening."""
     if os.fork():
         os._exit(0)
     os.setsid()
@@ -303,12 +306,12 @@ def daemonize(work_dir: str) -> None:
 def main() -> None:
     work_dir = os.path.abspath(sys.argv[1])
     hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
-    resource.setrlimit(resource.RLIMIT_NOFILE, (int(sys.argv[2]), hard))  # of tasks, not of agents
+    resource.setrlimit(resource.RLIMIT_NOFILE, (int(sys.argv[2]), hard))  # for tasks
     try:
         lock = lock_work_dir(work_dir)
         listener = listen(work_dir)
     except BlockingIOError:
-        sys.exit("another launcher runs for this work directory")
+        sys.exit("another launcher is running in this work directory")
     daemonize(work_dir)
     reset_inherited_signals()
     Launcher(work_dir, sys.argv[3], sys.argv[4], lock, listener).serve()

@@ -1,4 +1,4 @@
-"""The agent's side of the launcher: starting it when there is none, asking, hearing answers."""
+"""The agent's client for the launcher: start it if necessary, connect and send requests."""
 
 import asyncio
 import fcntl
@@ -17,25 +17,25 @@ from agent.containerizer import launcher, runtime_dir
 from agent.containerizer.host_features import find_port_groups
 from agent.containerizer.interface import LauncherUnavailable, WorkDirectoryInUse
 
-CONNECT_TRIES_MAX = 100  # at 50 ms: a launcher of an old version must have let go by then
+CONNECT_TRIES_MAX = 100  # At 50 ms each: a launcher of another version gets 5 s to exit.
 CONNECT_PAUSE_S = 0.05
-LOCK_TRIES_MAX = 20  # supervisors take the lock for an instant, to see whether an agent lives
+LOCK_TRIES_MAX = 20  # Supervisors take the lock briefly to check whether an agent is running.
 LOCK_PAUSE_S = 0.01
 HANDSHAKE_TIMEOUT_S = 10.0
 START_TIMEOUT_S = 30.0
-REPLY_TIMEOUT_S = 30.0  # forks and fsyncs of a machine near its end
+REPLY_TIMEOUT_S = 30.0  # Forks and fsyncs can take this long on an overloaded host.
 REPLY_BYTES_MAX = 16384
-# As this process was started, before main raises it: tasks are to have what they always had.
+# The limit at import time, before the agent raises its own. Tasks get this original limit.
 DESCRIPTORS_MAX = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
 
 Message = dict[str, object]
 
 
 class LauncherConnection:
-    """One open connection; what is asked is answered, or lost with the connection."""
+    """A connection to the launcher. Each request gets a reply, or fails with the connection."""
 
     def __init__(self, sock: socket.socket) -> None:
-        """Take a connected, non-blocking socket that was welcomed."""
+        """Take a connected, non-blocking socket that has completed the handshake."""
         self._socket = sock
         self._loop = asyncio.get_running_loop()
         self._pending: dict[str, asyncio.Future[Message | None]] = {}
@@ -47,9 +47,9 @@ class LauncherConnection:
         return bool(self._pending)
 
     async def request_launch(self, container: str, network: int = -1) -> Message | None:
-        """Ask for a launch, in a network namespace of its own if one is given.
+        """Request a launch, in the network namespace `network` if one is given.
 
-        None when the answer was lost, and with it the connection.
+        Returns: the reply, or None if the connection was lost first.
         """
         assert container not in self._pending
         reply: asyncio.Future[Message | None] = self._loop.create_future()
@@ -60,21 +60,21 @@ class LauncherConnection:
                 self._socket.send(message)
             else:
                 socket.send_fds(self._socket, [message], [network])
-            async with asyncio.timeout(REPLY_TIMEOUT_S):  # quicker than `wait_for`
+            async with asyncio.timeout(REPLY_TIMEOUT_S):  # Faster than `wait_for`.
                 return await reply
-        except (OSError, TimeoutError):  # BlockingIOError: it stopped reading long ago
+        except (OSError, TimeoutError):  # BlockingIOError means that the launcher stopped reading.
             self.close()
             return None
         finally:
             self._pending.pop(container, None)
 
     def request_exec(self, container: str, control: socket.socket) -> None:
-        """Have a visitor forked who speaks over `control`. Raises: OSError."""
+        """Ask the launcher to fork an exec helper for the socket `control`. Raises: OSError."""
         rights = (socket.SOL_SOCKET, socket.SCM_RIGHTS, launcher.CONTROL.pack(control.fileno()))
         self._socket.sendmsg([json.dumps({"enter": container}).encode()], [rights])
 
     def close(self) -> None:
-        """Let go, which loses all answers; idempotent."""
+        """Close the connection. Pending requests return None. Idempotent."""
         if not self.is_open:
             return
         self.is_open = False
@@ -101,7 +101,7 @@ class LauncherConnection:
 
 
 def lock_containers(work_dir: str) -> int:
-    """Return the lock that makes this the only agent here. Raises WorkDirectoryInUse."""
+    """Take the lock that admits one agent per work directory. Raises: WorkDirectoryInUse."""
     path = f"{work_dir}/{runtime_dir.AGENT_LOCK}"
     handle = os.open(path, os.O_CREAT | os.O_RDWR | os.O_CLOEXEC, 0o600)
     for _ in range(LOCK_TRIES_MAX):
@@ -112,12 +112,13 @@ def lock_containers(work_dir: str) -> int:
         else:
             return handle
     os.close(handle)
-    raise WorkDirectoryInUse(f"another agent runs its containers in {work_dir}")
+    raise WorkDirectoryInUse(f"another agent is running containers in {work_dir}")
 
 
 async def connect_launcher(work_dir: str) -> tuple[socket.socket, Message]:
-    """Return a connection to a launcher of our version and its welcome, starting one if needed.
+    """Connect to a launcher of this version, starting one if necessary.
 
+    Returns: the socket and the launcher's handshake reply.
     Raises: LauncherUnavailable.
     """
     text = ""
@@ -132,19 +133,19 @@ async def connect_launcher(work_dir: str) -> tuple[socket.socket, Message]:
                 hello = await _handshake(sock, version)
             except TimeoutError:
                 sock.close()
-                raise LauncherUnavailable("the launcher serves somebody else or hangs") from None
+                raise LauncherUnavailable("the launcher is hung or serves another agent") from None
             if hello.get("version") == version:
                 return sock, hello
-            sock.close()  # it steps aside, or ended just now
+            sock.close()  # The launcher has another version and will exit, or has just exited.
         await asyncio.sleep(CONNECT_PAUSE_S)
     raise LauncherUnavailable(f"the launcher did not start: {text or 'no reason given'}")
 
 
-@cache  # as the files were when this process began: later ones are for the next
+@cache  # Files that change later belong to the next agent.
 def find_version(program: str) -> str:
-    """Return what tells a launcher from those of any other files, or of another Python.
+    """Return a hash of the launcher's source files and the Python version.
 
-    What keeps tasks apart is done by launchers: an upgrade has to reach them.
+    The launcher implements isolation, so an upgrade must replace a launcher that is still running.
     """
     found = hashlib.sha256(sys.version.encode())
     package = Path(program).parents[1]
@@ -170,7 +171,7 @@ async def _handshake(sock: socket.socket, version: str) -> Message:
     try:
         sock.send(json.dumps({"version": version}).encode())
         content = await asyncio.wait_for(received, HANDSHAKE_TIMEOUT_S)
-    except ConnectionError:  # it ended just now
+    except ConnectionError:  # The launcher has just exited.
         return {}
     finally:
         loop.remove_reader(sock)
@@ -179,7 +180,7 @@ async def _handshake(sock: socket.socket, version: str) -> Message:
 
 
 def _connect(work_dir: str) -> socket.socket | None:
-    """Return a connection to whoever listens; named by descriptor, for paths of any length."""
+    """Connect to the launcher, if one listens. /proc/self/fd avoids the path length limit."""
     sock = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
     sock.setblocking(False)
     directory = os.open(work_dir, os.O_RDONLY | os.O_DIRECTORY)
@@ -194,7 +195,7 @@ def _connect(work_dir: str) -> socket.socket | None:
 
 
 def _start(work_dir: str, version: str) -> str:
-    """Start a launcher that is nobody's child; returns what it said instead of listening."""
+    """Start a launcher as a daemon. Return its error output, which is empty on success."""
     arguments = (work_dir, str(DESCRIPTORS_MAX), find_port_groups(work_dir), version)
     command = [sys.executable, "-I", "-S", "-E", launcher.__file__, *arguments]
     try:
@@ -204,7 +205,7 @@ def _start(work_dir: str, version: str) -> str:
             capture_output=True,
             timeout=START_TIMEOUT_S,
             check=False,
-            env={"LD_BIND_NOW": "1"},  # once, rather than by each process that it forks
+            env={"LD_BIND_NOW": "1"},  # Resolve symbols once, not in every forked process.
         )
     except (OSError, subprocess.TimeoutExpired) as error:
         return str(error)

@@ -1,6 +1,6 @@
-"""The containerizer of Linux machines: namespaces and control groups where the agent may use them.
+"""The native Linux containerizer. It uses namespaces and cgroups where the agent may create them.
 
-The records in the runtime directories are the truth; what is held here is only the watching.
+The runtime directories are the authoritative state. This object only watches the containers.
 """
 
 import asyncio
@@ -56,17 +56,17 @@ from agent.usage.pressure import Memory, read_memory
 from protocol.errors import Unavailable
 from protocol.messages.values import ContainerUsage
 
-LAUNCH_TRIES_MAX = 3  # each with a launcher of its own
-CLAIMED_TRIES_MAX = 12_000  # at PAUSE_S: a supervisor that lives but whose disk does not answer
+LAUNCH_TRIES_MAX = 3  # A launch is retried if the launcher or the supervisor dies first.
+CLAIMED_TRIES_MAX = 12_000  # At PAUSE_S each: a supervisor on a stalled disk gets 60 s.
 
 log = structlog.get_logger()
 
 
 class NativeContainerizer:
-    """Implements `containerizer.Containerizer`; one per work directory and process."""
+    """Implements `interface.Containerizer`. There is one per work directory."""
 
     def __init__(self, work_dir: str, clock_ns: Callable[[], int], backend: str = "native") -> None:
-        """Take an existing directory; `backend` "process" asks for no isolation at all."""
+        """Take an existing work directory. The backend "process" disables all isolation."""
         assert backend in ("native", "process")
         self.isolation: tuple[str, ...] = ()
         self.reductions: tuple[str, ...] = ()
@@ -79,7 +79,7 @@ class NativeContainerizer:
         self._chosen = NO_ISOLATION
         self._boot_id = read_boot_id()
         self._lock: int | None = None
-        self._groups = -1  # open while they are ours
+        self._cgroup_lock = -1  # The lock on this agent's cgroup tree.
         self._connecting = asyncio.Lock()
         self._connection: LauncherConnection | None = None
         self._watches: dict[str, ContainerWatch] = {}
@@ -88,11 +88,11 @@ class NativeContainerizer:
     async def start(self) -> None:
         if self._lock is None:
             self._lock = lock_containers(self._work_dir)
-            self._groups = -1 if self._backend == "process" else lock_cgroups(self._work_dir)
+            self._cgroup_lock = -1 if self._backend == "process" else lock_cgroups(self._work_dir)
         try:
             await self._connect()
         except LauncherUnavailable:
-            if not self._watches:  # else the ends of those that run are still to be heard
+            if not self._watches:  # Otherwise keep watching the running containers.
                 await self.stop()
             raise
 
@@ -117,9 +117,10 @@ class NativeContainerizer:
                 outcome = self._handle_launch_reply(spec.container, reply)
             if outcome is not None:
                 if spec.network >= 0:
-                    self.usage(spec.container)  # its counters can be found only while it runs
+                    # The network counters can be opened only while the task runs.
+                    self.usage(spec.container)
                 return outcome
-        return LaunchFailed("launcher", "it ended each time before the command began")
+        return LaunchFailed("launcher", "every attempt died before the command started")
 
     async def adopt(self, container: str) -> Started | Exited | None:
         if container in self._watches:
@@ -153,16 +154,16 @@ class NativeContainerizer:
 
     async def resize(self, container: str, amounts: Amounts) -> str:
         if container not in self._watches:
-            return "it does not run"
+            return "the task is not running"
         if self._hierarchy is None:
             return ""
         limits = Limits(pids_max=0, **asdict(amounts))
-        running = asyncio.get_running_loop()  # reclaiming memory may take the kernel a while
+        running = asyncio.get_running_loop()  # Reclaiming memory can block for a while.
         try:
             return await running.run_in_executor(None, self._hierarchy.resize, container, limits)
         except OSError as error:
-            log.warning("a container cannot be resized", container=container, reason=str(error))
-            return f"its limits cannot be changed: {error.strerror or error}"
+            log.warning("cannot resize container", container=container, reason=str(error))
+            return f"cannot change the limits: {error.strerror or error}"
 
     def allow_ports(self, container: str, ports: tuple[tuple[int, int], ...]) -> None:
         if container in self._watches and self._hierarchy and self._hierarchy.port_groups:
@@ -170,7 +171,7 @@ class NativeContainerizer:
 
     async def enter(self, container: str, command: ExecRequest) -> ExecHandle | LaunchFailed:
         if container not in self._watches:
-            return LaunchFailed("enter", "the task does not run")
+            return LaunchFailed("enter", "the task is not running")
         try:
             return await start_exec(await self._connect(), container, command)
         except OSError as error:
@@ -200,7 +201,7 @@ class NativeContainerizer:
             if record is not None and record.boot_id == self._boot_id:
                 await kill_container(self._hierarchy, container, record)
             if self._hierarchy and not await remove_cgroups(self._hierarchy, container):
-                raise Unavailable("its control group stays busy")
+                raise Unavailable("the container's cgroup is still busy")
         remove_runtime_dir(directory)
 
     async def stop(self) -> None:
@@ -219,24 +220,24 @@ class NativeContainerizer:
         if self._lock is not None:
             os.close(self._lock)
             self._lock = None
-        if self._groups >= 0:
-            os.close(self._groups)
-            self._groups = -1
+        if self._cgroup_lock >= 0:
+            os.close(self._cgroup_lock)
+            self._cgroup_lock = -1
 
     # Connection
 
     async def _connect(self) -> LauncherConnection:
-        """Return the open connection, or a new one. Raises LauncherUnavailable."""
+        """Return the open connection, or connect again. Raises: LauncherUnavailable."""
         async with self._connecting:
             if self._connection is not None and self._connection.is_open:
                 return self._connection
             os.makedirs(f"{self._work_dir}/{CONTAINERS}", 0o700, exist_ok=True)
-            link, hello = await connect_launcher(self._work_dir)
-            self._connection = LauncherConnection(link)
+            sock, hello = await connect_launcher(self._work_dir)
+            self._connection = LauncherConnection(sock)
             is_first = self.launcher_pid == 0
             self.launcher_pid = int(str(hello["pid"]))
             if is_first:
-                missing_features = hello["obstacles"]
+                missing_features = hello["missing"]
                 assert isinstance(missing_features, dict)
                 self._isolate(MissingFeatures(**missing_features))
                 await remove_orphans(f"{self._work_dir}/{CONTAINERS}", self._hierarchy)
@@ -255,10 +256,10 @@ class NativeContainerizer:
         return f"{self._work_dir}/{CONTAINERS}/{container}"
 
     def _write_spec(self, spec: ContainerSpec) -> None:
-        """Write what the supervisor is to do. Raises FileExistsError when one did it before."""
+        """Write spec.json. Raises: FileExistsError if the container was launched before."""
         os.makedirs(spec.directory, 0o700, exist_ok=True)
         if runtime_dir.is_claimed(spec.directory):
-            raise FileExistsError("a container of this name was launched before")
+            raise FileExistsError("a container with this name was already launched")
         cpus, containers = "", f"{self._work_dir}/{CONTAINERS}"
         if spec.isolation.is_pinned:
             cpus = choose_cpus(containers, spec.cpus_milli, self._hierarchy)
@@ -272,7 +273,9 @@ class NativeContainerizer:
         return self._begin(container, PidRecord(**started))
 
     async def _recover_launch(self, container: str) -> Started | LaunchFailed | None:
-        """Find out what became of a launch that nobody answered; None: nobody will begin it."""
+        """Determine the outcome of a launch whose reply was lost. None means that it can be
+        retried.
+        """
         directory = self._directory(container)
         try:
             os.close(runtime_dir.take_claim(directory))
@@ -280,7 +283,7 @@ class NativeContainerizer:
             pass
         else:
             try:
-                await self._connect()  # heard: whoever was asked is gone, or has met our claim
+                await self._connect()  # After a new handshake, the old request is done or lost.
             except LauncherUnavailable as error:
                 return LaunchFailed("launcher", str(error))
             runtime_dir.drop_claim(directory)
@@ -293,20 +296,21 @@ class NativeContainerizer:
         if found.failed_step:
             return LaunchFailed(found.failed_step, found.text)
         record = runtime_dir.read_pid(directory)
-        assert record is not None  # written before the exec whose end is recorded
+        assert record is not None  # pid.json is written before the command starts.
         return self._begin(container, record)
 
     def _begin(self, container: str, record: PidRecord) -> Started:
-        """Watch a container that was started just now and may have ended since."""
+        """Watch a container that has just started. It may already have exited."""
         ended = self._watch(container, record)
         if ended is not None:
             self._report(container, ended)
         return describe_start(record)
 
     async def _read_latest_record(self, container: str) -> PidRecord | ExitRecord | None:
-        """Return the newest record; None when nothing was or will be run of it.
+        """Return the exit record or else the pid record. None if the command never ran and never
+        will.
 
-        Raises: LauncherUnavailable when its supervisor lives but records nothing.
+        Raises: LauncherUnavailable if the supervisor is alive but writes no record in time.
         """
         directory = self._directory(container)
         for _ in range(CLAIMED_TRIES_MAX):
@@ -320,33 +324,32 @@ class NativeContainerizer:
                 runtime_dir.drop_claim(directory)
                 return None
             await asyncio.sleep(PAUSE_S)
-        raise LauncherUnavailable(f"container {container} neither starts nor fails")
+        raise LauncherUnavailable(f"container {container} has neither started nor failed in time")
 
     def _watch(self, container: str, record: PidRecord) -> Exited | None:
-        """Watch a container; returns its end instead when it is over."""
+        """Start watching a container, or return its exit if it has already ended."""
         if record.boot_id != self._boot_id:
-            return describe_loss("the machine restarted while it ran")
+            return describe_loss("the host rebooted while the task was running")
         watch = ContainerWatch(record, lambda: self._on_process_exit(container))
-        ended = runtime_dir.read_exit(
-            self._directory(container)
-        )  # after looking for the supervisor
+        # Read after opening the pidfds, so that an exit in between is not missed.
+        ended = runtime_dir.read_exit(self._directory(container))
         if ended is None and not watch.is_empty:
             self._watches[container] = watch
             watch.begin()
             return None
-        usage = watch.conclude(self._hierarchy, container)
+        usage = watch.finish(self._hierarchy, container)
         if ended is not None:
             return describe_exit(ended, usage)
-        return describe_loss("its supervisor was killed")
+        return describe_loss("the task's supervisor was killed")
 
     def _on_process_exit(self, container: str) -> None:
         watch = self._watches[container]
         record = runtime_dir.read_exit(self._directory(container))
         if record is None and watch.follow_task():
-            log.warning("supervisor of a running container is gone", container=container)
+            log.warning("the supervisor of a running container died", container=container)
             return
         del self._watches[container]
-        usage = watch.conclude(self._hierarchy, container)
+        usage = watch.finish(self._hierarchy, container)
         if record is not None:
             self._report(container, describe_exit(record, usage))
             return
@@ -358,25 +361,25 @@ class NativeContainerizer:
         task.add_done_callback(self._background_tasks.discard)
 
     async def _report_loss(self, container: str, record: PidRecord) -> None:
-        if self._hierarchy is None:  # its leader ended just now: the number is still its own
+        if self._hierarchy is None:  # The leader has only just exited, so its id is not reused yet.
             kill_all(find_session(record.pid))
         await kill_container(self._hierarchy, container, record)
-        self._report(container, describe_loss("its supervisor was killed"))
+        self._report(container, describe_loss("the task's supervisor was killed"))
 
     def _report(self, container: str, exited: Exited) -> None:
         trim_after_exit(self._directory(container))
-        # In a later turn, so that whoever launched it has heard of the start.
+        # Deferred, so that the caller of `launch` sees the start before the exit.
         asyncio.get_running_loop().call_soon(lambda: self.on_exit(container, exited))
 
     def _remove_empty_cgroups(self, container: str) -> bool:
-        """Remove the groups of a container that ended; False when somebody may still be there."""
+        """Remove the cgroups of an exited container. Return False if a process may remain."""
         if runtime_dir.read_exit(self._directory(container)) is None:
             return False
         return self._hierarchy is None or self._hierarchy.remove(container)
 
 
 async def _remove_orphaned_cgroups() -> None:
-    """Remove groups that agents left behind which will not come back."""
+    """Remove the cgroups that dead agents left behind."""
     removed = await asyncio.get_running_loop().run_in_executor(None, remove_leftovers)
     if removed:
-        log.info("control groups of dead agents removed", agents=removed)
+        log.info("removed the cgroups of dead agents", agents=removed)

@@ -1,17 +1,16 @@
-"""The runtime directory of a container: what was asked, who runs, how it ended.
+"""The runtime directory of a container: its spec, its processes and its exit status.
 
-<work_dir>/containers/<launch>/
-    spec.json    the order, written by the agent before it asks
-    claim        made once by the launcher, locked by the supervisor as long as it lives; where
-                 that goes on as a monitor, how it ended
-    pid.json     written before the command is let go
-    exit.json    how it ended, or why it never began, unless the claim says it
+    <work_dir>/containers/<launch>/
+        spec.json   written by the agent before it requests the launch
+        claim       created once by the launcher and locked for as long as the supervisor lives
+        pid.json    written before the command starts
+        exit.json   the exit status, or the reason why the command never started
 
-They tell one life of a machine from the death of a process. Only an end that no agent hears of
-waits for the disk: after a power cut the agent's checkpoint says that all else is over.
+The field names of the records are the JSON keys and must not change. The files survive the death of
+any process but are not fsynced: after a power loss, the agent's checkpoint shows that its tasks are
+gone. The exception is an exit while no agent is running, which has no other record.
 
-Named tuples here and in cgroups, for what the launcher imports is copied into every supervisor, and
-dataclasses bring `inspect` and its company along.
+The records are named tuples because `dataclasses` would import `inspect` into every supervisor.
 """
 
 import contextlib
@@ -25,15 +24,17 @@ from typing import NamedTuple
 from agent.cgroups.files import parse_keyed, parse_number
 
 CLAIM, SPEC, PID, EXIT = "claim", "spec.json", "pid.json", "exit.json"
-AGENT_LOCK = "containers.lock"  # in the work directory: locked by the agent as long as it lives
-# What a monitor finds in the claim, the task and its pid 1, and what it adds: 1 when it is over,
-# the wait status, and of struct rusage the times and the memory. Then what the control groups say.
+AGENT_LOCK = "containers.lock"  # In the work directory. The running agent holds its lock.
+# The supervisors of release 0.1.0 ("monitors") write the exit into the claim file, and can still be
+# running after an upgrade. Slot 0 holds the pids of task and init, a flag that the task has exited,
+# the wait status, and user time, system time and peak memory from struct rusage. Slots 1 to 3 hold
+# the text of the cgroup files for CPU time, peak memory and OOM kills.
 MONITOR_EXIT = struct.Struct("4i5q")
 MONITOR_SLOT_BYTES, MONITOR_RECORD_BYTES = 512, 2048
 
 
 class StepError(Exception):
-    """A step of the launch could not be done."""
+    """A step of the launch failed."""
 
     def __init__(self, step: str, text: str) -> None:
         super().__init__(step, text)
@@ -42,7 +43,10 @@ class StepError(Exception):
 
 
 class LaunchSpec(NamedTuple):
-    """What a supervisor is to run; `hierarchy` empty: no control groups."""
+    """The content of spec.json: a `ContainerSpec` resolved for this host's isolation.
+
+    `hierarchy` is empty if the container has no cgroups.
+    """
 
     container: str
     argv: list[str]
@@ -55,35 +59,35 @@ class LaunchSpec(NamedTuple):
     hostname: str
     has_namespaces: bool
     hierarchy: dict[str, object]
-    binds: tuple[tuple[str, str, bool], ...] = ()  # directory, path in the sandbox, is read-only
+    binds: tuple[tuple[str, str, bool], ...] = ()  # Volumes: source, sandbox path, read-only.
     cpus_limit_milli: int = 0
     memory_limit_bytes: int = 0
     is_revocable: bool = False
-    files: tuple[tuple[str, str], ...] = ()  # of the machine, and under which path it sees them
-    ports: tuple[tuple[int, int], ...] = ()  # of the machine, that it may bind
-    layers: tuple[str, ...] = ()  # of a root file system of its own
+    files: tuple[tuple[str, str], ...] = ()  # Host path, container path.
+    ports: tuple[tuple[int, int], ...] = ()  # Ranges of host ports that the task may bind.
+    layers: tuple[str, ...] = ()  # The image's layers, topmost first.
     changes: str = ""
-    groups: tuple[int, ...] = ()  # beside those of the user
-    working_directory: str = ""  # there; empty: the sandbox
-    has_network: bool = False  # of its own
-    is_filtered: bool = False  # its calls to the kernel
-    capabilities: tuple[int, ...] = ()  # of the machine's root, by number
+    groups: tuple[int, ...] = ()  # Supplementary group ids.
+    working_directory: str = ""  # Empty for the sandbox.
+    has_network: bool = False  # Whether it has its own network namespace.
+    is_filtered: bool = False  # Whether seccomp applies.
+    capabilities: tuple[int, ...] = ()  # The numbers of the host capabilities that it keeps.
     is_root_writable: bool = False
-    paths: tuple[tuple[str, str, bool], ...] = ()  # of the machine, the path inside, is read-only
+    paths: tuple[tuple[str, str, bool], ...] = ()  # Host path, container path, read-only.
     devices: tuple[str, ...] = ()
-    cpus: str = ""  # that it runs on, such as 0,2; empty: on all
-    io: tuple[int, int, int] = (0, 0, 0)  # weight, the most bytes read and written a second
+    cpus: str = ""  # A cpuset list such as "0,2". Empty for all CPUs.
+    io: tuple[int, int, int] = (0, 0, 0)  # Weight, and read and write bytes per second.
     huge_bytes: int = 0
-    process_limits: tuple[tuple[str, int, int], ...] = ()  # name, soft, hard
-    output_bytes_max: int = 0  # of stdout, and of stderr; 0: all is kept
-    console: str = ""  # "terminal" or "input", that somebody may attach to
-    hidden: tuple[str, ...] = ()  # paths of the machine of which it sees nothing
-    runtime: str = ""  # a program that isolates it in our place
-    runtime_changes: dict[str, object] | None = None  # of the configuration that this is given
+    process_limits: tuple[tuple[str, int, int], ...] = ()  # rlimits: name, soft, hard.
+    output_bytes_max: int = 0  # For stdout and for stderr. 0 keeps everything.
+    console: str = ""  # "terminal" or "input" if clients can attach.
+    hidden: tuple[str, ...] = ()  # Host paths to mask.
+    runtime: str = ""  # The path of an OCI runtime. Empty for native isolation.
+    runtime_changes: dict[str, object] | None = None  # A merge patch for config.json.
 
 
 class PidRecord(NamedTuple):
-    """Which processes are a container: task and supervisor, and pid 1 of its namespace (or 0)."""
+    """The content of pid.json: the task, init (or 0) and supervisor, with their start times."""
 
     pid: int
     start_ticks: int
@@ -95,7 +99,7 @@ class PidRecord(NamedTuple):
 
 
 class ExitRecord(NamedTuple):
-    """How a container ended; `failed_step` says that the command was never run."""
+    """The content of exit.json. If `failed_step` is set, the command never ran."""
 
     exit_code: int = 0
     signal: int = 0
@@ -107,35 +111,35 @@ class ExitRecord(NamedTuple):
 
 
 def write_spec(directory: str, spec: LaunchSpec) -> None:
-    """Write the order for the launcher."""
+    """Write spec.json. Only its owner can read it, because the environment may hold secrets."""
     handle = os.open(f"{directory}/{SPEC}", os.O_CREAT | os.O_WRONLY | os.O_TRUNC, 0o600)
     with open(handle, "wb") as file:
         file.write(encode_spec(spec))
 
 
 def encode_spec(spec: LaunchSpec) -> bytes:
-    """Return what is not as usual in an order, for `decode_spec`."""
+    """Encode a spec as JSON, without the fields that have their default value."""
     defaults = LaunchSpec._field_defaults
-    words = spec._asdict().items()
-    return json.dumps({k: v for k, v in words if k not in defaults or v != defaults[k]}).encode()
+    fields = spec._asdict().items()
+    return json.dumps({k: v for k, v in fields if k not in defaults or v != defaults[k]}).encode()
 
 
 def read_spec(directory: str) -> LaunchSpec:
-    """Return the order. Raises: OSError, ValueError."""
+    """Read spec.json. Raises: OSError, ValueError."""
     return decode_spec(_read(f"{directory}/{SPEC}"))
 
 
 def decode_spec(content: bytes) -> LaunchSpec:
-    """Return the order that was described so. Raises: ValueError."""
+    """Decode the result of `encode_spec`. Raises: ValueError."""
     fields = json.loads(content)
     for name, value in fields.items():
-        if isinstance(value, list) and name != "argv":  # JSON knows no tuples
+        if isinstance(value, list) and name != "argv":  # JSON has no tuples.
             fields[name] = tuple(tuple(each) if isinstance(each, list) else each for each in value)
     return LaunchSpec(**fields)
 
 
 def take_claim(directory: str) -> int:
-    """Return the locked claim; the lock lives with its holders. Raises FileExistsError."""
+    """Create and lock the claim file, and return its descriptor. Raises: FileExistsError."""
     flags = os.O_CREAT | os.O_EXCL | os.O_RDWR | os.O_CLOEXEC
     handle = os.open(f"{directory}/{CLAIM}", flags, 0o600)
     fcntl.flock(handle, fcntl.LOCK_EX)
@@ -147,12 +151,12 @@ def is_claimed(directory: str) -> bool:
 
 
 def is_supervised(directory: str) -> bool:
-    """Whether a supervisor of this claim lives."""
+    """Return whether a live process holds the container's claim."""
     return _is_locked(f"{directory}/{CLAIM}")
 
 
 def is_agent_running(directory: str) -> bool:
-    """Whether an agent lives that hears of this container's end, and remembers it."""
+    """Return whether an agent is running that will checkpoint this container's exit."""
     return _is_locked(f"{os.path.dirname(os.path.dirname(directory))}/{AGENT_LOCK}")
 
 
@@ -171,19 +175,19 @@ def _is_locked(path: str) -> bool:
 
 
 def drop_claim(directory: str) -> None:
-    """Let a container be launched that was not; also if who would have been it began to say so."""
+    """Allow another launch of a container that never started. Also removes a torn pid.json."""
     with contextlib.suppress(FileNotFoundError):
         os.unlink(f"{directory}/{PID}")
     os.unlink(f"{directory}/{CLAIM}")
 
 
 def encode_pid(record: PidRecord) -> bytes:
-    """Return the record as it is written."""
+    """Encode a pid record as JSON."""
     return json.dumps(record._asdict()).encode()
 
 
 def write_pid(directory: str, record: bytes) -> None:
-    """Write a record as described. Raises: FileExistsError, for who is launched twice."""
+    """Write an encoded pid record. Raises: FileExistsError if the container was launched twice."""
     flags = os.O_CREAT | os.O_EXCL | os.O_WRONLY | os.O_CLOEXEC
     handle = os.open(f"{directory}/{PID}", flags, 0o600)
     try:
@@ -193,10 +197,7 @@ def write_pid(directory: str, record: bytes) -> None:
 
 
 def write_exit(directory: str, record: ExitRecord) -> None:
-    """Write the record so that it is there as a whole or not at all.
-
-    It survives a power cut when nobody else remembers the end.
-    """
+    """Write exit.json atomically. It is fsynced if no agent is running."""
     is_unobserved = not is_agent_running(directory)
     content = json.dumps(record._asdict()).encode()
     temporary = f"{directory}/{EXIT}.tmp"
@@ -205,7 +206,7 @@ def write_exit(directory: str, record: ExitRecord) -> None:
     except OSError as error:
         if error.errno != errno.ENOSPC:
             raise
-        os.rename(f"{directory}/{SPEC}", temporary)  # longer, and of no use any more
+        os.rename(f"{directory}/{SPEC}", temporary)  # Reuse the blocks of the obsolete spec.
         _overwrite(temporary, content, is_synced=is_unobserved)
     os.rename(temporary, f"{directory}/{EXIT}")
     if is_unobserved:
@@ -217,7 +218,7 @@ def write_exit(directory: str, record: ExitRecord) -> None:
 
 
 def _overwrite(path: str, content: bytes, *, is_synced: bool) -> None:
-    """Give a file this content, in the blocks that it has: a full disk gives no others."""
+    """Overwrite a file in place, so that a full disk need not allocate blocks."""
     handle = os.open(path, os.O_CREAT | os.O_WRONLY | os.O_CLOEXEC, 0o600)
     try:
         os.write(handle, content)
@@ -229,7 +230,7 @@ def _overwrite(path: str, content: bytes, *, is_synced: bool) -> None:
 
 
 def read_pid(directory: str) -> PidRecord | None:
-    """Return the record; None when it is not there or was torn by a power cut."""
+    """Read pid.json. Return None if it is missing or was torn by a power loss."""
     try:
         return PidRecord(**json.loads(_read(f"{directory}/{PID}")))
     except (FileNotFoundError, ValueError):
@@ -237,25 +238,25 @@ def read_pid(directory: str) -> PidRecord | None:
 
 
 def read_exit(directory: str) -> ExitRecord | None:
-    """Return the record; None as for `read_pid`."""
+    """Read the exit record. Return None if it is missing or was torn by a power loss."""
     try:
-        return _read_monitor_exit(directory) or ExitRecord(
-            **json.loads(_read(f"{directory}/{EXIT}"))
-        )
+        if record := _read_monitor_exit(directory):
+            return record
+        return ExitRecord(**json.loads(_read(f"{directory}/{EXIT}")))
     except (FileNotFoundError, ValueError):
         return None
 
 
 def _read_monitor_exit(directory: str) -> ExitRecord | None:
-    """Return what the monitor of a container said; None while there is nothing."""
+    """Return the exit that a monitor of release 0.1.0 wrote into the claim file, if any."""
     try:
         content = _read(f"{directory}/{CLAIM}")
     except FileNotFoundError:
         return None
     if len(content) < MONITOR_RECORD_BYTES:
         return None
-    _, _, is_over, status, *times, peak_kib = MONITOR_EXIT.unpack_from(content)
-    if not is_over:
+    _, _, has_exited, status, *times, peak_kib = MONITOR_EXIT.unpack_from(content)
+    if not has_exited:
         return None
     code = os.waitstatus_to_exitcode(status)
     ends = range(MONITOR_SLOT_BYTES, MONITOR_RECORD_BYTES, MONITOR_SLOT_BYTES)

@@ -1,4 +1,4 @@
-"""Orders: what the agent wants of a container, in the words of the supervisor that makes it."""
+"""Translate the agent's `ContainerSpec` into the `LaunchSpec` that a supervisor reads."""
 
 from agent.containerizer.host_features import Isolation
 from agent.containerizer.interface import ContainerSpec
@@ -7,8 +7,8 @@ from protocol.model.capabilities import CAPABILITIES
 
 
 def build_launch_spec(spec: ContainerSpec, chosen: Isolation, cpus: str) -> LaunchSpec:
-    """Return the order for a container with the fences that there are."""
-    wanted, hierarchy = spec.isolation, chosen.hierarchy
+    """Return the launch spec for this host's isolation. `cpus` lists the pinned CPUs."""
+    requested, hierarchy = spec.isolation, chosen.hierarchy
     return LaunchSpec(
         container=spec.container,
         argv=list(spec.argv),
@@ -33,15 +33,17 @@ def build_launch_spec(spec: ContainerSpec, chosen: Isolation, cpus: str) -> Laun
         layers=spec.layers,
         changes=spec.changes,
         working_directory=spec.working_directory,
-        is_filtered=chosen.is_filtered and not wanted.is_unfiltered,
-        capabilities=tuple(map(CAPABILITIES.index, wanted.capabilities)),
-        is_root_writable=wanted.is_root_writable,
-        paths=tuple((p.source, p.path or p.source, p.is_read_only) for p in wanted.host_paths),
-        devices=wanted.devices,
+        is_filtered=chosen.is_filtered and not requested.is_unfiltered,
+        capabilities=tuple(map(CAPABILITIES.index, requested.capabilities)),
+        is_root_writable=requested.is_root_writable,
+        paths=tuple((p.source, p.path or p.source, p.is_read_only) for p in requested.host_paths),
+        devices=requested.devices,
         cpus=cpus,
-        io=(wanted.io_weight, wanted.read_bytes_max, wanted.write_bytes_max),
+        io=(requested.io_weight, requested.read_bytes_max, requested.write_bytes_max),
         huge_bytes=spec.huge_bytes,
-        process_limits=tuple((each.name, each.soft, each.hard) for each in wanted.process_limits),
+        process_limits=tuple(
+            (each.name, each.soft, each.hard) for each in requested.process_limits
+        ),
         groups=spec.groups,
         hidden=spec.hidden,
         runtime=chosen.runtime.program,

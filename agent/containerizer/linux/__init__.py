@@ -1,0 +1,1 @@
+"""Thin layers over Linux facilities: namespaces, mounts, users, capabilities and seccomp."""

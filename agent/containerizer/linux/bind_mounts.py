@@ -1,7 +1,6 @@
-"""Binds: volumes where a task finds them in its sandbox.
+"""Attach volumes to a sandbox: bind mounts in a mount namespace, symbolic links without one.
 
-With mounts of its own the task gets bind mounts, which nobody else sees; without, symbolic links.
-The sandbox is the task's user's, who may have put links there: none is followed on the way.
+The task's user owns the sandbox and can plant symbolic links in it, so none is ever followed.
 """
 
 import errno
@@ -20,20 +19,20 @@ from agent.containerizer.linux.passwd import Account
 
 DIRECTORY_FLAGS = os.O_PATH | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
 
-Bind = tuple[str, str, bool]  # the volume's directory, the path in the sandbox, is it read-only
+Bind = tuple[str, str, bool]  # The volume's directory, its path in the sandbox, read-only.
 
 
 def make_mount_points(sandbox: str, binds: Sequence[Bind], account: Account | None) -> None:
-    """Make the directories over which volumes are mounted. Raises: OSError."""
+    """Create the volumes' mount points in the sandbox. Raises: OSError."""
     for _, path, _ in binds:
         os.close(_walk(sandbox, path.split("/"), account))
 
 
 def link_binds(sandbox: str, binds: Sequence[Bind], account: Account | None) -> None:
-    """Let the volumes appear as links, which is all there is without mounts. Raises: OSError."""
+    """Attach the volumes as symbolic links, for hosts without namespaces. Raises: OSError."""
     for source, path, is_read_only in binds:
         if is_read_only:
-            raise PermissionError(errno.EPERM, "no volume is read-only without namespaces", path)
+            raise PermissionError(errno.EPERM, "read-only volumes require namespaces", path)
         *parents, name = path.split("/")
         inside = _walk(sandbox, parents, account)
         os.symlink(source, name, dir_fd=inside)
@@ -41,7 +40,7 @@ def link_binds(sandbox: str, binds: Sequence[Bind], account: Account | None) -> 
 
 
 def open_binds(binds: Sequence[Bind], users: int) -> list[tuple[int, str]]:
-    """Return the volumes as trees to put up, with their paths in the sandbox. Raises: OSError."""
+    """Return a detached mount and the sandbox path for each volume. Raises: OSError."""
     opened = []
     for source, path, is_read_only in binds:
         tree = open_tree(source)
@@ -51,7 +50,7 @@ def open_binds(binds: Sequence[Bind], users: int) -> list[tuple[int, str]]:
 
 
 def mount_binds(sandbox: str, opened: Sequence[tuple[int, str]]) -> None:
-    """Mount the volumes over their places. Raises: OSError."""
+    """Attach the mounts from `open_binds` in the sandbox. Raises: OSError."""
     for tree, path in opened:
         target = _walk(sandbox, path.split("/"), None)
         move_mount_to_fd(tree, target)
@@ -59,7 +58,7 @@ def mount_binds(sandbox: str, opened: Sequence[tuple[int, str]]) -> None:
 
 
 def _walk(sandbox: str, names: Sequence[str], account: Account | None) -> int:
-    """Return a directory below the sandbox, made where it is missing."""
+    """Open a directory below the sandbox, and create missing components."""
     inside = os.open(sandbox, DIRECTORY_FLAGS)
     for name in names:
         try:

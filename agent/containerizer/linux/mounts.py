@@ -1,4 +1,7 @@
-"""Mounts as descriptors: taken from one mount namespace, changed, and put up in another."""
+"""Wrappers for the mount API. A "tree" is a detached mount, held as a file descriptor.
+
+A tree can be cloned in one mount namespace, restricted, and attached in another.
+"""
 
 import ctypes
 import os
@@ -7,7 +10,7 @@ import struct
 from agent.containerizer.linux.namespaces import check, libc
 from agent.containerizer.runtime_dir import StepError
 
-SYS_OPEN_TREE, SYS_MOVE_MOUNT, SYS_MOUNT_SETATTR = 428, 429, 442  # the same on every architecture
+SYS_OPEN_TREE, SYS_MOVE_MOUNT, SYS_MOUNT_SETATTR = 428, 429, 442  # on all but MIPS and Alpha
 OPEN_TREE_CLONE, AT_RECURSIVE, AT_EMPTY_PATH, AT_FDCWD = 1, 0x8000, 0x1000, -100
 MOVE_MOUNT_F_EMPTY_PATH, MOVE_MOUNT_T_SYMLINKS, MOVE_MOUNT_T_EMPTY_PATH = 0x4, 0x10, 0x40
 READ_ONLY, NO_SETUID, NO_DEVICES, NO_EXEC, MAPPED = 1, 2, 4, 8, 0x100000  # MOUNT_ATTR_…
@@ -16,7 +19,7 @@ MOUNT_ATTR = struct.Struct("4Q")  # struct mount_attr: set, clear, propagation, 
 
 
 def mount(source: str, target: str, kind: str, flags: int, options: str = "") -> None:
-    """Mount by path, as mount(2) does; `flags` are READ_ONLY and so on, or MS_…."""
+    """Call mount(2). `flags` combines READ_ONLY, NO_SETUID, NO_DEVICES, NO_EXEC and MS_* values."""
     result = libc.mount(
         source.encode(),
         target.encode(),
@@ -28,38 +31,40 @@ def mount(source: str, target: str, kind: str, flags: int, options: str = "") ->
 
 
 def open_named_tree(path: str) -> int:
-    """Return a copy of what is at a path that was allowed by its name.
+    """Clone the mount at an allow-listed path, and refuse it if it leads through a symbolic link.
 
-    Who may write there may have made a link of it, at any time. Raises: StepError, OSError.
+    The check uses the opened descriptor, because a writer can replace the path at any time.
+
+    Raises: StepError, OSError.
     """
-    flags = os.O_CLOEXEC  # no copy yet; as O_PATH, but what is mounted on demand is
+    flags = os.O_CLOEXEC  # Like O_PATH, but it triggers automounts.
     handle = check(libc.syscall(SYS_OPEN_TREE, AT_FDCWD, path.encode(), flags), f"open {path}")
     try:
         found = f"/proc/self/fd/{handle}"
         if (real := os.readlink(found)) != path:
-            raise StepError("root", f"{path} is a link to {real}; ask for that itself")
+            raise StepError("root", f"{path} is a symbolic link to {real}; request that path")
         return open_tree(found)
     finally:
         os.close(handle)
 
 
 def open_tree(path: str, *, is_recursive: bool = False) -> int:
-    """Return a copy of what is mounted at a path, which nobody sees yet."""
+    """Return a detached bind mount of a path."""
     flags = OPEN_TREE_CLONE | os.O_CLOEXEC | (AT_RECURSIVE if is_recursive else 0)
     return check(libc.syscall(SYS_OPEN_TREE, AT_FDCWD, path.encode(), flags), f"open_tree {path}")
 
 
 def open_device(path: str) -> int:
-    """Return the node of a device, to be used and not changed: the machine has no other."""
+    """Return a read-only mount of a device node: it can be used, but not changed with chmod."""
     node = open_tree(path)
     restrict(node, READ_ONLY)
     return node
 
 
 def restrict(tree: int, attributes: int, users: int = -1, *, is_recursive: bool = False) -> None:
-    """Add attributes to a tree; with a user namespace its ids are the owners that disks have.
+    """Set mount attributes on a tree. With the user namespace `users` the mount is idmapped.
 
-    What is mounted on it from now on appears nowhere else: most machines share their mounts.
+    The tree also becomes private. Most hosts use shared propagation, which would leak later mounts.
     """
     attributes |= MAPPED if users >= 0 else 0
     values = MOUNT_ATTR.pack(attributes, 0, MS_PRIVATE, max(users, 0))
@@ -69,20 +74,20 @@ def restrict(tree: int, attributes: int, users: int = -1, *, is_recursive: bool 
 
 
 def move_mount(tree: int, target: str) -> None:
-    """Mount a tree at a path of our namespace."""
+    """Attach a tree at a path in the current mount namespace."""
     flags = MOVE_MOUNT_F_EMPTY_PATH | MOVE_MOUNT_T_SYMLINKS
     result = libc.syscall(SYS_MOVE_MOUNT, tree, b"", AT_FDCWD, target.encode(), flags)
     check(int(result), f"move_mount {target}")
 
 
 def move_mount_to_fd(tree: int, directory: int) -> None:
-    """Mount a tree over the directory behind a descriptor."""
+    """Attach a tree on the directory that a descriptor refers to."""
     flags = MOVE_MOUNT_F_EMPTY_PATH | MOVE_MOUNT_T_EMPTY_PATH
     check(int(libc.syscall(SYS_MOVE_MOUNT, tree, b"", directory, b"", flags)), "move_mount")
 
 
 def pivot_root() -> None:
-    """Make the working directory the root; what was the root stays mounted over it."""
+    """Make the working directory the root. The old root stays mounted on top of it."""
     check(int(libc.pivot_root(b".", b".")), "pivot_root")
 
 

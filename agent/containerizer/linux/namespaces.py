@@ -1,4 +1,4 @@
-"""System calls that Python 3.11 has no words for: namespaces, mounts, process attributes."""
+"""System calls that Python 3.11 does not wrap: namespaces, clone3, prctl and close_range."""
 
 import ctypes
 import os
@@ -9,7 +9,7 @@ import struct
 CLONE_NEWNS, CLONE_NEWCGROUP, CLONE_NEWUTS, CLONE_NEWIPC = 0x20000, 0x2000000, 0x4000000, 0x8000000
 CLONE_PARENT, CLONE_INTO_CGROUP = 0x8000, 0x200000000
 CLONE_NEWUSER, CLONE_NEWPID, CLONE_NEWNET = 0x10000000, 0x20000000, 0x40000000
-NAMESPACE_FLAGS_BY_NAME = {  # by whoever visits a container, but for its users
+NAMESPACE_FLAGS_BY_NAME = {  # The namespaces that an exec command joins, besides the user's.
     "pid": CLONE_NEWPID,
     "mnt": CLONE_NEWNS,
     "uts": CLONE_NEWUTS,
@@ -17,9 +17,9 @@ NAMESPACE_FLAGS_BY_NAME = {  # by whoever visits a container, but for its users
     "net": CLONE_NEWNET,
     "cgroup": CLONE_NEWCGROUP,
 }
-SYS_CLONE3, SYS_CLOSE_RANGE = 435, 436  # the same on every architecture
+SYS_CLONE3, SYS_CLOSE_RANGE = 435, 436  # The same on all architectures but MIPS and Alpha.
 SYS_RT_SIGACTION = {"x86_64": 13, "aarch64": 134}
-SIGNAL_SET_BYTES = 8
+KERNEL_SIGSET_BYTES = 8
 SIGSET_BYTES = 128  # sizeof(sigset_t) in the C library
 PR_SET_PDEATHSIG, PR_SET_DUMPABLE, PR_SET_NAME = 1, 4, 15
 PR_SET_CHILD_SUBREAPER, PR_SET_NO_NEW_PRIVS = 36, 38
@@ -30,11 +30,11 @@ CLONE_ARGS = struct.Struct("11Q")  # struct clone_args: flags, pidfd, …, exit_
 
 libc = ctypes.CDLL(None, use_errno=True)
 for _name in ("capset", "mount", "pivot_root", "prctl", "setns", "syscall", "umount2", "unshare"):
-    getattr(libc, _name)  # found now, once, rather than by each process that we fork
+    getattr(libc, _name)  # Resolve the symbol once, not in every forked process.
 
 
 def check(result: int, operation: str) -> int:
-    """Return the result, or raise the OSError that errno tells."""
+    """Return a C function's result. Raises: OSError from errno if the result is negative."""
     if result < 0:
         number = ctypes.get_errno()
         raise OSError(number, f"{operation}: {os.strerror(number)}")
@@ -42,10 +42,9 @@ def check(result: int, operation: str) -> int:
 
 
 def fork_raw(flags: int = 0) -> int:
-    """Fork without what Python does around a fork, which takes memory.
+    """Fork with clone3(2). With CLONE_PARENT the new process is a sibling of the caller.
 
-    Raw, so only from a process with a single thread: the child goes on in Python. With CLONE_PARENT
-    it is a child of our parent.
+    Python's fork handlers do not run, so the caller must be single-threaded.
     """
     number = 0 if flags & CLONE_PARENT else signal.SIGCHLD
     arguments = CLONE_ARGS.pack(flags, 0, 0, 0, number, 0, 0, 0, 0, 0, 0)
@@ -53,10 +52,7 @@ def fork_raw(flags: int = 0) -> int:
 
 
 def fork_into_cgroup(directory: str, flags: int = 0) -> int:
-    """Fork; the child belongs to a control group of version 2 from its first moment.
-
-    Raw, as `fork_raw`. Without a directory it is a usual fork.
-    """
+    """Fork directly into a v2 cgroup, as `fork_raw` does. Without a directory, call os.fork."""
     if not directory:
         return os.fork()
     group = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
@@ -69,7 +65,7 @@ def fork_into_cgroup(directory: str, flags: int = 0) -> int:
 
 
 def find_foreign_namespaces(pid: int) -> int:
-    """Return the flags of the namespaces that a process does not share with us."""
+    """Return the CLONE_NEW* flags of the namespaces in which a process differs from the caller."""
     found = 0
     for name, flag in NAMESPACE_FLAGS_BY_NAME.items():
         if os.readlink(f"/proc/{pid}/ns/{name}") != os.readlink(f"/proc/self/ns/{name}"):
@@ -78,7 +74,7 @@ def find_foreign_namespaces(pid: int) -> int:
 
 
 def open_userns(pid: int) -> int:
-    """Return the user namespace of a process, or -1 if it is ours."""
+    """Open the user namespace of a process. Return -1 if it is the caller's."""
     path = f"/proc/{pid}/ns/user"
     if os.readlink(path) == os.readlink("/proc/self/ns/user"):
         return -1
@@ -86,21 +82,21 @@ def open_userns(pid: int) -> int:
 
 
 def join_namespaces(handle: int, flags: int) -> None:
-    """Enter the namespace behind a descriptor, or some of a process behind a pidfd.
+    """Call setns(2) with a namespace descriptor or a pidfd. Does nothing if `flags` is 0.
 
-    That for pids holds for children only.
+    A pid namespace applies only to the caller's future children.
     """
     if flags:
         check(int(libc.setns(handle, flags)), "setns")
 
 
 def unshare_namespaces(kinds: int) -> None:
-    """Have namespaces of our own from now on, copies of those we are in."""
+    """Call unshare(2) with CLONE_NEW* flags."""
     check(libc.unshare(kinds), "unshare")
 
 
 def set_hostname(hostname: str) -> None:
-    """Name the machine as this namespace sees it."""
+    """Set the host name of the UTS namespace, cut to the kernel's limit."""
     socket.sethostname(hostname.encode()[:HOSTNAME_BYTES_MAX].decode(errors="ignore"))
 
 
@@ -110,7 +106,7 @@ def set_subreaper() -> None:
 
 
 def set_die_with_parent(*, is_bound: bool) -> None:
-    """Be killed when our parent ends, or no more."""
+    """Set or clear SIGKILL as the parent-death signal."""
     number = signal.SIGKILL if is_bound else 0
     check(libc.prctl(PR_SET_PDEATHSIG, ctypes.c_ulong(number), 0, 0, 0), "prctl parent")
 
@@ -130,12 +126,12 @@ def set_no_new_privileges() -> None:
 
 
 def close_on_exec_from(first: int) -> None:
-    """Let the next exec close every descriptor from `first` on."""
+    """Mark all descriptors from `first` on as close-on-exec."""
     _close_range(first, DESCRIPTOR_MAX, CLOSE_RANGE_CLOEXEC)
 
 
 def close_all_but(kept: list[int]) -> None:
-    """Close every descriptor that is not in the sorted list; os.closerange tries each number."""
+    """Close all descriptors that are not in the sorted list `kept`."""
     low = 0
     for descriptor in kept:
         if descriptor > low:
@@ -150,11 +146,14 @@ def _close_range(first: int, last: int, flags: int) -> None:
 
 
 def restore_signal(number: int) -> None:
-    """Give a signal its default action that the C library keeps from everybody, where we can."""
+    """Restore the default action of a signal that the C library reserves and will not change.
+
+    Does nothing on architectures that are not in SYS_RT_SIGACTION.
+    """
     call = SYS_RT_SIGACTION.get(os.uname().machine)
     if call is not None:
-        action = bytes(32)  # default, no flags, empty mask
-        libc.syscall(call, number, action, None, ctypes.c_size_t(SIGNAL_SET_BYTES))
+        action = bytes(32)  # SIG_DFL, no flags, empty mask
+        libc.syscall(call, number, action, None, ctypes.c_size_t(KERNEL_SIGSET_BYTES))
 
 
 def block_all_signals() -> None:

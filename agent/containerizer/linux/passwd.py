@@ -1,4 +1,4 @@
-"""Accounts: who a user is, on this machine or in a root file system of the container's own."""
+"""Look up user accounts on the host or in a container's image."""
 
 import os
 import pwd
@@ -7,12 +7,12 @@ from typing import NamedTuple
 
 from agent.containerizer.runtime_dir import StepError
 
-FILE_BYTES_MAX = 1 << 20  # of accounts
-ID_MAX = (1 << 32) - 2  # one more means nobody to the kernel
+FILE_BYTES_MAX = 1 << 20  # The most that is read of /etc/passwd or /etc/group.
+ID_MAX = (1 << 32) - 2  # The kernel reserves the next value, (uid_t) -1.
 
 
 class Account(NamedTuple):
-    """Whom to become."""
+    """The ids and the home directory of a user."""
 
     uid: int
     gid: int
@@ -24,22 +24,22 @@ ROOT = Account(0, 0)
 
 
 def find_account(name: str) -> Account | None:
-    """Return whom to become on this machine; None: stay who we are. Raises StepError."""
+    """Look up a host user. Return None for the agent's own user. Raises: StepError."""
     if not name:
         return None
     try:
         user = pwd.getpwnam(name)
     except (KeyError, ValueError):
-        raise StepError("user", f"there is no user {name} on this machine") from None
+        raise StepError("user", f"user {name} does not exist on this host") from None
     if user.pw_uid == os.geteuid():
         return None
     if os.geteuid() != 0:
-        raise StepError("user", f"only an agent run by root can run tasks as {name}")
+        raise StepError("user", f"the agent must run as root to run tasks as {name}")
     return Account(user.pw_uid, user.pw_gid, tuple(os.getgrouplist(user.pw_name, user.pw_gid)))
 
 
 def read_file(path: str) -> bytes:
-    """Return what is in a file, nothing when it cannot be read."""
+    """Return a file's content, or nothing if it cannot be read."""
     try:
         with open(path, "rb") as file:
             return file.read(FILE_BYTES_MAX)
@@ -48,10 +48,12 @@ def read_file(path: str) -> bytes:
 
 
 def find_image_account(user_spec: str, read: Callable[[str], bytes] = read_file) -> Account:
-    """Return whom `name`, `uid`, `name:group` or `uid:gid` means in the root that we are in.
+    """Resolve `name`, `uid`, `name:group` or `uid:gid` in the current root.
 
-    The files are read as they are: libraries of a strange root are not to run here. `read` may know
-    another root. Raises: StepError.
+    The files are parsed directly, because NSS would load the image's libraries. Pass `read` to use
+    the files of another root.
+
+    Raises: StepError.
     """
     name, _, group = user_spec.partition(":") if user_spec else ("0", "", "")
     accounts, groups = read("/etc/passwd"), read("/etc/group")
@@ -64,12 +66,12 @@ def find_image_account(user_spec: str, read: Callable[[str], bytes] = read_file)
             break
     else:
         if not name.isdecimal():
-            raise StepError("user", f"there is no user {name} in its root file system")
+            raise StepError("user", f"user {name} does not exist in the image")
         account = Account(int(name), 0)
     if group:
         account = account._replace(gid=_find_group(groups, group), groups=())
     if max(account.uid, account.gid, *account.groups) > ID_MAX:
-        raise StepError("user", f"no user or group can have a number as in {user_spec[:40]!r}")
+        raise StepError("user", f"user or group id out of range in {user_spec[:40]!r}")
     return account
 
 
@@ -78,7 +80,7 @@ def _find_group(groups: bytes, name: str) -> int:
         if name in (fields[0], fields[2]):
             return int(fields[2])
     if not name.isdecimal():
-        raise StepError("user", f"there is no group {name} in its root file system")
+        raise StepError("user", f"group {name} does not exist in the image")
     return int(name)
 
 
@@ -87,7 +89,7 @@ def _groups_of(groups: bytes, user: str) -> tuple[int, ...]:
 
 
 def _entries(content: bytes) -> Iterator[list[str]]:
-    """Yield the lines of a file of accounts as their fields, leaving out what is none."""
+    """Yield the fields of each valid line of a passwd or group file."""
     for line in content.decode(errors="replace").splitlines():
         fields = line.split(":")
         if len(fields) >= 4 and fields[2].isdecimal():

@@ -1,7 +1,8 @@
-"""A root made ready: what most containers see of the machine, mounted before there is an order.
+"""A root file system that an idle supervisor's child builds before a launch is requested.
 
-It is dropped when the machine mounts or unmounts anything for longer than a moment: a container
-sees what is there when it begins, and nothing that waits for one keeps a disk busy.
+It is the default root: a read-only view of the host. It is discarded when the host's mounts change
+for longer than SETTLE_MS. A container therefore sees the mounts that exist when it starts, and an
+idle child never keeps an unmounted disk busy.
 """
 
 from __future__ import annotations
@@ -19,16 +20,18 @@ from agent.containerizer.runtime_dir import LaunchSpec
 TOP = os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC
 MOUNTS, NAMESPACE = "/proc/self/mountinfo", "/proc/self/ns/mnt"
 CHANGED = select.POLLPRI
-# Other runtimes mount and unmount a program of theirs for each container.
+# Ignore shorter changes: other runtimes briefly mount their own binary for each container.
 SETTLE_MS = 50
-PAUSE_MS = 1000  # from a change to another root: many mounts come together
+PAUSE_MS = 1000  # The delay before a rebuild, because mount changes come in bursts.
 READ_BYTES = 1 << 16
 
 
 class PrebuiltRoot(NamedTuple):
-    """Descriptors: of its mounts and its top, and of the machine's mounts, which tell changes.
+    """A prebuilt root.
 
-    `mounted`: what these were when they were copied; empty when they changed meanwhile.
+    `inside` is its mount namespace and `top` its root directory. `changes` is the host's open
+    mountinfo, which signals changes. `mounted` is the content of that file when the root was built,
+    or empty if it changed during the build.
     """
 
     inside: int
@@ -38,23 +41,20 @@ class PrebuiltRoot(NamedTuple):
 
     @property
     def is_current(self) -> bool:
-        """Whether the machine has the same mounts again, or still."""
+        """Whether the host's mounts are the same as when the root was built."""
         return _read_all(self.changes) == self.mounted
 
     def take_if_suitable(self, spec: LaunchSpec) -> PrebuiltRoot | None:
-        """Return it if it is what an order asks for, and all that the machine has mounted now.
-
-        Otherwise it is closed.
-        """
+        """Return this root if it is current and suits the spec. Otherwise close it."""
         others = (spec.layers, spec.devices, spec.is_root_writable, spec.has_network)
-        is_usual = spec.has_namespaces and not spec.runtime and not any(others)
-        if is_usual and (not poll_events({self.changes: CHANGED}, 0) or self.is_current):
+        is_default = spec.has_namespaces and not spec.runtime and not any(others)
+        if is_default and (not poll_events({self.changes: CHANGED}, 0) or self.is_current):
             return self
         self.close()
         return None
 
     def enter(self) -> None:
-        """Leave the machine's files for it."""
+        """Make it the caller's root."""
         _switch_root(self.inside, self.top)
         self.close()
 
@@ -63,11 +63,11 @@ class PrebuiltRoot(NamedTuple):
             os.close(handle)
 
     def stays_current_until(self, request: dict[int, int]) -> bool:
-        """Wait for the event of an order; False: before that the machine's mounts changed."""
+        """Wait for the poll event `request`. Return False if the host's mounts change first."""
         while self.mounted:
             if self.changes not in poll_events({**request, self.changes: CHANGED}):
                 return True
-            # The kernel tells a change once, so nobody after us would know.
+            # The kernel signals a change only once, so it must be checked here.
             has_request = poll_events(request, SETTLE_MS)
             if not self.is_current:
                 return False
@@ -79,12 +79,12 @@ class PrebuiltRoot(NamedTuple):
 def prebuild_until_request(
     control: socket.socket, template: TemplateNamespaces
 ) -> PrebuiltRoot | None:
-    """Return once there is something to hear from `control`, with what is ready by then."""
+    """Keep a current root built until `control` is readable. Return it, if there is one."""
     request = {control.fileno(): select.POLLIN}
     while True:
         try:
             prebuilt = _prebuild(template)
-        except OSError:  # who is launched meets it too, and tells
+        except OSError:  # The launch will meet the same error and report it.
             return None
         if prebuilt.stays_current_until(request):
             return prebuilt
@@ -94,7 +94,7 @@ def prebuild_until_request(
 
 
 def _prebuild(template: TemplateNamespaces) -> PrebuiltRoot:
-    changes = os.open(MOUNTS, os.O_RDONLY | os.O_CLOEXEC)  # from before they are copied
+    changes = os.open(MOUNTS, os.O_RDONLY | os.O_CLOEXEC)  # Opened first, so no change is missed.
     mounted = _read_all(changes)
     home, outside = _open_current_root()
     host_root = open_host_root()
@@ -105,8 +105,8 @@ def _prebuild(template: TemplateNamespaces) -> PrebuiltRoot:
     _switch_root(home, outside)
     for handle in (home, outside):
         os.close(handle)
-    is_whole = not poll_events({changes: CHANGED}, 0)
-    return PrebuiltRoot(inside, top, changes, mounted if is_whole else b"")
+    is_consistent = not poll_events({changes: CHANGED}, 0)
+    return PrebuiltRoot(inside, top, changes, mounted if is_consistent else b"")
 
 
 def _read_all(handle: int) -> bytes:
@@ -118,7 +118,7 @@ def _read_all(handle: int) -> bytes:
 
 
 def _open_current_root() -> tuple[int, int]:
-    """Return descriptors of the mounts that we see, and of the top that we have among them."""
+    """Open the caller's mount namespace and root directory."""
     return os.open(NAMESPACE, os.O_RDONLY | os.O_CLOEXEC), os.open("/", TOP)
 
 
@@ -129,7 +129,7 @@ def _switch_root(mounts: int, top: int) -> None:
 
 
 def poll_events(events: dict[int, int], timeout_ms: int | None = None) -> list[int]:
-    """Return the descriptors with an event, once there is one or the time is over."""
+    """Poll descriptors for the given event masks, and return those that are ready."""
     poll = select.poll()
     for handle, event in events.items():
         poll.register(handle, event)

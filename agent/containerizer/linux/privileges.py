@@ -1,4 +1,4 @@
-"""What a task may do: whose rights it has, which of root's capabilities, how much of the kernel."""
+"""Set the user, capabilities and rlimits of a task."""
 
 import os
 import resource
@@ -12,22 +12,17 @@ from agent.containerizer.runtime_dir import LaunchSpec, StepError
 PR_SET_KEEPCAPS, PR_CAPBSET_DROP, PR_CAP_AMBIENT, PR_CAP_AMBIENT_RAISE = 8, 24, 47, 2
 CAPABILITY_VERSION = 0x20080522
 UNLIMITED = (1 << 63) - 1
-# Of a root that is nobody outside: enough for programs that begin as root and go on as another.
-USERNS_ROOT_CAPABILITIES = (
-    0,
-    1,
-    3,
-    4,
-    5,
-    6,
-    7,
-)  # CHOWN, DAC_OVERRIDE, FOWNER, FSETID, KILL, SETGID, SETUID
+# The capabilities of root in a user namespace, enough for programs that drop to another user:
+# CHOWN, DAC_OVERRIDE, FOWNER, FSETID, KILL, SETGID and SETUID.
+USERNS_ROOT_CAPABILITIES = (0, 1, 3, 4, 5, 6, 7)
 
 
 def switch_user(account: Account | None, users: int, capabilities: Collection[int]) -> None:
-    """Have the rights of an account, and of all capabilities only these.
+    """Switch to an account and drop all other capabilities, from the bounding set too.
 
-    `users`: the user namespace in which it is one, or -1. Raises: OSError.
+    `users` is the user namespace to enter first, or -1.
+
+    Raises: OSError.
     """
     if users >= 0:
         join_namespaces(users, CLONE_NEWUSER)
@@ -36,21 +31,21 @@ def switch_user(account: Account | None, users: int, capabilities: Collection[in
     while number < 64 and (
         number in capabilities or libc.prctl(PR_CAPBSET_DROP, number, 0, 0, 0) == 0
     ):
-        number += 1  # up to the last that this kernel knows
+        number += 1  # The drop fails after the last capability that the kernel knows.
     if account is not None:
         libc.prctl(PR_SET_KEEPCAPS, 1, 0, 0, 0)
         os.setgroups(account.groups)
         os.setresgid(account.gid, account.gid, account.gid)
         os.setresuid(account.uid, account.uid, account.uid)
     set_capabilities(capabilities)
-    if os.getuid():  # root gets them back with exec, others only so
+    if os.getuid():  # Other users keep capabilities across exec only in the ambient set.
         for number in capabilities:
             result = libc.prctl(PR_CAP_AMBIENT, PR_CAP_AMBIENT_RAISE, number, 0, 0)
             check(int(result), f"prctl capability {number}")
 
 
 def set_capabilities(capabilities: Collection[int]) -> None:
-    """Have these alone. Raises: OSError."""
+    """Set the effective, permitted and inheritable capabilities. Raises: OSError."""
     kept = sum(1 << number for number in capabilities)
     low, high = kept & 0xFFFFFFFF, kept >> 32
     header = struct.pack("Ii", CAPABILITY_VERSION, 0)
@@ -58,14 +53,14 @@ def set_capabilities(capabilities: Collection[int]) -> None:
 
 
 def needs_root(spec: LaunchSpec) -> bool:
-    """Whether a task that runs as root was promised what only the machine's root can do."""
+    """Return whether a root task needs the host's root user, and so gets no user namespace."""
     return bool(spec.capabilities or spec.is_root_writable)
 
 
 def could_leave_setuid_files(spec: LaunchSpec) -> bool:
-    """Whether others on the machine could start what a task writes, with the task's rights.
+    """Return whether a task could leave a setuid program on the host for other users to run.
 
-    Who may change all of its files needs no such program.
+    A task with a writable host root is exempt, because it can change any file anyway.
     """
     is_writing = any(not is_read_only for _, _, is_read_only in spec.paths)
     return is_writing and not spec.is_root_writable
@@ -74,19 +69,19 @@ def could_leave_setuid_files(spec: LaunchSpec) -> bool:
 def choose_capabilities(
     spec: LaunchSpec, account: Account | None, *, has_users: bool
 ) -> Sequence[int]:
-    """Return what a task keeps of root's capabilities, or of those of a root that is one inside."""
+    """Return the capabilities that a task keeps."""
     is_root = account is None or account.uid == ROOT.uid
     return USERNS_ROOT_CAPABILITIES if has_users and is_root else spec.capabilities
 
 
 def limit_resources(limits: Sequence[tuple[str, int, int]]) -> None:
-    """Set limits of this process and those after it. Raises: StepError."""
+    """Set the rlimits of the calling process. Raises: StepError."""
     for name, soft, hard in limits:
         try:
             resource.setrlimit(getattr(resource, f"RLIMIT_{name}"), (_cap(soft), _cap(hard)))
         except (ValueError, OSError, AttributeError):
             highest = resource.getrlimit(getattr(resource, f"RLIMIT_{name}", 0))[1]
-            text = f"{name} cannot be {soft}:{hard}, for the agent itself may have {highest}"
+            text = f"cannot set {name} to {soft}:{hard}: the agent's hard limit is {highest}"
             raise StepError("limits", text) from None
 
 

@@ -1,4 +1,4 @@
-"""Processes as /proc shows them: identity across pid reuse, descendants, ends of whole trees."""
+"""Find, identify and kill processes through /proc and pidfds, safely against pid reuse."""
 
 import contextlib
 import errno
@@ -7,9 +7,10 @@ import select
 import signal
 import time
 
-STOP_PASSES_MAX = 50  # each pass stops what was forked during the one before; forks need a parent
-SCARCE = (errno.EMFILE, errno.ENFILE, errno.ENOMEM)  # these say nothing of the process asked after
-END_S_MAX = 10.0  # a killed process that stays longer hangs in the kernel
+STOP_PASSES_MAX = 50  # Each pass stops the processes that were forked during the one before.
+# These errors do not mean that a process is gone.
+RESOURCE_ERRNOS = (errno.EMFILE, errno.ENFILE, errno.ENOMEM)
+END_S_MAX = 10.0  # A killed process that lasts longer is stuck in the kernel.
 
 
 def read_boot_id() -> str:
@@ -18,14 +19,14 @@ def read_boot_id() -> str:
 
 
 def read_stat(pid: int) -> list[str]:
-    """Return the fields of /proc/<pid>/stat from the third (state) on; empty when it is gone.
+    """Return the fields of /proc/<pid>/stat from the third (state) on, or [] if the pid is gone.
 
-    Raises: OSError when descriptors or memory are scarce.
+    Raises: OSError if the caller is out of descriptors or memory.
     """
     try:
         handle = os.open(f"/proc/{pid}/stat", os.O_RDONLY | os.O_CLOEXEC)
     except OSError as error:
-        if error.errno in SCARCE:
+        if error.errno in RESOURCE_ERRNOS:
             raise
         return []
     try:
@@ -38,41 +39,41 @@ def read_stat(pid: int) -> list[str]:
 
 
 def read_start_ticks(pid: int) -> int:
-    """Return when a process started, in clock ticks since boot; 0 when it is gone."""
+    """Return a process's start time in clock ticks since boot, or 0 if it is gone."""
     fields = read_stat(pid)
     return int(fields[19]) if fields else 0
 
 
 def open_process(pid: int, start_ticks: int) -> int | None:
-    """Return a pidfd of exactly that process; None when it has ended, reaped or not.
+    """Return a pidfd for the process with this pid and start time, or None if it has exited.
 
-    Raises: OSError when descriptors or memory are scarce.
+    Raises: OSError if the caller is out of descriptors or memory.
     """
     try:
         handle = os.pidfd_open(pid)
     except OSError as error:
-        if error.errno in SCARCE:
+        if error.errno in RESOURCE_ERRNOS:
             raise
         return None
-    is_meant = False
+    is_same = False
     try:
-        # After opening, for now the pid cannot change hands.
-        is_meant = read_start_ticks(pid) == start_ticks and not has_ended(handle)
+        # Check after opening: if the process is still alive then, its pid was not reused.
+        is_same = read_start_ticks(pid) == start_ticks and not has_ended(handle)
     finally:
-        if not is_meant:
+        if not is_same:
             os.close(handle)
-    return handle if is_meant else None
+    return handle if is_same else None
 
 
 def has_ended(handle: int) -> bool:
-    """Whether the process behind a pidfd is over, reaped or not."""
+    """Return whether the process of a pidfd has exited. A zombie counts as exited."""
     poll = select.poll()
     poll.register(handle, select.POLLIN)
     return bool(poll.poll(0))
 
 
 def send_signal(handle: int, number: int) -> bool:
-    """Signal the process behind a pidfd; False when it has ended."""
+    """Send a signal through a pidfd. Return False if the process is gone."""
     try:
         signal.pidfd_send_signal(handle, number)
     except ProcessLookupError:
@@ -81,7 +82,7 @@ def send_signal(handle: int, number: int) -> bool:
 
 
 def find_descendants(root: int) -> list[int]:
-    """Return the pids of all living descendants, parents before children."""
+    """Return the pids of all live descendants, parents before children."""
     children: dict[int, list[int]] = {}
     for name in os.listdir("/proc"):
         if name.isdigit():
@@ -98,7 +99,7 @@ def find_descendants(root: int) -> list[int]:
 
 
 def find_session(leader: int) -> list[int]:
-    """Return the pids of all living processes of a session."""
+    """Return the pids of all live processes of a session."""
     found = []
     for name in os.listdir("/proc"):
         if name.isdigit():
@@ -115,7 +116,7 @@ def kill_all(pids: list[int], number: int = signal.SIGKILL) -> None:
 
 
 def kill_descendants() -> None:
-    """Stop, then kill every descendant: who is stopped cannot fork out of reach."""
+    """Stop and then kill all descendants. A stopped process cannot escape by forking."""
     stopped: list[int] = []
     for _ in range(STOP_PASSES_MAX):
         fresh = [pid for pid in find_descendants(os.getpid()) if pid not in stopped]
@@ -127,7 +128,7 @@ def kill_descendants() -> None:
 
 
 def end_descendants() -> bool:
-    """Kill and reap until no child is left; for a subreaper. False when some will not end."""
+    """Kill and reap all descendants of a subreaper. Return False if some outlast END_S_MAX."""
     deadline = time.monotonic() + END_S_MAX
     while time.monotonic() < deadline:
         try:

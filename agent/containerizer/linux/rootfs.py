@@ -1,8 +1,8 @@
-"""The root file system of a container: what a task sees instead of the machine's files.
+"""Build the root file system of a container.
 
-The machine's own, of which nothing can be changed, with a /tmp, /dev, /proc and /run of the
-container and without the agent's work directory; or directories that somebody unpacked. Whatever is
-opened here is opened before the machine's mounts are left, so nothing newly mounted is missed.
+The root is either a read-only view of the host, without the agent's work directory, or an overlay
+of image layers. In both cases the container gets its own /tmp, /dev, /proc and /run. Host paths are
+opened as detached mounts before the host's mount namespace is left, so they are up to date.
 """
 
 from __future__ import annotations
@@ -42,36 +42,21 @@ from agent.containerizer.runtime_dir import LaunchSpec, StepError
 
 NOSUID_NODEV = NO_SETUID | NO_DEVICES
 NOSUID_NODEV_NOEXEC = NOSUID_NODEV | NO_EXEC
-MASKED_PROC_FILES = (
-    "kcore",
-    "keys",
-    "kpagecount",
-    "kpageflags",
-    "sysrq-trigger",
-    "timer_list",
-)  # /proc
-READ_ONLY_PROC_DIRS = (
-    "sys",
-    "irq",
-    "bus",
-    "fs",
-)  # directories of /proc that only the machine may write
-RESOLVER_FILES = (
-    "/etc/resolv.conf",
-    "/etc/hosts",
-)  # how hosts are found, the same as on the machine
+MASKED_PROC_FILES = ("kcore", "keys", "kpagecount", "kpageflags", "sysrq-trigger", "timer_list")
+READ_ONLY_PROC_DIRS = ("sys", "irq", "bus", "fs")
+RESOLVER_FILES = ("/etc/resolv.conf", "/etc/hosts")  # Containers resolve names as the host does.
 CGROUP_ROOT = "/sys/fs/cgroup"
 KERNEL_MOUNT_POINTS = ("/proc", "/sys", "/dev")
 MOUNT_POINTS = (*KERNEL_MOUNT_POINTS, "/tmp", "/run", "/etc")  # noqa: S108
-TERMINALS_MAX = 64  # of the 3,072 that all containers of a machine have, unless told otherwise
+TERMINALS_MAX = 64  # By default, the kernel allows 3,072 ptys for all containers together.
 TERMINALS = f"newinstance,ptmxmode=0666,max={TERMINALS_MAX}"
 
 
 class RootMounts(NamedTuple):
-    """Trees of the machine on their way into the container; `files` with their paths there."""
+    """Detached mounts for a container. `binds` and `files` pair each with its target path."""
 
-    users: int  # a namespace whose owners the disk has, or -1
-    tops: list[int]  # one, or the layers of a root of its own
+    users: int  # The user namespace for idmapped mounts, or -1.
+    tops: list[int]  # The host's root, or the image's layers.
     changes: int
     sandbox: int
     binds: list[tuple[int, str]]
@@ -100,9 +85,9 @@ def populate_root(
     """
     owner = find_first_id(mounts.users)
     for path in ("/run", "/etc") if spec.layers else ("/run",):
-        if os.path.isdir(path) and os.stat(path).st_uid == 0:  # we made it, not the image
+        if os.path.isdir(path) and os.stat(path).st_uid == 0:  # Created here, not by the image.
             os.chown(path, owner, owner)
-    if groups and not os.path.isdir(groups[0][1]):  # of version 1, in a new /sys
+    if groups and not os.path.isdir(groups[0][1]):  # cgroup v1 under a new sysfs
         mount("tmpfs", CGROUP_ROOT, "tmpfs", NOSUID_NODEV_NOEXEC, "mode=755,size=1m")
     for tree, path in (*groups, *mounts.files):
         _mount_creating_target(tree, path, owner)
@@ -123,17 +108,17 @@ def populate_root(
 
 
 def find_hidden(spec: LaunchSpec) -> list[str]:
-    """Return where a container would see what is hidden from it; it need not be there.
+    """Return the container paths at which the hidden host paths would be visible, if they exist.
 
-    What its sandbox is in cannot be hidden.
+    Ancestors of the sandbox cannot be hidden.
     """
-    shown = [(os.path.realpath(layer), "/") for layer in spec.layers or ("/",)]
-    shown += [(source, path) for source, path, _ in spec.paths]
+    visible = [(os.path.realpath(layer), "/") for layer in spec.layers or ("/",)]
+    visible += [(source, path) for source, path, _ in spec.paths]
     found = []
     for hidden in spec.hidden:
-        for source, path in shown:
+        for source, path in visible:
             common = os.path.commonpath((hidden, source))
-            if common == source:  # it is in there
+            if common == source:  # The hidden path is below this mount.
                 found.append(os.path.normpath(f"{path}/{os.path.relpath(hidden, source)}"))
             elif common == hidden:
                 found.append(path)
@@ -141,16 +126,16 @@ def find_hidden(spec: LaunchSpec) -> list[str]:
 
 
 def enter_template(template: TemplateNamespaces) -> None:
-    """Have mounts of our own, that hold nothing yet of the machine's."""
+    """Enter a private copy of the template mount namespace, which has no host mounts."""
     join_namespaces(template.mounts, CLONE_NEWNS)
     unshare_namespaces(CLONE_NEWNS)
 
 
 def make_root(top: int, devices: int, *, has_system: bool = False, has_run: bool = False) -> None:
-    """Put up a tree as our root, with what each container has of its own in it.
+    """Make the tree `top` the root, and mount the container's private file systems in it.
 
-    `has_system`: also a /sys, for a root that has none, or a network, whose devices are there.
-    `has_run`: its /run is the container's already.
+    `has_system` mounts a new sysfs, which images and network namespaces need. `has_run` keeps the
+    root's own /run in place of a tmpfs.
     """
     nothing = open_tree("/empty")
     move_mount(top, "/")
@@ -167,9 +152,9 @@ def make_root(top: int, devices: int, *, has_system: bool = False, has_run: bool
 
 
 def _make_mount_points() -> None:
-    """See that there are directories to mount on, whatever an image has there.
+    """Make sure that the standard mount points are directories, whatever the image has there.
 
-    Links are followed, as programs do, but not where the kernel's own files belong.
+    A symbolic link to a directory is accepted, except at /proc, /sys and /dev.
     """
     for path in MOUNT_POINTS:
         if os.path.isdir(path) and not (path in KERNEL_MOUNT_POINTS and os.path.islink(path)):
@@ -180,16 +165,18 @@ def _make_mount_points() -> None:
 
 
 def open_host_root(*, is_writable: bool = False) -> int:
-    """Return all that the machine has mounted."""
+    """Return a recursive detached copy of the host's root."""
     top = open_tree("/", is_recursive=True)
     restrict(top, NO_SETUID if is_writable else NO_SETUID | READ_ONLY, is_recursive=True)
     return top
 
 
 def open_root_mounts(spec: LaunchSpec, users: int, *, has_top: bool = True) -> RootMounts:
-    """Return what an order asks for; `has_top`: and the machine's files, where it has no layers.
+    """Open the mounts that a spec needs. Without `has_top`, the host's root is left out.
 
-    `users`: a user namespace whose owners the disk shall have, or -1. Raises: StepError, OSError.
+    `users` is the user namespace for idmapped mounts, or -1.
+
+    Raises: StepError, OSError.
     """
     try:
         sandbox = open_tree(spec.sandbox)
@@ -206,7 +193,7 @@ def open_root_mounts(spec: LaunchSpec, users: int, *, has_top: bool = True) -> R
         files = [(open_tree(os.path.realpath(path)), path) for path in RESOLVER_FILES]
     else:
         tops = [open_host_root(is_writable=spec.is_root_writable)] if has_top else []
-        paths = [os.path.realpath(path) for path in RESOLVER_FILES]  # /run is hidden
+        paths = [os.path.realpath(path) for path in RESOLVER_FILES]  # They may link into /run.
         files = [(open_tree(path), path) for path in paths if path.startswith("/run/")]
     for tree, _ in files:
         restrict(tree, NOSUID_NODEV | READ_ONLY)
@@ -222,9 +209,9 @@ def open_root_mounts(spec: LaunchSpec, users: int, *, has_top: bool = True) -> R
 
 
 def open_cgroup_mounts(cgroups: CgroupPaths) -> list[tuple[int, str]]:
-    """Return the container's control groups, which it sees as those of the whole machine.
+    """Return read-only mounts of the container's cgroups, with the paths of the cgroup roots.
 
-    Programs that ask there how much memory and cpu they have find their own limits.
+    Programs that read their memory and CPU limits from /sys/fs/cgroup then find the container's.
     """
     found = [os.path.dirname(path) for path in cgroups.join_files]
     found += filter(None, [cgroups.clone_target])
@@ -235,14 +222,14 @@ def open_cgroup_mounts(cgroups: CgroupPaths) -> list[tuple[int, str]]:
 
 
 def open_devices(granted: dict[str, os.stat_result]) -> int:
-    """Return the /dev that all share, or one with what a container was promised."""
+    """Return a mount of the shared /dev, or of a new one that also has the granted devices."""
     if not granted:
         return open_tree("/dev", is_recursive=True)
-    usual = {name: open_device(f"/dev/{name}") for name in NODES}
+    standard = {name: open_device(f"/dev/{name}") for name in NODES}
     mount("tmpfs", "/changes", "tmpfs", NO_SETUID | NO_EXEC, "mode=755,size=1m")
-    fill_devices("/changes", usual)
+    fill_devices("/changes", standard)
     for name, device in granted.items():
-        if name not in usual:
+        if name not in standard:
             make_node(f"/changes/{name}", device)
     devices = open_tree("/changes", is_recursive=True)
     unmount("/changes", MNT_DETACH)
@@ -250,12 +237,12 @@ def open_devices(granted: dict[str, os.stat_result]) -> int:
 
 
 def mount_overlay(mounts: RootMounts, owner: int) -> int:
-    """Return the layers as one tree; what is changed goes to a directory that root inside owns."""
+    """Return an overlay mount of the layers. The uid `owner` owns the upper directory."""
     for number, layer in enumerate(mounts.tops):
         move_mount(layer, f"/layers/{number}")
     if mounts.changes >= 0:
         move_mount(mounts.changes, "/changes")
-    else:  # in memory: places for what is mounted
+    else:  # A read-only image still needs an upper directory for its mount points.
         mount("tmpfs", "/changes", "tmpfs", NOSUID_NODEV, "mode=755,size=1m")
     for name in ("upper", "work"):
         os.makedirs(f"/changes/{name}", 0o755, exist_ok=True)
@@ -267,7 +254,7 @@ def mount_overlay(mounts: RootMounts, owner: int) -> int:
 
 
 def _mount_private_filesystems(devices: int) -> None:
-    """Put up what each container has of its own."""
+    """Mount /dev, /proc, /dev/shm, /dev/pts and /tmp, and mask the sensitive parts of /proc."""
     move_mount(devices, "/dev")
     mount("proc", "/proc", "proc", NOSUID_NODEV_NOEXEC)
     for name in MASKED_PROC_FILES:
@@ -286,20 +273,20 @@ def _mount_private_filesystems(devices: int) -> None:
 
 
 def make_directories(path: str, owner: int) -> None:
-    """Make what is missing of a path; it belongs to root inside, as what an image has."""
+    """Create the missing directories of a path, owned by `owner`, the container's root user."""
     try:
         try:
             os.mkdir(path, 0o755)
         except FileNotFoundError:
             make_directories(os.path.dirname(path), owner)
             os.mkdir(path, 0o755)
-    except FileExistsError:  # also of what ends in a slash, once that above it is made
+    except FileExistsError:  # Also for a path with a trailing slash, once its parent exists.
         return
     os.chown(path, owner, owner)
 
 
 def _mount_creating_target(tree: int, path: str, owner: int) -> None:
-    """Mount a file or directory at a path, made if it is missing."""
+    """Attach a tree at a path, and create the mount point if it is missing."""
     try:
         move_mount(tree, path)
     except OSError:
@@ -308,7 +295,7 @@ def _mount_creating_target(tree: int, path: str, owner: int) -> None:
     else:
         return
     try:
-        if os.path.islink(path):  # an image's, to where there is nothing here
+        if os.path.islink(path):  # A dangling link of the image.
             os.unlink(path)
         make_directories(os.path.dirname(path), owner)
         if stat.S_ISDIR(os.fstat(tree).st_mode):
@@ -316,6 +303,6 @@ def _mount_creating_target(tree: int, path: str, owner: int) -> None:
         else:
             os.close(os.open(path, os.O_CREAT | os.O_WRONLY | os.O_CLOEXEC, 0o644))
     except OSError as error:
-        text = f"nothing can be shown at {path}, which is not there: {error.strerror}"
+        text = f"cannot create the mount point {path}: {error.strerror}"
         raise StepError("root", text) from None
     move_mount(tree, path)

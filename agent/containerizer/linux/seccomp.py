@@ -1,7 +1,8 @@
-"""The filter of system calls: what a task may not ask of the kernel, whoever it is.
+"""Build and install the seccomp filters of tasks, as classic BPF programs.
 
-Denied is what only administrators need, what has let containers out before (keys, eBPF, io_uring),
-and what is newer than this list. A capability that a task was given brings its calls back.
+The default filter denies administrative system calls, calls with a history of container escapes
+(keyrings, eBPF, io_uring) and all calls newer than NEWEST. A capability that a task was granted
+allows its calls again.
 """
 
 import ctypes
@@ -17,18 +18,17 @@ ALLOW, KILL, ERRNO = 0x7FFF0000, 0x80000000, 0x00050000
 LOAD, AND, JUMP_EQUAL, JUMP_AT_LEAST, RETURN = 0x20, 0x54, 0x15, 0x35, 0x06  # BPF_LD | BPF_W | …
 NUMBER, ARCHITECTURE, FIRST, SECOND = 0, 4, 16, 24  # offsets in struct seccomp_data
 ARCHITECTURES = {"x86_64": (0, 0xC000003E), "aarch64": (1, 0xC00000B7)}  # column, AUDIT_ARCH_…
-NEWEST = 462  # mseal; what came later is said not to exist
-NAMESPACE_FLAGS = 0x7E020000  # CLONE_NEW…
+NEWEST = 462  # mseal. Later system calls fail with ENOSYS.
+NAMESPACE_FLAGS = 0x7E020000  # All CLONE_NEW* flags that clone(2) accepts.
 CLONE, CLONE3, SOCKET, IOCTL = (56, 220), (435, 435), (41, 198), (16, 29)
-FAMILIES = (38, 40)  # AF_ALG, the kernel's ciphers, and AF_VSOCK, which leads to the hypervisor
-TERMINAL_INJECTION_IOCTLS = (
-    0x5412,
-    0x541C,
-)  # TIOCSTI, TIOCLINUX: typing on the terminal of who looks on
-# Numbers of capabilities, and none.
+FAMILIES = (38, 40)  # AF_ALG (kernel crypto) and AF_VSOCK (reaches the hypervisor) are denied.
+# TIOCSTI and TIOCLINUX, which could type on the terminal of an attached user.
+TERMINAL_INJECTION_IOCTLS = (0x5412, 0x541C)
+# Capability numbers.
 DAC_READ_SEARCH, SYS_MODULE, SYS_RAWIO, SYS_PTRACE, SYS_PACCT, SYS_ADMIN = 2, 16, 17, 19, 20, 21
 SYS_BOOT, SYS_TIME, SYS_TTY_CONFIG, SYSLOG, NO_CAPABILITY = 22, 25, 26, 34, -1
-# By the capability that allows them; numbers on x86_64 and aarch64, -1: there is none.
+# The denied calls, by the capability that allows them. Each has its numbers on x86_64 and aarch64;
+# -1 means that the architecture lacks it.
 DENIED: dict[int, dict[str, tuple[int, int]]] = {
     SYS_ADMIN: {
         "mount": (165, 40),
@@ -83,7 +83,8 @@ DENIED: dict[int, dict[str, tuple[int, int]]] = {
     },
 }
 
-# What gives a file its mode, and in which argument; calls that open have their flags before it.
+# The calls that set a file mode, with the index of the mode argument. In the calls of OPENING, the
+# flags precede the mode.
 MODES: dict[str, tuple[tuple[int, int], int]] = {
     "chmod": ((90, -1), 1),
     "fchmod": ((91, 52), 1),
@@ -98,7 +99,7 @@ MODES: dict[str, tuple[tuple[int, int], int]] = {
 OPENING: dict[str, tuple[tuple[int, int], int]] = {"open": ((2, -1), 2), "openat": ((257, 56), 3)}
 OPENAT2 = (437, 437)
 SET_ID = 0o6000  # S_ISUID | S_ISGID
-MAKES_FILES = 0x400040  # __O_TMPFILE | O_CREAT; without them the mode is no argument
+MAKES_FILES = 0x400040  # __O_TMPFILE | O_CREAT. Without them the kernel ignores the mode.
 
 Instruction = tuple[int, int, int, int]  # code, jump if true, jump if false, value
 Block = tuple[Instruction, ...]
@@ -106,7 +107,7 @@ ALLOWED: Block = ((RETURN, 0, 0, ALLOW),)
 
 
 def make_filter(machine: str, capabilities: Collection[int] = ()) -> bytes:
-    """Return the program for the kernel; empty for a machine whose calls are not known here."""
+    """Return the default filter, or nothing if the architecture is not supported."""
     if machine not in ARCHITECTURES:
         return b""
     column, architecture = ARCHITECTURES[machine]
@@ -115,7 +116,8 @@ def make_filter(machine: str, capabilities: Collection[int] = ()) -> bytes:
         IOCTL[column]: _refuse_argument(SECOND, TERMINAL_INJECTION_IOCTLS),
     }
     if SYS_ADMIN not in capabilities:
-        actions[CLONE3[column]] = _refuse(errno.ENOSYS)  # flags out of reach: clone
+        # BPF cannot read its flags; libc uses clone.
+        actions[CLONE3[column]] = _refuse(errno.ENOSYS)
         actions[CLONE[column]] = (
             (LOAD, 0, 0, FIRST),
             (AND, 0, 0, NAMESPACE_FLAGS),
@@ -130,11 +132,11 @@ def make_filter(machine: str, capabilities: Collection[int] = ()) -> bytes:
 
 
 def make_mode_filter(machine: str) -> bytes:
-    """Return a program that lets nobody make a file set-uid or set-gid; empty as `make_filter`."""
+    """Return a filter that denies setuid and setgid file modes. Empty as for `make_filter`."""
     if machine not in ARCHITECTURES:
         return b""
     column, architecture = ARCHITECTURES[machine]
-    actions = {OPENAT2[column]: _refuse(errno.ENOSYS)}  # its mode is out of reach: openat
+    actions = {OPENAT2[column]: _refuse(errno.ENOSYS)}  # BPF cannot read its mode.
     for numbers, index in MODES.values():
         actions[numbers[column]] = _refuse_set_id(index)
     for numbers, index in OPENING.values():
@@ -149,7 +151,7 @@ def make_mode_filter(machine: str) -> bytes:
 
 
 def _refuse_set_id(index: int) -> Block:
-    """Refuse a call whose mode, the argument at a place, has one of these bits."""
+    """Deny a call if its mode argument, at `index`, has the setuid or setgid bit."""
     return (
         (LOAD, 0, 0, FIRST + 8 * index),
         (AND, 0, 0, SET_ID),
@@ -163,7 +165,7 @@ def _assemble(actions: Mapping[int, Block], architecture: int) -> bytes:
     program = (
         (LOAD, 0, 0, ARCHITECTURE),
         (JUMP_EQUAL, 1, 0, architecture),
-        (RETURN, 0, 0, KILL),  # calls of 32-bit programs have other numbers
+        (RETURN, 0, 0, KILL),  # 32-bit system calls have other numbers.
         (LOAD, 0, 0, NUMBER),
         *_search(_find_ranges(actions)),
     )
@@ -171,7 +173,7 @@ def _assemble(actions: Mapping[int, Block], architecture: int) -> bytes:
 
 
 def _find_ranges(actions: Mapping[int, Block]) -> list[tuple[int, Block]]:
-    """Return from which number on each answer holds, up to the next."""
+    """Return the first system call number and the action of each range with the same action."""
     ranges: list[tuple[int, Block]] = []
     for number in range(NEWEST + 2):
         action = actions.get(number, ALLOWED) if number <= NEWEST else _refuse(errno.ENOSYS)
@@ -181,9 +183,10 @@ def _find_ranges(actions: Mapping[int, Block]) -> list[tuple[int, Block]]:
 
 
 def _search(ranges: Sequence[tuple[int, Block]]) -> Block:
-    """Return what finds a number's answer in few steps.
+    """Return a binary search over the ranges.
 
-    The kernel tries each number when a filter is set, which is a part of every launch.
+    The kernel evaluates a new filter for every system call number, so a short path speeds up each
+    launch.
     """
     if len(ranges) == 1:
         return ranges[0][1]
@@ -197,7 +200,7 @@ def _refuse(reason: int) -> Block:
 
 
 def _refuse_argument(offset: int, values: tuple[int, int]) -> Block:
-    """Refuse a call with one of two arguments, and allow it with all others."""
+    """Deny a call if the argument at `offset` has one of two values."""
     return (
         (LOAD, 0, 0, offset),
         (JUMP_EQUAL, 1, 0, values[0]),
@@ -208,17 +211,17 @@ def _refuse_argument(offset: int, values: tuple[int, int]) -> Block:
 
 
 def _pack_fprog(program: bytes) -> bytes:
-    """Return a struct sock_fprog, which is good as long as the program is there."""
-    index = ctypes.cast(ctypes.c_char_p(program), ctypes.c_void_p).value
-    return struct.pack("HxxxxxxP", len(program) // 8, index) if program else b""
+    """Return a struct sock_fprog. It points into `program`, which must stay alive."""
+    address = ctypes.cast(ctypes.c_char_p(program), ctypes.c_void_p).value
+    return struct.pack("HxxxxxxP", len(program) // 8, address) if program else b""
 
 
-DEFAULT_FILTER = make_filter(os.uname().machine)  # once, for all that a launcher forks
+DEFAULT_FILTER = make_filter(os.uname().machine)  # Built once, before the launcher forks.
 DEFAULT_FPROG = _pack_fprog(DEFAULT_FILTER)
 
 
 def install_filter(capabilities: Collection[int]) -> None:
-    """Have the kernel filter our calls from now on; needs no_new_privs. Raises: OSError."""
+    """Install the default filter. Requires no_new_privs. Raises: OSError."""
     if capabilities:
         program = make_filter(os.uname().machine, capabilities)
         _set(_pack_fprog(program))
@@ -227,9 +230,9 @@ def install_filter(capabilities: Collection[int]) -> None:
 
 
 def forbid_setuid_modes() -> None:
-    """Have the kernel refuse to make any file set-uid or set-gid; needs what `install_filter` does.
+    """Install the filter against setuid and setgid modes. Requires no_new_privs.
 
-    Source: RestrictSUIDSGID of systemd.
+    The approach is that of systemd's RestrictSUIDSGID.
     """
     program = make_mode_filter(os.uname().machine)
     _set(_pack_fprog(program))

@@ -1,7 +1,7 @@
-"""The enclosure: what containers have instead of the machine's mounts and users.
+"""The template mount namespace from which every container starts, and the probe for namespaces.
 
-All containers of a launcher begin with mounts that hold nothing but a small /dev. What they see is
-put on top, so whoever gets below it finds nothing of the machine. Root inside is nobody outside.
+The template holds only a minimal /dev and empty mount points. A container's root is mounted on top
+of it, so a process that escapes its root finds none of the host's files.
 """
 
 from __future__ import annotations
@@ -48,35 +48,35 @@ LINKS = {
     "stderr": "/proc/self/fd/2",
     "ptmx": "pts/ptmx",
 }
-STAGING_DIR = "/tmp"  # noqa: S108 – something is mounted there, in a namespace that nobody else sees
-LAYERS_MAX = 128  # of a root file system
+STAGING_DIR = "/tmp"  # noqa: S108 - noqa: S108 - covered only in a private mount namespace
+LAYERS_MAX = 128  # The most layers that an image can have.
 
 
 class TemplateNamespaces(NamedTuple):
-    """Descriptors of namespaces and programs; -1: there is nothing of that kind."""
+    """Descriptors of the template mount namespace and of a user namespace. -1 if unavailable."""
 
     mounts: int = -1
     users: int = -1
 
     def descriptors(self) -> set[int]:
-        """Return what a process must keep open to use it."""
+        """Return the descriptors that a forked process must keep open."""
         return {handle for handle in self if handle >= 0}
 
     def with_new_userns(self, supervisor: int) -> TemplateNamespaces:
-        """Return it with users for one container alone, if they have any. Raises: OSError."""
+        """Return a copy with a new user namespace, if those are supported. Raises: OSError."""
         return self if self.users < 0 else self._replace(users=create_userns(supervisor))
 
 
 class MissingFeatures(NamedTuple):
-    """Why containers cannot have namespaces, or users, of their own here; empty: they can."""
+    """The reason why each feature is unavailable on this host. Empty if it is available."""
 
     namespaces: str = ""
     users: str = ""
-    ports: str = ""  # why nobody is asked which ports they may bind
+    ports: str = ""  # The restriction of the ports that tasks can bind.
 
 
 def create_template(work_dir: str) -> tuple[TemplateNamespaces, MissingFeatures]:
-    """Return what containers can have here, and why not more."""
+    """Create the template, and probe for namespaces, user namespaces and idmapped mounts."""
     if os.geteuid() != 0:
         return TemplateNamespaces(), MissingFeatures("the agent does not run as root", "")
     try:
@@ -93,7 +93,7 @@ def create_template(work_dir: str) -> tuple[TemplateNamespaces, MissingFeatures]
         restrict(tree, NO_SETUID, users)
     except OSError:
         os.close(users)
-        text = f"the file system of {work_dir} cannot show files as another user's"
+        text = f"the file system of {work_dir} does not support idmapped mounts"
         return TemplateNamespaces(mounts), MissingFeatures("", text)
     finally:
         os.close(tree)
@@ -101,7 +101,7 @@ def create_template(work_dir: str) -> tuple[TemplateNamespaces, MissingFeatures]
 
 
 def _create_mount_namespace() -> int:
-    """Return a descriptor of what `_build_empty_root` makes in a process of its own."""
+    """Build the template mount namespace in a child process, and return a descriptor of it."""
     ours, theirs = socket.socketpair()
     pid = os.fork()
     if pid == 0:
@@ -126,7 +126,7 @@ def _create_mount_namespace() -> int:
 
 
 def _build_empty_root() -> None:
-    """Leave the machine's mounts for new ones: /dev, and places for the layers of a root."""
+    """Replace the host's mounts with a read-only tmpfs that has /dev and empty mount points."""
     os.umask(0)
     unshare_namespaces(CLONE_NEWNS)
     mount("none", "/", "none", MS_REC | MS_PRIVATE)
@@ -144,7 +144,7 @@ def _build_empty_root() -> None:
 
 
 def fill_devices(directory: str, nodes: Mapping[str, int]) -> None:
-    """Make a /dev of an empty directory: devices, trees by their path there, and what is usual."""
+    """Fill an empty directory as /dev. `nodes` maps relative paths to mounts of device nodes."""
     for name in ("shm", "pts"):
         os.mkdir(f"{directory}/{name}", 0o755)
     for name, node in nodes.items():
@@ -158,14 +158,14 @@ def fill_devices(directory: str, nodes: Mapping[str, int]) -> None:
 
 
 def make_node(path: str, device: os.stat_result) -> None:
-    """Make another file of a device, which everybody may use who gets to see it."""
+    """Create a copy of a device node that every user in the container can open."""
     os.makedirs(os.path.dirname(path), 0o755, exist_ok=True)
     os.mknod(path, stat.S_IFMT(device.st_mode), device.st_rdev)
-    os.chmod(path, 0o666)  # noqa: S103 – as of /dev/null
+    os.chmod(path, 0o666)  # noqa: S103 - noqa: S103 - the mode of /dev/null
 
 
 def _probe_namespaces(mounts: int) -> None:
-    """See that a container can get as far as its own /proc. Raises OSError."""
+    """Check that a process can create namespaces and mount its own /proc. Raises: OSError."""
     pid = os.fork()
     if pid == 0:
         try:

@@ -1,1 +1,1 @@
-"""Containers that an OCI runtime makes, such as runc or crun, below supervisors of ours."""
+"""Containers that an OCI runtime such as runc or crun creates, under Quorate's supervisors."""

@@ -1,4 +1,4 @@
-"""The containerizer whose containers an OCI runtime makes; all else is as in the native one."""
+"""A containerizer that delegates container creation to an OCI runtime. The rest is native."""
 
 import json
 import os
@@ -18,41 +18,41 @@ TRIAL_BYTES = 64 << 20
 
 
 class RuntimeUnusable(Broken):
-    """The runtime that was chosen cannot make containers here."""
+    """The configured OCI runtime cannot create containers on this host."""
 
 
 def find_runtime(name: str, changes: str = "") -> Runtime:
-    """Return the runtime of a name or path, and what a file says that it is told otherwise.
+    """Find a runtime by name or path. `changes` is the path of a merge patch for config.json.
 
     Raises: RuntimeUnusable, OSError.
     """
     program = shutil.which(name)
     if program is None:
-        text = f"oci_runtime: there is no program {name} on this machine: install or name another"
+        text = f"oci_runtime: {name} was not found; install it or choose another runtime"
         raise RuntimeUnusable(text)
     if not changes:
         return Runtime(os.path.abspath(program))
     with open(changes, "rb") as file:
         try:
-            wanted = json.load(file)
+            patch = json.load(file)
         except ValueError as error:
             raise RuntimeUnusable(f"oci_changes: {changes}: {error}") from None
-    if not isinstance(wanted, dict):
-        raise RuntimeUnusable(f"oci_changes: {changes} holds no JSON object")
-    return Runtime(os.path.abspath(program), wanted)
+    if not isinstance(patch, dict):
+        raise RuntimeUnusable(f"oci_changes: {changes} does not contain a JSON object")
+    return Runtime(os.path.abspath(program), patch)
 
 
 class OciContainerizer(NativeContainerizer):
-    """Implements `containerizer.Containerizer`; nothing is run without the runtime."""
+    """Implements `interface.Containerizer`. It never falls back to native isolation."""
 
     def __init__(self, work_dir: str, clock_ns: Callable[[], int], runtime: Runtime) -> None:
-        """Take an existing directory, and a runtime by its absolute path."""
+        """Take an existing work directory and a runtime with an absolute path."""
         super().__init__(work_dir, clock_ns)
         self._runtime = runtime
         self._is_tried = False
 
     async def start(self) -> None:
-        """As usual, and see once that the runtime makes containers here.
+        """Start the launcher, and test the runtime on the first call.
 
         Raises: RuntimeUnusable, WorkDirectoryInUse, LauncherUnavailable.
         """
@@ -72,8 +72,8 @@ class OciContainerizer(NativeContainerizer):
         self.isolation = (*chosen.enforced, f"runtime:{os.path.basename(self._runtime.program)}")
 
     async def _try_runtime(self) -> None:
-        """Make one container. Raises: RuntimeUnusable with what the runtime says."""
-        await self.destroy(TRIAL)  # of an agent that was killed meanwhile
+        """Launch and destroy a test container. Raises: RuntimeUnusable with the runtime's error."""
+        await self.destroy(TRIAL)  # An earlier agent may have been killed during its test.
         on_exit, self.on_exit = self.on_exit, _ignore
         with tempfile.TemporaryDirectory(prefix=f"{TRIAL}-", dir=self._work_dir) as sandbox:
             spec = ContainerSpec(
@@ -97,8 +97,10 @@ class OciContainerizer(NativeContainerizer):
             raise self._refuse(f"{outcome.step}: {outcome.text}")
 
     def _refuse(self, reason: str) -> RuntimeUnusable:
-        return RuntimeUnusable(f"{self._runtime.program} cannot make containers here: {reason}")
+        return RuntimeUnusable(
+            f"{self._runtime.program} cannot create containers on this host: {reason}"
+        )
 
 
 def _ignore(container: str, exited: Exited) -> None:
-    """Tell nobody of the trial."""
+    """Ignore the exit of the test container."""

@@ -1,7 +1,7 @@
-"""The creation of a container by a runtime, in the place of a task that isolates itself.
+"""Create and start a container with an OCI runtime. This runs in the supervisor's child.
 
-The supervisor sees no difference: it hears of a first process, which is its child as soon as the
-runtime has ended, and says when the command may begin.
+The container's process becomes a child of the supervisor when the runtime exits. The supervisor
+records it and then allows the start.
 """
 
 import contextlib
@@ -44,27 +44,29 @@ def create_container(
     template: TemplateNamespaces,
     network: int,
 ) -> NoReturn:
-    """Have a container made, tell `control` of it, and have it started once that says so.
+    """Create the container, report it on `control`, wait for GO, start it and exit.
 
-    `network`: a namespace for it, or -1. Raises: StepError, OSError.
+    `network` is a network namespace, or -1.
+
+    Raises: StepError, OSError.
     """
     check_command(spec.argv)
     groups = encode_cgroup_paths(find_cgroup_paths(spec))
     enter_port_group(spec)
     hide_unused_cgroups(spec)
-    if network >= 0:  # the runtime leaves it as it is: runc could not have a command join it later
+    if network >= 0:  # The runtime inherits it. Given a path, `runc exec` could not join it.
         join_namespaces(network, CLONE_NEWNET)
         os.close(network)
     staged = stage_container(spec, template, os.path.dirname(directory))
     init, lifeline = start_oci_init(template, has_users=staged.users >= 0)
-    spaces = {"pid": f"/proc/{init}/ns/pid"}
+    namespaces = {"pid": f"/proc/{init}/ns/pid"}
     if staged.users >= 0:
-        spaces["user"] = f"/proc/{init}/ns/user"
+        namespaces["user"] = f"/proc/{init}/ns/user"
     devices = tuple((path, *read_device_numbers(path)) for path in spec.devices)
-    _write_configuration(spec, directory, staged._replace(namespaces=spaces, devices=devices))
+    _write_configuration(spec, directory, staged._replace(namespaces=namespaces, devices=devices))
     _open_output(spec, staged)
     _create(control, spec, directory, init, groups)
-    if not control.recv(64):  # nobody wants it any more, and it ends with its pid 1
+    if not control.recv(64):  # The supervisor gave up. Init exits, and the container with it.
         os._exit(0)
     run_runtime(spec, directory, "start", spec.container)
     os.write(lifeline, GO)
@@ -79,8 +81,8 @@ def _write_configuration(spec: LaunchSpec, directory: str, staged: StagedContain
 
 
 def _open_output(spec: LaunchSpec, staged: StagedContainer) -> None:
-    """Open the files of the outputs as the container's user, who may open them again inside."""
-    sandbox = next(each.source for each in staged.shown if each.path == spec.sandbox)
+    """Open the log files as the container's user, so that the task can open them again."""
+    sandbox = next(each.source for each in staged.mounts if each.path == spec.sandbox)
     uid, gid = find_owner(staged.account, find_first_id(staged.users))
     os.chown(sandbox, uid, gid)
     os.chdir(sandbox)
@@ -95,21 +97,21 @@ def _open_output(spec: LaunchSpec, staged: StagedContainer) -> None:
 def _create(
     control: socket.socket, spec: LaunchSpec, directory: str, init: int, groups: str
 ) -> None:
-    """Have it made with our streams or a console, and tell `control` of its command and pid 1."""
+    """Run `create`, and send the pids and the streams of the container to the supervisor."""
     arguments = ["create", "--bundle", directory, "--pid-file", f"{directory}/{PID}"]
-    terminal, given = None, []
+    terminal, descriptors = None, []
     if spec.console == TERMINAL:
         terminal = TerminalSocket(directory)
         arguments += ["--console-socket", terminal.path]
     else:
         ends, streams = open_pipes(spec.console)
-        given = [*ends[:-2], os.dup(1), os.dup(2)]
+        descriptors = [*ends[:-2], os.dup(1), os.dup(2)]
         for target, stream in enumerate(streams):
             os.dup2(stream, target)
     try:
         run_runtime(spec, directory, *arguments, spec.container)
     except StepError as error:
-        with contextlib.suppress(OSError):  # a runtime complains there, too
+        with contextlib.suppress(OSError):  # The runtime also wrote its error to the task's stderr.
             os.ftruncate(2, 0)
         raise explain_command(spec.argv[0], error) from None
     with open(f"{directory}/{PID}", encoding="ascii") as file:
@@ -118,5 +120,5 @@ def _create(
     control.sendmsg([CREATED + b"%d" % init], [credentials])
     if terminal:
         leader = terminal.receive()
-        given = [leader, leader, 1]
-    send_streams(spec.console, control, given, groups)
+        descriptors = [leader, leader, 1]
+    send_streams(spec.console, control, descriptors, groups)

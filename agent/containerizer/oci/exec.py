@@ -1,4 +1,4 @@
-"""Commands that join a container by the runtime that has made it, for whoever looks on."""
+"""Run an exec command in a container through the OCI runtime that created it."""
 
 import json
 import os
@@ -25,9 +25,11 @@ def enter_container(
     request: ExecRequest,
     streams: tuple[int, ...],
 ) -> int:
-    """Begin a command like the container's own; return its pid, a child of ours.
+    """Start a command with the settings of the task. Return its pid; it is the caller's child.
 
-    Its terminal is sent to `control`, if it has one. Raises: StepError, OSError.
+    If the command has a terminal, the pty master is sent to `control`.
+
+    Raises: StepError, OSError.
     """
     check_command(request.argv)
     enter_port_group(spec)
@@ -53,9 +55,9 @@ def _begin(spec: LaunchSpec, directory: str, process: dict[str, object], options
     paths = [f"{directory}/{kind}-{os.getpid()}" for kind in ("process", "pid")]
     with open(paths[0], "w", encoding="utf-8") as file:
         json.dump(process, file)
-    words = ["exec", "--detach", "--process", paths[0], "--pid-file", paths[1], *options]
+    command_line = ["exec", "--detach", "--process", paths[0], "--pid-file", paths[1], *options]
     try:
-        run_runtime(spec, directory, *words, spec.container)
+        run_runtime(spec, directory, *command_line, spec.container)
         with open(paths[1], encoding="ascii") as file:
             return int(file.read())
     except StepError as error:

@@ -1,7 +1,7 @@
-"""The stage: the files of a container, mounted where its runtime finds them and nobody else.
+"""Stage a container's mounts for an OCI runtime, in a mount namespace that only the runtime sees.
 
-Runtimes cannot everywhere show a disk under other owners, nor join directories into a root, nor let
-a container with users of its own see its processes and network. So this is done before they start.
+Not every runtime can create idmapped mounts or overlays, or mount sysfs for a container with a user
+namespace. These mounts are therefore prepared here, and config.json only binds them.
 """
 
 import os
@@ -35,10 +35,10 @@ from agent.containerizer.linux.userns import find_first_id
 from agent.containerizer.oci.spec import StagedContainer, StagedMount
 from agent.containerizer.runtime_dir import LaunchSpec, StepError
 
-# Everybody may look into these, and no runtime needs them; the stage covers one.
+# World-readable directories that runtimes do not need. The staging tmpfs covers one of them.
 STAGING_CANDIDATES = ("/media", "/mnt", "/srv", "/opt", "/run")
-TEMPORARY, ALSO_TEMPORARY = "/tmp", "/var/tmp"  # noqa: S108 – of the container, one and the same
-FORBIDDEN = {
+TEMPORARY, ALSO_TEMPORARY = "/tmp", "/var/tmp"  # noqa: S108 - one tmpfs in the container  # noqa: S108
+MOUNT_OPTIONS = {
     os.ST_RDONLY: "ro",
     os.ST_NOSUID: "nosuid",
     os.ST_NODEV: "nodev",
@@ -49,7 +49,7 @@ FORBIDDEN = {
 def stage_container(
     spec: LaunchSpec, template: TemplateNamespaces, directories: str
 ) -> StagedContainer:
-    """Mount what a container is to see; `directories`: those of all containers.
+    """Prepare the container's mounts. `directories` is the parent of the runtime directories.
 
     Raises: StepError, OSError.
     """
@@ -62,8 +62,8 @@ def stage_container(
         top, account = _mount_image(spec, mounts, template, find_first_id(users))
     staging = _find_staging_dir((directories, os.path.realpath(spec.runtime)))
     _mount_staging_tmpfs(staging)
-    move_mount(open_device(os.devnull), os.devnull)  # crun gives its input to the container's user
-    for number, path in enumerate(spec.devices):  # runtimes may not make some for every container
+    move_mount(open_device(os.devnull), os.devnull)  # crun chowns stdin to the container's user.
+    for number, path in enumerate(spec.devices):  # A runtime cannot always create device nodes.
         node = f"{staging}/devices/{number}"
         make_node(node, os.stat(path))
         move_mount(open_tree(node), path)
@@ -71,20 +71,20 @@ def stage_container(
     system = _mount_sysfs(staging, groups) if spec.layers or spec.has_network else []
     temporary = _mount_tmp(staging)
     if not spec.layers:
-        temporary.append(StagedMount(os.path.dirname(directories)))  # of the agent: not to be seen
+        temporary.append(StagedMount(os.path.dirname(directories)))  # Hide the work directory.
     trees = [*groups, *mounts.files, (mounts.sandbox, spec.sandbox)]
     trees += [(tree, f"{spec.sandbox}/{path}") for tree, path in mounts.binds]
-    shown = [
+    staged_mounts = [
         _describe_mount(_mount_on_new_path(tree, f"{staging}/{n}"), path)
         for n, (tree, path) in enumerate(trees)
     ]
     if account is not None:
         account = account._replace(groups=(*account.groups, *spec.groups))
-    return StagedContainer(root, (*system, *temporary, *shown), {}, account or ROOT, users)
+    return StagedContainer(root, (*system, *temporary, *staged_mounts), {}, account or ROOT, users)
 
 
 def recreate_root_path(root: str) -> None:
-    """Have an empty directory where the root was: runtimes go there for all that they do."""
+    """Create an empty directory at the staged root's path. Every runtime command enters it."""
     if not os.path.isdir(root):
         _mount_staging_tmpfs(os.path.dirname(root))
         os.mkdir(root, 0o755)
@@ -97,33 +97,33 @@ def _mount_staging_tmpfs(staging: str) -> None:
 def _mount_image(
     spec: LaunchSpec, mounts: RootMounts, template: TemplateNamespaces, owner: int
 ) -> tuple[int, Account]:
-    """Return the layers as one tree, and who the order's user is there."""
+    """Return an overlay mount of the image, and the task's account in that image."""
     home = os.open("/proc/self/ns/mnt", os.O_RDONLY | os.O_CLOEXEC)
     join_namespaces(template.mounts, CLONE_NEWNS)
     unshare_namespaces(CLONE_NEWNS)
     top = mount_overlay(mounts, owner)
-    os.chroot("/root")  # links in there lead nowhere else
+    os.chroot("/root")  # Keeps the image's symbolic links inside it.
     os.chdir("/")
     account = find_image_account(spec.user)
     if spec.working_directory:
         make_directories(spec.working_directory, owner)
-    join_namespaces(home, CLONE_NEWNS)  # which ends the other root, too
+    join_namespaces(home, CLONE_NEWNS)  # This also leaves the chroot.
     os.close(home)
     return top, account
 
 
 def _find_staging_dir(needed: tuple[str, ...]) -> str:
-    """Return a directory below which there is nothing that the runtime needs."""
+    """Return a candidate directory that contains none of the `needed` paths."""
     for staging in STAGING_CANDIDATES:
         if os.path.isdir(staging) and not any(
             f"{path}/".startswith(f"{staging}/") for path in needed
         ):
             return staging
-    raise StepError("root", f"none of {', '.join(STAGING_CANDIDATES)} is there to be covered")
+    raise StepError("root", f"none of {', '.join(STAGING_CANDIDATES)} is usable for staging")
 
 
 def _mount_on_new_path(tree: int, path: str) -> str:
-    """Mount a tree on a new file or directory; return its path."""
+    """Attach a tree on a new file or directory, and return the path."""
     if stat.S_ISDIR(os.fstat(tree).st_mode):
         os.mkdir(path, 0o755)
     else:
@@ -133,35 +133,35 @@ def _mount_on_new_path(tree: int, path: str) -> str:
 
 
 def _describe_mount(source: str, path: str) -> StagedMount:
-    """Say what is forbidden in a mount: crun allows whatever it is not told."""
+    """Describe a bind mount with its current flags. crun clears every flag that is not listed."""
     flags = os.statvfs(source).f_flag
     return StagedMount(
-        path, source, tuple(name for flag, name in FORBIDDEN.items() if flags & flag)
+        path, source, tuple(name for flag, name in MOUNT_OPTIONS.items() if flags & flag)
     )
 
 
-def _mount_sysfs(staging: str, shown_groups: list[tuple[int, str]]) -> list[StagedMount]:
-    """Return a /sys of the container's own, where its network's devices are."""
+def _mount_sysfs(staging: str, cgroup_mounts: list[tuple[int, str]]) -> list[StagedMount]:
+    """Mount a new sysfs, which shows the container's own network devices."""
     system, groups = f"{staging}/system", f"{staging}/groups"
     os.mkdir(system, 0o755)
     mount("sysfs", system, "sysfs", READ_ONLY | NOSUID_NODEV_NOEXEC)
-    shown = [_describe_mount(system, "/sys")]
-    names = [os.path.relpath(path, CGROUP_ROOT) for _, path in shown_groups]
-    if names and names != ["."]:  # of version 1
+    staged_mounts = [_describe_mount(system, "/sys")]
+    names = [os.path.relpath(path, CGROUP_ROOT) for _, path in cgroup_mounts]
+    if names and names != ["."]:  # cgroup v1
         os.mkdir(groups)
         mount("tmpfs", groups, "tmpfs", NOSUID_NODEV_NOEXEC, "mode=755,size=1m")
         for name in names:
             os.mkdir(f"{groups}/{name}", 0o755)
-        shown.append(_describe_mount(groups, CGROUP_ROOT))
-    return shown
+        staged_mounts.append(_describe_mount(groups, CGROUP_ROOT))
+    return staged_mounts
 
 
 def _mount_tmp(staging: str) -> list[StagedMount]:
-    """Return the places of the container that are gone with it."""
+    """Return the container's temporary mounts: /tmp, /run and /var/tmp."""
     source = f"{staging}/temporary"
     os.mkdir(source)
     mount("tmpfs", source, "tmpfs", NOSUID_NODEV, "mode=1777")
-    shown = [_describe_mount(source, TEMPORARY), StagedMount("/run")]
+    staged_mounts = [_describe_mount(source, TEMPORARY), StagedMount("/run")]
     if os.path.isdir(f"{staging}/root{ALSO_TEMPORARY}"):
-        shown.append(_describe_mount(source, ALSO_TEMPORARY))
-    return shown
+        staged_mounts.append(_describe_mount(source, ALSO_TEMPORARY))
+    return staged_mounts

@@ -1,4 +1,4 @@
-"""Asking an OCI runtime for something: by the command line that all of them have from runc."""
+"""Call an OCI runtime through the command line interface of runc, which the others share."""
 
 import contextlib
 import json
@@ -19,50 +19,49 @@ from agent.containerizer.supervisor.child_exec import (
 )
 
 STATE, LOG, CONFIGURATION = "runtime", "runtime.log", "config.json"
-RUNTIME = "runtime"  # the step of a launch
-RUNTIME_S_MAX = 120.0  # of one command; they take some 50 ms, and seconds on a machine in distress
+RUNTIME = "runtime"  # The name of the launch step.
+RUNTIME_S_MAX = 120.0  # Per command. One takes about 50 ms, or seconds on an overloaded host.
 LOG_BYTES_MAX = 64 << 10
-EXEC_ERROR_MARKERS = ('exec: "', "executable")  # so runc and crun speak of these
+EXEC_ERROR_MARKERS = ('exec: "', "executable")  # In errors of runc and crun about the command.
 UNRUNNABLE = {
     "no such file": (LOOKUP, "no such file"),
     "not found": (LOOKUP, "no such file"),
     "name too long": (EXEC, "File name too long"),
     "denied": (EXEC, "not executable"),
-    "not permitted": (EXEC, "not executable"),  # a directory
+    "not permitted": (EXEC, "not executable"),  # The command is a directory.
 }
 
 
-def run_runtime(spec: LaunchSpec, directory: str, *words: str) -> None:
-    """Run one command of the runtime; its streams are ours. Raises: StepError in its words."""
+def run_runtime(spec: LaunchSpec, directory: str, *arguments: str) -> None:
+    """Run a runtime command with the caller's streams. Raises: StepError with its error text."""
     log = f"{directory}/{LOG}-{os.getpid()}"
     options = ("--root", f"{directory}/{STATE}", "--log", log, "--log-format", "json")
-    argv = (spec.runtime, *options, *words)
-    pid = os.fork()  # posix_spawn would have a signal ignored, and so would the command
+    argv = (spec.runtime, *options, *arguments)
+    pid = os.fork()  # posix_spawn would leave a signal ignored, and the task would inherit that.
     if pid == 0:
         try:
-            os.setsid()  # crun does not for commands that join, which can be signalled so
+            os.setsid()  # crun does not do this for exec commands, and signals go to the group.
             reset_signals()
-            if spec.is_filtered and could_leave_setuid_files(
-                spec
-            ):  # it may not know all such calls
+            # The runtime's libseccomp may not know all the calls that set a mode.
+            if spec.is_filtered and could_leave_setuid_files(spec):
                 forbid_setuid_modes()
             os.execve(spec.runtime, argv, {"PATH": PATH_DEFAULT})  # noqa: S606
         finally:
             os._exit(127)
-    is_late = not select.select([os.pidfd_open(pid)], [], [], RUNTIME_S_MAX)[0]
-    if is_late:
+    timed_out = not select.select([os.pidfd_open(pid)], [], [], RUNTIME_S_MAX)[0]
+    if timed_out:
         os.kill(pid, signal.SIGKILL)
     status = os.waitpid(pid, 0)[1]
     logged_error = _take_logged_error(log)
-    if is_late:
-        text = f"{spec.runtime} {words[0]} did not end within {RUNTIME_S_MAX:.0f} s"
+    if timed_out:
+        text = f"{spec.runtime} {arguments[0]} did not finish within {RUNTIME_S_MAX:.0f} s"
         raise StepError(RUNTIME, text)
     if status:
-        raise StepError(RUNTIME, logged_error or f"{spec.runtime} {words[0]} failed")
+        raise StepError(RUNTIME, logged_error or f"{spec.runtime} {arguments[0]} failed")
 
 
 def check_command(argv: list[str]) -> None:
-    """See that there is something that can be run at all. Raises: StepError."""
+    """Reject an empty command or one with a null byte. Raises: StepError."""
     if not argv:
         raise StepError(EXEC, "the command is empty")
     if any("\0" in word for word in argv):
@@ -70,20 +69,20 @@ def check_command(argv: list[str]) -> None:
 
 
 def explain_command(command: str, error: StepError) -> StepError:
-    """Return what is wrong with a command, in our words, if that is what a runtime means."""
-    if not any(words in error.text for words in EXEC_ERROR_MARKERS):
+    """Translate a runtime's error about the command into the native containerizer's error."""
+    if not any(marker in error.text for marker in EXEC_ERROR_MARKERS):
         return error
     name = command if len(command) <= NAME_CHARS_MAX else f"{command[:NAME_CHARS_MAX]}…"
     if "found in $PATH" in error.text and "/" not in command:
         return StepError(LOOKUP, f"{name}: not found in PATH")
-    for words, (step, text) in UNRUNNABLE.items():
-        if words in error.text.lower():
+    for marker, (step, text) in UNRUNNABLE.items():
+        if marker in error.text.lower():
             return StepError(step, f"{name}: {text}")
     return error
 
 
 def delete_container(spec: LaunchSpec, directory: str) -> None:
-    """Have the runtime forget a container that has ended."""
+    """Delete the runtime's state of an exited container."""
     pid = os.fork()
     if pid == 0:
         try:
@@ -95,7 +94,7 @@ def delete_container(spec: LaunchSpec, directory: str) -> None:
 
 
 def _take_logged_error(log: str) -> str:
-    """Return the last error that a runtime has logged, and remove its log."""
+    """Return the last error in a runtime's JSON log, and remove the log."""
     try:
         with open(log, "rb") as file:
             lines = file.read(LOG_BYTES_MAX).splitlines()

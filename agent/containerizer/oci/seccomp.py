@@ -1,4 +1,4 @@
-"""The filter of system calls as OCI runtimes want it: the same calls are refused as by our own."""
+"""The seccomp profile for OCI runtimes. It denies the same calls as the native filter."""
 
 import errno
 import os
@@ -13,22 +13,23 @@ from agent.containerizer.linux.seccomp import (
 )
 
 ARCHITECTURES = {"x86_64": "SCMP_ARCH_X86_64", "aarch64": "SCMP_ARCH_AARCH64"}
-WORD = 0xFFFFFFFF  # the kernel reads no more of these arguments, so that above it tells nothing
+WORD = 0xFFFFFFFF  # The kernel ignores the upper 32 bits of these arguments.
 
 Rule = dict[str, object]
 
 
 def describe_filter(capabilities: Collection[int]) -> Rule:
-    """Return the seccomp part of a configuration.
+    """Return the `linux.seccomp` section of config.json.
 
-    Calls that are newer than our list are not refused as ours does it: runtimes know them by names.
+    Unlike the native filter, it does not deny unknown newer calls, because profiles list calls by
+    name.
     """
     rules = [
         *(_refuse(["socket"], argument=(0, WORD, family)) for family in FAMILIES),
         *(_refuse(["ioctl"], argument=(1, WORD, request)) for request in TERMINAL_INJECTION_IOCTLS),
     ]
     if SYS_ADMIN not in capabilities:
-        rules.append(_refuse(["clone3"], errno.ENOSYS))  # its flags are out of reach: clone
+        rules.append(_refuse(["clone3"], errno.ENOSYS))  # Filters cannot read its flags.
         flags = [1 << bit for bit in range(32) if NAMESPACE_FLAGS >> bit & 1]
         rules += [_refuse(["clone"], argument=(0, flag, flag)) for flag in flags]
     for capability, calls in DENIED.items():
@@ -44,7 +45,7 @@ def describe_filter(capabilities: Collection[int]) -> Rule:
 def _refuse(
     names: Sequence[str], reason: int = errno.EPERM, argument: tuple[int, int, int] | None = None
 ) -> Rule:
-    """Refuse calls, or only those with an argument that is a value under a mask."""
+    """Return a rule that denies calls, or only those matching `argument` (index, mask, value)."""
     rule: Rule = {"names": names, "action": "SCMP_ACT_ERRNO", "errnoRet": reason}
     if argument is not None:
         index, mask, value = argument

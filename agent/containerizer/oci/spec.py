@@ -1,7 +1,4 @@
-"""The configuration of a container, in the words of the OCI runtime specification.
-
-Made of the order from which we isolate containers ourselves. Nothing here touches the machine.
-"""
+"""Translate a launch spec into the config.json of the OCI runtime specification. Does no I/O."""
 
 from typing import NamedTuple
 
@@ -21,19 +18,16 @@ from protocol.model.capabilities import CAPABILITIES
 
 VERSION = "1.0.2"
 UMASK = 0o022
-ALL_ONES = (1 << 64) - 1  # no limit, as the kernel writes it
+ALL_ONES = (1 << 64) - 1  # RLIM_INFINITY
 SETS = ("bounding", "effective", "permitted")
-KEPT_SETS = ("inheritable", "ambient")  # what others than root need to keep it when they start
+KEPT_SETS = ("inheritable", "ambient")  # Non-root users need these to keep capabilities.
 ACCESS = "rwm"
 
 Configuration = dict[str, object]
 
 
 class StagedMount(NamedTuple):
-    """A file or directory under the path where a container sees it, and what is forbidden there.
-
-    Without a source it is an empty directory that is gone with the container.
-    """
+    """A bind mount of `source` at `path` in the container, or a tmpfs if there is no source."""
 
     path: str
     source: str = ""
@@ -41,21 +35,21 @@ class StagedMount(NamedTuple):
 
 
 class StagedContainer(NamedTuple):
-    """What was made ready for a container before its runtime is asked.
+    """The resources that were prepared for a container before its runtime is called.
 
-    `shown`: in the order in which it is mounted. `namespaces`: those that there are already.
+    `mounts` is in mount order. `namespaces` has the paths of existing namespaces, by type.
     """
 
     root: str
-    shown: tuple[StagedMount, ...]
+    mounts: tuple[StagedMount, ...]
     namespaces: dict[str, str]
     account: Account
-    users: int  # a namespace of its own for them, or -1
-    devices: tuple[tuple[str, int, int, int], ...] = ()  # path, kind as in `cgroups.devices`, …
+    users: int  # The user namespace, or -1.
+    devices: tuple[tuple[str, int, int, int], ...] = ()  # Path, type, major, minor.
 
 
 def configure(spec: LaunchSpec, staged: StagedContainer, groups: str, oom: int) -> Configuration:
-    """Return what is in config.json; `groups`: the path of its control groups."""
+    """Return config.json's content. `groups` is the cgroup path and `oom` the oom_score_adj."""
     linux: Configuration = {
         "namespaces": _name_namespaces(staged),
         "cgroupsPath": groups,
@@ -76,7 +70,7 @@ def configure(spec: LaunchSpec, staged: StagedContainer, groups: str, oom: int) 
     configuration: Configuration = {
         "ociVersion": VERSION,
         "process": _describe_process(spec, staged, oom),
-        "root": {"path": staged.root, "readonly": is_root_fixed(spec)},
+        "root": {"path": staged.root, "readonly": is_root_read_only(spec)},
         "mounts": _list_mounts(staged),
         "linux": linux,
     }
@@ -87,16 +81,13 @@ def configure(spec: LaunchSpec, staged: StagedContainer, groups: str, oom: int) 
     return changed
 
 
-def is_root_fixed(spec: LaunchSpec) -> bool:
-    """Whether nothing of the root file system can be changed."""
+def is_root_read_only(spec: LaunchSpec) -> bool:
+    """Return whether the root file system is read-only."""
     return not (spec.changes if spec.layers else spec.is_root_writable)
 
 
 def merge_patch(value: object, changes: object) -> object:
-    """Return a JSON value with changes: objects are joined, null removes, all else replaces.
-
-    Source: RFC 7396.
-    """
+    """Apply a JSON merge patch (RFC 7396): objects merge, null removes and other values replace."""
     if not isinstance(changes, dict):
         return changes
     kept = value if isinstance(value, dict) else {}
@@ -105,7 +96,7 @@ def merge_patch(value: object, changes: object) -> object:
 
 
 def describe_command(argv: list[str], environment: dict[str, str]) -> Configuration:
-    """Return the part of a process that is another for each command in a container."""
+    """Return the `args` and `env` of an OCI process."""
     variables = {"PATH": PATH_DEFAULT} | environment
     return {"args": argv, "env": [f"{name}={value}" for name, value in variables.items()]}
 
@@ -144,7 +135,7 @@ def _name_namespaces(staged: StagedContainer) -> list[Configuration]:
 
 
 def _list_mounts(staged: StagedContainer) -> list[Configuration]:
-    """Return the mounts in their order: what comes later may be inside of what was before."""
+    """Return the mounts in order. A later mount may lie inside an earlier one."""
     terminals = ["nosuid", "noexec", "newinstance", "ptmxmode=0666", "mode=0620"]
     terminals.append(f"max={TERMINALS_MAX}")
     mounts = [
@@ -153,7 +144,7 @@ def _list_mounts(staged: StagedContainer) -> list[Configuration]:
         _mount("devpts", "/dev/pts", *terminals),
         _mount("tmpfs", "/dev/shm", "nosuid", "noexec", "nodev", "mode=1777"),  # noqa: S108
     ]
-    for path, source, options in staged.shown:
+    for path, source, options in staged.mounts:
         if source:
             mounts.append(_mount("bind", path, "bind", *options) | {"source": source})
         else:

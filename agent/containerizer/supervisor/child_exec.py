@@ -122,10 +122,10 @@ def explain_exec(command: str, error: OSError) -> StepError:
         if "/" not in command:
             return StepError(LOOKUP, f"{name}: not found in PATH")
         if os.path.exists(command):
-            return StepError(EXEC, f"{name}: its interpreter is not there")
+            return StepError(EXEC, f"{name}: its interpreter was not found")
         return StepError(LOOKUP, f"{name}: no such file")
     if isinstance(error, PermissionError):
         return StepError(EXEC, f"{name}: not executable")
     if error.errno == errno.ENOEXEC:
-        return StepError(EXEC, f"{name}: not executable: neither a program nor begun with #!")
+        return StepError(EXEC, f"{name}: not executable: unknown format and no #! line")
     return StepError(EXEC, f"{name}: {error.strerror}")

@@ -1,7 +1,7 @@
-"""The console of a task that was launched with a terminal or with input: kept by its supervisor.
+"""The standard streams of a task, and the console of a task that has a terminal or open input.
 
-What the task writes goes to its outputs, as for every task, and to whoever is attached; what these
-type goes to the task. Agents come and go, through a socket in the runtime directory.
+The supervisor serves the console on a socket in the runtime directory, so it survives agent
+restarts. Output goes to the log files and to all attached clients. Their input goes to the task.
 """
 
 import _thread
@@ -17,80 +17,83 @@ from collections.abc import Sequence
 
 from agent.containerizer.supervisor import log_forwarder
 
-TERMINAL, INPUT = "terminal", "input"  # of `LaunchSpec.console`
-OUTPUT = "output"  # there is none; what the task writes comes through pipes nevertheless
+TERMINAL, INPUT = "terminal", "input"  # Values of `LaunchSpec.console`.
+OUTPUT = "output"  # No console. The output goes through pipes to the log forwarder.
 SOCKET = "console"
-INPUT_ENDED = b"input ended"  # said by who is attached, and then to all
-# What comes with the kind: input, outputs, files of the outputs.
+INPUT_ENDED = b"input ended"  # Sent by a client to close the task's input.
+# The descriptors that the supervisor receives for each kind: input, outputs, log files.
 HANDLES = {TERMINAL: struct.Struct("3i"), INPUT: struct.Struct("5i"), OUTPUT: log_forwarder.HANDLES}
 HANDLES_BYTES_MAX = HANDLES[INPUT].size
 CHUNK_BYTES = 64 << 10
 ATTACHED_MAX = 16
-FINISH_S = 5.0  # for what was written last; a process that left the task may hold it open for ever
-WINDOW_SIZE = struct.pack("4H", 24, 80, 0, 0)  # until somebody attaches who has another
+FINISH_S = 5.0  # The wait for the last output. A stray process can keep the pipes open for ever.
+WINDOW_SIZE = struct.pack("4H", 24, 80, 0, 0)  # Until a client sets its own size.
 
 
 def open_console(kind: str, control: socket.socket, groups: str = "") -> None:
-    """Give the task, that we are, other streams than its files, and the other ends to `control`.
+    """Replace the caller's standard streams with a pty or pipes, and send the other ends.
 
-    `groups`: as `carrier.Carrier` takes them, for OUTPUT.
+    The log files must be open as descriptors 1 and 2. `groups` holds the encoded cgroup paths for
+    the log forwarder.
     """
     if kind == TERMINAL:
         leader, follower = os.openpty()
         fcntl.ioctl(follower, termios.TIOCSWINSZ, WINDOW_SIZE)
         fcntl.ioctl(follower, termios.TIOCSCTTY, 0)
-        given, streams = [leader, leader, 1], [follower] * 3
+        descriptors, streams = [leader, leader, 1], [follower] * 3
     else:
-        given, streams = open_pipes(kind)
-    send_streams(kind, control, given, groups)
+        descriptors, streams = open_pipes(kind)
+    send_streams(kind, control, descriptors, groups)
     for target, stream in enumerate(streams):
         os.dup2(stream, target)
 
 
 def open_pipes(kind: str) -> tuple[list[int], list[int]]:
-    """Return what a supervisor is given of a task without terminal, and the task's own streams."""
+    """Create the pipes. Return the descriptors for the supervisor and the task's three streams."""
     output, errors = log_forwarder.open_pipe(), log_forwarder.open_pipe()
-    given = [output[0], errors[0], 1, 2]
+    descriptors = [output[0], errors[0], 1, 2]
     if kind == OUTPUT:
-        for file in given[2:]:
-            fcntl.fcntl(file, fcntl.F_SETFL, 0)  # the kernel moves no pages to who only appends
-        return given, [0, output[1], errors[1]]
+        for file in descriptors[2:]:
+            fcntl.fcntl(file, fcntl.F_SETFL, 0)  # splice(2) rejects O_APPEND.
+        return descriptors, [0, output[1], errors[1]]
     read, write = os.pipe()
-    return [write, *given], [read, output[1], errors[1]]
+    return [write, *descriptors], [read, output[1], errors[1]]
 
 
-def send_streams(kind: str, control: socket.socket, given: Sequence[int], groups: str = "") -> None:
-    """Give a supervisor input and outputs of a task, and the files for these."""
-    rights = (socket.SOL_SOCKET, socket.SCM_RIGHTS, HANDLES[kind].pack(*given))
+def send_streams(
+    kind: str, control: socket.socket, descriptors: Sequence[int], groups: str = ""
+) -> None:
+    """Send the task's input, outputs and log files to the supervisor."""
+    rights = (socket.SOL_SOCKET, socket.SCM_RIGHTS, HANDLES[kind].pack(*descriptors))
     control.sendmsg([f"{kind}\n{groups}".encode()], [rights])
 
 
 class ConsoleClient:
-    """Somebody who looks on: a connection, and a socket for each output."""
+    """An attached client: its control connection and one socket for each output."""
 
     def __init__(self, control: socket.socket, outputs: dict[int, socket.socket]) -> None:
         self.control = control
         self.outputs = outputs
         self.missed_bytes = 0
-        self._behind: set[int] = set()  # outputs of which some was missed just now
-        self._last: dict[int, bytes] = {}  # byte that was shown of each
+        self._behind: set[int] = set()  # The outputs whose last write was incomplete.
+        self._last: dict[int, bytes] = {}  # The last byte sent of each output.
 
     def write(self, source: int, content: bytes) -> None:
-        """Show what was written; who is too slow misses some, for the task must not wait."""
+        """Send output to the client. A slow client loses some, because the task must not block."""
         end = b""
-        if source in self._behind:  # what goes on begins a line, and does not end another
+        if source in self._behind:  # Resume at a line boundary, and never join parts of two lines.
             end = b"" if self._last.get(source, b"\n") == b"\n" else b"\n"
             begin = content.find(b"\n") + 1
             self.missed_bytes += begin
             content = content[begin:]
-        shown = end + content
+        data = end + content
         try:
-            sent = self.outputs[source].send(shown, socket.MSG_DONTWAIT)
+            sent = self.outputs[source].send(data, socket.MSG_DONTWAIT)
         except OSError:
             sent = 0
         if sent:
-            self._last[source] = shown[sent - 1 : sent]
-        if sent == len(shown):
+            self._last[source] = data[sent - 1 : sent]
+        if sent == len(data):
             self._behind.discard(source)
         else:
             self._behind.add(source)
@@ -102,32 +105,32 @@ class ConsoleClient:
 
 
 class Console:
-    """Passes bytes on in a thread of its own, for the supervisor itself waits for the task."""
+    """Copies a task's streams in a thread, while the supervisor waits for the task."""
 
     def __init__(self, directory: str, kind: str, handles: bytes) -> None:
-        """Take what `open_console` has sent."""
-        given = HANDLES[kind].unpack(handles)
-        count = len(given) // 2
+        """Take the descriptors that `open_console` sent, and start the thread."""
+        descriptors = HANDLES[kind].unpack(handles)
+        count = len(descriptors) // 2
         self._kind = kind
-        self._input = given[0]
-        self._files = dict(zip(given[1 : count + 1], given[count + 1 :], strict=True))
+        self._input = descriptors[0]
+        self._files = dict(zip(descriptors[1 : count + 1], descriptors[count + 1 :], strict=True))
         self._attached: list[ConsoleClient] = []
         self._listener = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         directory_fd = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
-        self._listener.bind(f"/proc/self/fd/{directory_fd}/{SOCKET}")  # for paths of any length
+        self._listener.bind(f"/proc/self/fd/{directory_fd}/{SOCKET}")  # no path length limit
         os.close(directory_fd)
         self._listener.listen(ATTACHED_MAX)
-        self._over = _thread.allocate_lock()
-        self._over.acquire()
+        self._finished = _thread.allocate_lock()
+        self._finished.acquire()
         _thread.start_new_thread(self._run, ())
 
     def finish(self, status: int) -> None:
-        """Pass on what is left, and tell how the task ended."""
-        self._over.acquire(timeout=FINISH_S)
+        """Wait for the remaining output, and send the wait status to the clients."""
+        self._finished.acquire(timeout=FINISH_S)
         for each in self._attached:
             with contextlib.suppress(OSError):
-                words = {"exited": status, "missed": each.missed_bytes}
-                each.control.send(json.dumps(words).encode())
+                message = {"exited": status, "missed": each.missed_bytes}
+                each.control.send(json.dumps(message).encode())
 
     def _run(self) -> None:
         try:
@@ -144,19 +147,19 @@ class Console:
                     else:
                         self._attach()
         finally:
-            self._over.release()
+            self._finished.release()
 
     def _forward(self, source: int) -> None:
         try:
             content = os.read(source, CHUNK_BYTES)
-        except BlockingIOError:  # for all have the same terminal, and agents do not wait
+        except BlockingIOError:  # Agents share the pty's descriptor and make it non-blocking.
             return
-        except OSError:  # how a terminal says that nobody has it open any more
+        except OSError:  # A pty reports EIO when its last user has closed it.
             content = b""
         if not content:
             del self._files[source]
             return
-        with contextlib.suppress(OSError):  # a full disk: who is attached sees it nevertheless
+        with contextlib.suppress(OSError):  # Clients get the output even if the disk is full.
             os.write(self._files[source], content)
         for each in self._attached:
             each.write(source, content)
@@ -170,12 +173,16 @@ class Console:
         for source in self._files:
             ours[source], other = socket.socketpair()
             theirs.append(other)
-        given = [self._input, *(each.fileno() for each in theirs)]
-        rights = (socket.SOL_SOCKET, socket.SCM_RIGHTS, struct.pack(f"{len(given)}i", *given))
-        words = json.dumps({"attached": self._kind}).encode()
+        descriptors = [self._input, *(each.fileno() for each in theirs)]
+        rights = (
+            socket.SOL_SOCKET,
+            socket.SCM_RIGHTS,
+            struct.pack(f"{len(descriptors)}i", *descriptors),
+        )
+        message = json.dumps({"attached": self._kind}).encode()
         attached = ConsoleClient(control, ours)
         try:
-            control.sendmsg([words], [rights])
+            control.sendmsg([message], [rights])
         except OSError:
             attached.close()
         else:
@@ -184,7 +191,7 @@ class Console:
             other.close()
 
     def _receive(self, attached: ConsoleClient) -> None:
-        """Forget who has gone; end the task's input for who says so."""
+        """Handle a client's end of input or its disconnection."""
         try:
             content = attached.control.recv(64)
         except OSError:
@@ -196,11 +203,11 @@ class Console:
             attached.close()
 
     def _end_input(self) -> None:
-        """Let the task read the end, which it does once nobody can write to it any more."""
+        """Close the input pipe and notify the clients. The task sees EOF once they close it too."""
         if self._kind == TERMINAL:
             return
         os.close(self._input)
-        self._input = os.open(os.devnull, os.O_WRONLY)  # for who attaches from now on
+        self._input = os.open(os.devnull, os.O_WRONLY)  # For clients that attach later.
         for each in self._attached:
             with contextlib.suppress(OSError):
                 each.control.send(json.dumps({"input": "ended"}).encode())

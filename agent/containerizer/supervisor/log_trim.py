@@ -1,7 +1,7 @@
-"""Outputs: how much is kept of what tasks write to stdout and stderr.
+"""Limit the disk space of a task's stdout and stderr files.
 
-What is too much is taken from the beginning of a file, whose space goes back to the disk. Offsets
-stay what they were, so whoever reads on notices nothing.
+Old output is removed by punching a hole at the start of the file. Offsets do not change, so readers
+that follow the file are not disturbed.
 """
 
 import contextlib
@@ -15,38 +15,40 @@ from agent.containerizer.linux.namespaces import check, libc
 from agent.containerizer.runtime_dir import is_supervised, read_spec
 
 OUTPUTS = ("stdout", "stderr")
-PUNCH_HOLE_KEEP_SIZE = 2 | 1  # of fallocate
-SIZE_MAX = 4 << 40  # file systems end at some 16 TiB; a file that is so long begins anew
+PUNCH_HOLE_KEEP_SIZE = 2 | 1  # FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE
+SIZE_MAX = 4 << 40  # A longer file is truncated, because file sizes end at about 16 TiB.
 PAUSE_S_MIN, PAUSE_S_MAX = 0.02, 1.0
-BLOCK_BYTES = 512  # of st_blocks
-HOLE_BYTES = 64 << 10  # whole blocks of any file system: a part of one would stay, full of zeros
+BLOCK_BYTES = 512  # The unit of st_blocks.
+HOLE_BYTES = 64 << 10  # A multiple of every block size. A partial block would only be zeroed.
 
 
 def trim_outputs(sandbox: str, bytes_max: int) -> tuple[int, int]:
-    """Keep the newest part of both outputs where they take more than this; 0: keep all.
+    """Trim each output that uses more than `bytes_max` to its newest three quarters. 0 keeps all.
 
-    Returns how much was ever written, and how much more may be before one is too long.
+    Returns: the total bytes ever written, and the bytes until one output needs trimming again.
     """
     if not bytes_max:
         return 0, 0
     kept = bytes_max * 3 // 4
-    long = max(bytes_max, kept + HOLE_BYTES)  # else there is no whole hole to make
-    sizes, taken = zip(*(_trim(f"{sandbox}/{name}", kept, long) for name in OUTPUTS), strict=True)
-    return sum(sizes), long - max(taken)
+    threshold = max(bytes_max, kept + HOLE_BYTES)  # Leave room for at least one whole hole.
+    sizes, taken = zip(
+        *(_trim(f"{sandbox}/{name}", kept, threshold) for name in OUTPUTS), strict=True
+    )
+    return sum(sizes), threshold - max(taken)
 
 
 def trim_after_exit(directory: str) -> None:
-    """Do that for a container that has ended."""
-    with contextlib.suppress(OSError, ValueError):  # it is cleared away, or was never whole
+    """Trim the outputs of the exited container with this runtime directory."""
+    with contextlib.suppress(OSError, ValueError):  # The spec is removed or incomplete.
         spec = read_spec(directory)
         trim_outputs(spec.sandbox, spec.output_bytes_max)
 
 
-def _trim(path: str, kept: int, long: int) -> tuple[int, int]:
-    """Return the size of a file and the space that it takes, once it is trimmed if it is `long`."""
+def _trim(path: str, kept: int, threshold: int) -> tuple[int, int]:
+    """Trim a file to `kept` bytes if it exceeds `threshold`. Return its size and disk usage."""
     try:
         found = os.lstat(path)
-        if found.st_blocks * BLOCK_BYTES <= long and found.st_size <= SIZE_MAX:
+        if found.st_blocks * BLOCK_BYTES <= threshold and found.st_size <= SIZE_MAX:
             return found.st_size, found.st_blocks * BLOCK_BYTES
         file = os.open(path, os.O_WRONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC)
     except OSError:
@@ -54,13 +56,13 @@ def _trim(path: str, kept: int, long: int) -> tuple[int, int]:
     try:
         found = os.fstat(file)
         if not stat.S_ISREG(found.st_mode) or found.st_nlink != 1:
-            return 0, 0  # the task has put something else there: not ours to cut
+            return 0, 0  # The task replaced the file. Never modify the replacement.
         end = (found.st_size - kept) // HOLE_BYTES * HOLE_BYTES
         if found.st_size > SIZE_MAX:
             os.ftruncate(file, 0)
             return 0, 0
         _punch_hole(file, end)
-    except OSError:  # told by whoever watches the disk
+    except OSError:  # The disk monitor reports such errors.
         return found.st_size, 0
     finally:
         os.close(file)
@@ -68,7 +70,7 @@ def _trim(path: str, kept: int, long: int) -> tuple[int, int]:
 
 
 def _punch_hole(file: int, end: int) -> None:
-    """Free the beginning of a file; all of it where the file system knows no holes."""
+    """Free the first `end` bytes. Truncate the file if the file system does not support holes."""
     ends = (ctypes.c_long(0), ctypes.c_long(end))
     try:
         check(libc.fallocate(file, PUNCH_HOLE_KEEP_SIZE, *ends), "fallocate")
@@ -82,43 +84,43 @@ class LogTrimmer:
     """Trims the outputs of all containers of a work directory."""
 
     def __init__(self, containers: str) -> None:
-        """Take the directory of all runtime directories."""
+        """Take the parent of the runtime directories."""
         self._containers = containers
-        self._known: dict[str, tuple[str, int]] = {}  # container → sandbox, bytes_max
+        self._known: dict[str, tuple[str, int]] = {}  # Sandbox and bytes_max by container.
         self._sizes: dict[str, int] = {}
         self._swept_s = time.monotonic()
 
     @property
     def has_running(self) -> bool:
-        """Whether a container that was there at the last sweep has a supervisor.
+        """Whether a container of the last sweep still has a supervisor.
 
-        Without one nothing will say that it ends.
+        A container without a supervisor does not count, because its exit will never be recorded.
         """
         return any(is_supervised(f"{self._containers}/{name}") for name in self._sizes)
 
     def sweep(self) -> float:
-        """Trim what is too long; returns the seconds after which something may be so again."""
+        """Trim all outputs. Return the seconds until the next sweep, based on their growth."""
         now_s = time.monotonic()
         elapsed_s = max(now_s - self._swept_s, 0.001)
         sizes: dict[str, int] = {}
         pause_s = PAUSE_S_MAX
         try:
             names = os.listdir(self._containers)
-        except FileNotFoundError:  # nothing has run yet, or everything is gone
+        except FileNotFoundError:  # No container has run yet, or the work directory was removed.
             names = []
         for name in names:
             directory = f"{self._containers}/{name}"
             if name not in self._known:
-                with contextlib.suppress(OSError, ValueError):  # not whole yet, or not any more
+                with contextlib.suppress(OSError, ValueError):  # It is being written or removed.
                     spec = read_spec(directory)
                     self._known[name] = (spec.sandbox, spec.output_bytes_max)
             if name not in self._known:
                 continue
             sandbox, bytes_max = self._known[name]
-            sizes[name], room = trim_outputs(sandbox, bytes_max)
+            sizes[name], headroom = trim_outputs(sandbox, bytes_max)
             grown = sizes[name] - self._sizes.get(name, 0)
             if grown > 0:
-                pause_s = min(pause_s, room * elapsed_s / grown / 2)  # it may get faster
+                pause_s = min(pause_s, headroom * elapsed_s / grown / 2)  # The rate may rise.
         for name in self._known.keys() - set(names):
             del self._known[name]
         self._sizes, self._swept_s = sizes, now_s

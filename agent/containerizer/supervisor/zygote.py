@@ -24,7 +24,7 @@ MESSAGE_BYTES_MAX = 64
 
 
 class Zygote:
-    """The launcher's handle on the zygote. CLONE_PARENT makes supervisors the launcher's children."""
+    """The launcher's handle on the zygote. Supervisors become children of the launcher."""
 
     def __init__(self, state: LauncherState) -> None:
         """Start the process. Raises: OSError."""

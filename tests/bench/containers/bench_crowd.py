@@ -75,7 +75,8 @@ def weigh(marks: Sequence[str]) -> float:
 
 async def wait_for_forwarders(containers: Containers, count: int) -> None:
     """Wait until `count` log forwarders run. They start shortly after their tasks."""
-    while count_processes(containers.containerizer.launcher_pid, PROCESS_NAME) < count:
+    launcher = containers.containerizer.launcher_pid
+    while count_processes(launcher, PROCESS_NAME) < count:  # noqa: ASYNC110
         await asyncio.sleep(0.05)
 
 

@@ -1,10 +1,12 @@
-"""An agent whose processes die at a chosen step of a task's life, once.
+"""An agent whose processes are killed once, at a chosen step of a task's life.
 
-`python -m tests.faults.harness.crash_points FILE ARGUMENT…` is an agent, and another one as often as it is killed:
-each is a fork of a process that has imported all that agents do, which is most of their start. A
-line in FILE names the step, and after it the pids of others who die with whoever gets there first.
-Launcher and supervisors are the real ones too; they import only the standard library, and so does
-this before it is an agent.
+    python -m tests.faults.harness.crash_points FILE AGENT_ARGUMENT...
+
+This runs an agent and restarts it each time it is killed. Each agent is a fork of a process that
+has already imported everything, which saves most of the start-up time. FILE holds `step:pid pid`.
+The first process to reach the step kills those pids and then itself.
+
+The launcher imports this module too, so it imports only the standard library at the top level.
 """
 
 import functools
@@ -19,7 +21,7 @@ from types import FrameType
 from typing import Any
 
 CONTAINERS = "agent.containerizer"
-# Step → module and function; the process dies when it is called, or "+" when it has returned.
+# The function of each step. The process dies before the call, or after it if "+" is appended.
 AGENT = {
     "launch heard": ("agent.core.tasks", "decide_launch"),
     "launch durable": ("agent.rpc.effects", "EffectRunner._start"),
@@ -47,23 +49,27 @@ LAUNCHER = {
 PROGRAM = """import sys
 sys.path.append({packages!r})
 from agent.containerizer import launcher
-from tests.faults.harness.crash_points import LAUNCHER, doom
-doom(LAUNCHER, {file!r})
+from tests.faults.harness.crash_points import LAUNCHER, install_crash_points
+install_crash_points(LAUNCHER, {file!r})
 launcher.main()
 """
 
 
-def doom(steps: dict[str, tuple[str, str]], file: str) -> None:
-    """Have this process, and its forks, die at the step that the file names when it gets there."""
+def install_crash_points(steps: dict[str, tuple[str, str]], file: str) -> None:
+    """Patch the steps so that this process or a fork dies at the one that the file names."""
     for step, (module, path) in steps.items():
         owner: Any = importlib.import_module(module)
         *outer, name = path.rstrip("+").split(".")
         for part in outer:
             owner = getattr(owner, part)
-        setattr(owner, name, _deadly(getattr(owner, name), step, file, is_after=path[-1] == "+"))
+        setattr(
+            owner,
+            name,
+            _with_crash_point(getattr(owner, name), step, file, is_after=path[-1] == "+"),
+        )
 
 
-def _deadly(
+def _with_crash_point(
     function: Callable[..., Any], step: str, file: str, *, is_after: bool
 ) -> Callable[..., Any]:
     @functools.wraps(function)
@@ -84,13 +90,13 @@ def _die_if_due(step: str, file: str) -> None:
             due, _, others = chosen.read().partition(":")
         if due != step:
             return
-        os.unlink(file)  # who does it dies
+        os.unlink(file)  # Only one process can succeed.
     except FileNotFoundError:
         return
     try:
         for pid in map(int, others.split()):
             os.kill(pid, signal.SIGKILL)
-    except ProcessLookupError:  # we are in a pid namespace of our own
+    except ProcessLookupError:  # Inside a pid namespace: leave the kill to `_await_end`.
         os.rename(_write(f"{file}.new", others), f"{file}.left")
     os.kill(os.getpid(), signal.SIGKILL)
 
@@ -101,7 +107,7 @@ def _write(path: str, text: str) -> str:
 
 
 def _await_end(agent: int, file: str) -> int:
-    """Return its wait status; it dies with who could not reach it."""
+    """Return the agent's wait status. Kill it on behalf of a process that cannot reach it."""
     left = Path(f"{file}.left")
     while True:
         pid, status = os.waitpid(agent, os.WNOHANG)
@@ -119,15 +125,15 @@ def main() -> None:
     from quorate.cli.dev.processes import end_with_parent
 
     file = sys.argv[1]
-    program = Path(file).parent / "containerizer" / "launcher.py"  # whoever clears up knows it so
+    program = Path(file).parent / "containerizer" / "launcher.py"  # Cleanup looks for this path.
     program.parent.mkdir(exist_ok=True)
     program.write_text(PROGRAM.format(packages=launcher.PACKAGES, file=file))
     launcher.__file__ = str(program)
-    doom(AGENT, file)
+    install_crash_points(AGENT, file)
     sys.argv[1:] = sys.argv[2:]
     agent = 0
 
-    def pass_on(number: int, frame: FrameType | None) -> None:
+    def forward_signal(number: int, frame: FrameType | None) -> None:
         os.kill(agent, number)
 
     while True:
@@ -136,7 +142,7 @@ def main() -> None:
             signal.signal(signal.SIGTERM, signal.SIG_DFL)
             end_with_parent()
             run_agent()
-        signal.signal(signal.SIGTERM, pass_on)
+        signal.signal(signal.SIGTERM, forward_signal)
         code = os.waitstatus_to_exitcode(_await_end(agent, file))
         if code != -signal.SIGKILL:
             sys.exit(code)

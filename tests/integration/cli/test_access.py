@@ -49,7 +49,7 @@ def test_exec_passes_streams_and_exit_status(cluster: Cluster) -> None:
             cluster, "exec", "seen-0", "echo", stdout=full.fileno(), stderr=subprocess.PIPE
         )
         said = command.communicate()[1].decode()
-    assert said == "quorate: what the command says cannot be written: No space left on device\n"
+    assert said == "quorate: cannot write the command's output: No space left on device\n"
     ran = cluster.quorate("exec", "gone-0", "true")
     assert (ran.returncode, "no running task gone-0" in ran.stderr) == (1, True)
 
@@ -99,11 +99,11 @@ def test_files_are_listed_and_copied(cluster: Cluster, tmp_path: Path) -> None:
     copied = cluster.quorate("files", "seen-0", "made", "--save", str(tmp_path / "copy"))
     assert copied.returncode == 0
     assert sorted(copied.stderr.splitlines()) == [
-        "quorate: made/below/link is left out: a link",
-        "quorate: made/below/p\\x1b[2J is left out: neither file nor directory",
-        "quorate: made/d\ufffd is left out: it is gone, or its name is no text",
-        "quorate: made/d\ufffd is left out: it is gone, or its name is no text",
-        "quorate: made/\ufffd is left out: it is gone, or its name is no text",
+        "quorate: skipped made/below/link: symbolic link",
+        "quorate: skipped made/below/p\\x1b[2J: not a regular file or directory",
+        "quorate: skipped made/d\ufffd: it was deleted, or its name is not valid UTF-8",
+        "quorate: skipped made/d\ufffd: it was deleted, or its name is not valid UTF-8",
+        "quorate: skipped made/\ufffd: it was deleted, or its name is not valid UTF-8",
     ]
     assert "link@" in cluster.quorate("files", "seen-0", "made/below/link").stdout
     assert (tmp_path / "copy" / "file").read_text() == "one\n"
@@ -111,7 +111,7 @@ def test_files_are_listed_and_copied(cluster: Cluster, tmp_path: Path) -> None:
     refused = cluster.quorate("files", "seen-0", "made/below/link", "--save", "-")
     assert (refused.returncode, refused.stderr) == (
         1,
-        "quorate: made/below/link: symbolic links are not followed\n",
+        "quorate: skipped made/below/link: symbolic links are not followed\n",
     )
 
 
@@ -146,7 +146,7 @@ kill $!; exit 5
     assert (guest.communicate()[0], guest.returncode) == (output, 5)
     assert cluster.quorate("logs", "hears-0").stdout == output.decode()
     refused = cluster.quorate("attach", "seen-0")
-    assert (refused.returncode, "neither a terminal nor input" in refused.stderr) == (1, True)
+    assert (refused.returncode, "neither a terminal nor open input" in refused.stderr) == (1, True)
 
 
 def test_attached_who_reads_too_slowly_is_told_what_was_missed(cluster: Cluster) -> None:

@@ -49,7 +49,7 @@ def check_story(demo: Command, end: str) -> None:
     assert [line for line in lines if len(line) > COLUMNS] == []
     assert lines[-4].startswith("Summary ─")
     assert re.fullmatch(end, lines[-3])
-    assert lines[-2] == "All 3 tasks ran on with the same pids; every exit status is known."
+    assert lines[-2] == "All 3 tasks kept running with the same pids; every exit status is known."
     assert re.match(r"The demo took \d+ s\.", lines[-1])
 
 
@@ -67,7 +67,7 @@ def test_demo_that_is_interrupted_leaves_nothing(home: Path) -> None:
     with running_quorate(home, "demo") as demo:
         demo.wait_for_text("counting as pid")
         assert demo.interrupt() == 130
-        assert demo.said.splitlines()[-1] == "interrupted: ending everything"
+        assert demo.said.splitlines()[-1] == "interrupted: stopping the cluster"
         check_nothing_is_left(home, demo)
 
 
@@ -93,7 +93,7 @@ def test_demo_with_one_master_and_no_rights_says_what_is_reduced(home: Path) -> 
         check_nothing_is_left(home, demo)
         if missing:
             pytest.skip(f"only tried as root: {missing}")
-        assert "Reduced: tasks see all processes and may change files of the machine: " in demo.said
+        assert "Reduced: tasks see all processes and may change host files: " in demo.said
         assert "As root (or with delegated cgroups) agents enforce more.\n" in demo.said
 
 

@@ -394,7 +394,7 @@ def test_launch_succeeds_after_the_children_of_idle_supervisors_are_killed(tmp_p
     async def body(containers: Containers) -> None:
         launcher = containers.containerizer.launcher_pid
         # The zygote, and a supervisor, an init and a child for each slot of the pool.
-        while len(below := find_descendants(launcher)) < 1 + 3 * IDLE_MAX:
+        while len(below := find_descendants(launcher)) < 1 + 3 * IDLE_MAX:  # noqa: ASYNC110
             await asyncio.sleep(0.01)
         kill_all([pid for pid in below if read_stat(pid)[1:2] != [str(launcher)]])
         for number in range(IDLE_MAX + 1):

@@ -100,7 +100,7 @@ def test_task_is_at_the_top_of_all_groups_that_it_sees(tmp_path: Path) -> None:
         (("/" + 5000 * "é",), "", "exec", "…: File name too long"),
         ((), "", "exec", "the command is empty"),
         (("true\0",), "", "exec", "embedded null"),
-        (("true",), "no-such-user", "user", "there is no user no-such-user"),
+        (("true",), "no-such-user", "user", "user no-such-user does not exist"),
     ],
 )
 def test_unusable_command_fails_with_its_step(
@@ -161,7 +161,7 @@ def test_container_is_never_launched_twice(tmp_path: Path, backend: str) -> None
         await containers.launch("c", "/bin/true")
         await containers.end_of("c")
         again = await containers.containerizer.launch(containers.spec("c", "/bin/true"))
-        assert again == LaunchFailed("claim", "a container of this name was launched before")
+        assert again == LaunchFailed("claim", "a container with this name was already launched")
         await containers.containerizer.destroy("c")
         await containers.containerizer.destroy("c")
         assert await containers.containerizer.adopt("c") is None

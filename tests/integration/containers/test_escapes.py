@@ -221,7 +221,7 @@ def test_links_in_what_is_shown_lead_to_nothing_else(tmp_path: Path) -> None:
             with_root = replace(containers.spec(f"r{number}", "true"), layers=(path,))
             for spec in (with_path, with_root):
                 failed = await containers.containerizer.launch(spec)
-                text = f"{path} is a link to {root}; ask for that itself"
+                text = f"{path} is a symbolic link to {root}; request that path"
                 assert failed == LaunchFailed("root", text)
 
     run_containers(tmp_path, "native", body)

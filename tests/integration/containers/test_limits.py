@@ -220,7 +220,7 @@ def test_pinned_containers_share_no_cpu(tmp_path: Path) -> None:
         wanted = (len(cpus) - 1) * 1000
         failed = await containers.containerizer.launch(pinned(containers.spec("c", "true"), wanted))
         assert isinstance(failed, LaunchFailed)
-        assert failed.text.startswith(f"{wanted // 1000} cpus are wanted that no other pinned")
+        assert failed.text.startswith(f"cannot pin {wanted // 1000} CPUs: only ")
         await containers.containerizer.destroy("a")
         await containers.launch_spec(pinned(containers.spec("d", *python(show))))
 
@@ -235,7 +235,7 @@ def test_weight_on_disks_is_held_or_refused(tmp_path: Path) -> None:
     async def body(containers: Containers) -> None:
         spec = replace(containers.spec("c", "sleep", "3600"), isolation=Isolation(io_weight=200))
         launched = await containers.containerizer.launch(spec)
-        told = [each for each in containers.containerizer.reductions if "on disks" in each]
+        told = [each for each in containers.containerizer.reductions if "I/O weights" in each]
         if told:
             assert launched == LaunchFailed("cgroup", *told)
         else:

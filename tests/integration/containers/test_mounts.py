@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from agent.containerizer.host_features import name_tree
-from agent.tasks.mounts import find_memory
+from agent.tasks.mounts import find_tmpfs
 from protocol.messages.agent import KeepVolumes, Launch, LaunchTasks
 from protocol.messages.values import (
     Container,
@@ -75,7 +75,7 @@ def test_secrets_are_those_of_the_role_and_on_no_disk(place: Path, user: str) ->
         assert os.listdir(printed.parent / "secrets") == []
         ended = await tasks.run("true", user, container=Container(secrets=("plan",)))
         assert ended.message.endswith("no secret plan for role eng/web")
-        (memory,) = Path(find_memory()).glob(f"quorate-0/{name_tree(str(place / 'work'))}")
+        (memory,) = Path(find_tmpfs()).glob(f"quorate-0/{name_tree(str(place / 'work'))}")
         await until(lambda: os.listdir(memory) == ["work_dir"])
         assert stat.S_IMODE(memory.stat().st_mode) == 0o700  # root inside may write there, too
         shutil.rmtree(memory)

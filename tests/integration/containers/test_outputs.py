@@ -149,6 +149,25 @@ def test_killed_forwarder_is_replaced_and_no_output_is_lost(tmp_path: Path, back
     run_containers(tmp_path, backend, body)
 
 
+@needs_root
+def test_forwarder_is_charged_to_the_cgroups_of_its_task(tmp_path: Path) -> None:
+    async def body(containers: Containers) -> None:
+        started = await containers.launch("c", "/bin/sh", "-c", "echo first; exec sleep 1000")
+        await containers.wait_for_output("c", "first")
+        record = read_pid(f"{tmp_path}/containers/c")
+        assert record
+        (forwarder,) = find_forwarders(record.supervisor)
+        assert read_cgroups(forwarder) == read_cgroups(started.pid)
+
+    run_containers(tmp_path, "native", body)
+
+
+def read_cgroups(pid: int) -> list[str]:
+    """Return the cgroups of a process, except that of the v1 pids controller."""
+    lines = Path(f"/proc/{pid}/cgroup").read_text().splitlines()
+    return [line for line in lines if ":pids:" not in line]
+
+
 def find_forwarders(supervisor: int) -> list[int]:
     found = []
     for pid in find_descendants(supervisor):

@@ -197,6 +197,6 @@ def test_user_that_layers_do_not_know_fails(tmp_path: Path) -> None:
         root = make_root(tmp_path / "root")
         spec = replace(containers.spec("c", "/bin/sh"), layers=(str(root),), user="nobody")
         failed = await containers.containerizer.launch(spec)
-        assert failed == LaunchFailed("user", "there is no user nobody in its root file system")
+        assert failed == LaunchFailed("user", "user nobody does not exist in the image")
 
     run_containers(tmp_path, "native", body)

@@ -126,7 +126,8 @@ def test_operator_changes_what_the_runtime_is_told(tmp_path: Path, runtime: str)
 def test_program_that_is_no_runtime_is_refused_at_the_start(tmp_path: Path) -> None:
     async def body(containers: Containers) -> None:
         other = OciContainerizer(str(tmp_path), time.time_ns, Runtime("/bin/false"))
-        with pytest.raises(RuntimeUnusable, match=r"false cannot make containers here: .*create"):
+        expected = r"false cannot create containers on this host: .*create"
+        with pytest.raises(RuntimeUnusable, match=expected):
             await containers.replace(other)
         await containers.replace()
 

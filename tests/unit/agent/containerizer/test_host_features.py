@@ -14,18 +14,18 @@ ROOT = "/sys/fs/cgroup"
 @pytest.mark.parametrize(
     ("number", "path", "text"),
     [
-        (errno.EACCES, f"{ROOT}/cpu/quorate", f"this user may not make groups in {ROOT}/cpu"),
-        (errno.EACCES, f"{ROOT}/cpu/quorate/0f", f"this user may not make groups in {ROOT}/cpu"),
+        (errno.EACCES, f"{ROOT}/cpu/quorate", f"this user may not create cgroups in {ROOT}/cpu"),
+        (errno.EACCES, f"{ROOT}/cpu/quorate/0f", f"this user may not create cgroups in {ROOT}/cpu"),
         (
             errno.EPERM,
             f"{ROOT}/cgroup.subtree_control",
-            f"this user may not make groups in {ROOT}",
+            f"this user may not create cgroups in {ROOT}",
         ),
         (errno.EROFS, f"{ROOT}/cpu/quorate", f"{ROOT}/cpu is mounted read-only"),
         (
             errno.ENOSPC,
             f"{ROOT}/quorate",
-            f"no groups can be made in {ROOT}: no space left on device",
+            f"cannot create cgroups in {ROOT}: no space left on device",
         ),
     ],
 )

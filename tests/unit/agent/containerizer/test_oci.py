@@ -47,15 +47,15 @@ def test_runtime_that_hangs_is_ended(tmp_path: Path, monkeypatch: pytest.MonkeyP
         "c", [], {}, str(tmp_path), 0, 0, 0, "", "", has_namespaces=False, hierarchy={}
     )
     order = plain._replace(runtime=str(program))
-    with pytest.raises(StepError, match="slow create did not end within"):
-        runtime.ask_runtime(order, str(tmp_path), "create", "c")
+    with pytest.raises(StepError, match="slow create did not finish within"):
+        runtime.run_runtime(order, str(tmp_path), "create", "c")
 
 
 def test_settings_that_cannot_be_used_are_named(tmp_path: Path) -> None:
-    with pytest.raises(RuntimeUnusable, match="oci_runtime: there is no program nowhere"):
+    with pytest.raises(RuntimeUnusable, match="oci_runtime: nowhere was not found"):
         find_runtime("nowhere")
     changes = tmp_path / "changes.json"
-    for content, complaint in (("{", "Expecting"), ("[]", "holds no JSON object")):
+    for content, complaint in (("{", "Expecting"), ("[]", "does not contain a JSON object")):
         changes.write_text(content)
         with pytest.raises(RuntimeUnusable, match=f"oci_changes: {changes}.*{complaint}"):
             find_runtime("sh", str(changes))

@@ -109,7 +109,7 @@ def test_end_is_said_in_words() -> None:
         ("nosuch", errno.ENOENT, 127, "nosuch: not found in PATH"),
         ("nosuch", errno.ENOTDIR, 127, "nosuch: not found in PATH"),
         ("./nosuch", errno.ENOENT, 127, "./nosuch: no such file"),
-        ("/etc/passwd", errno.ENOENT, 126, "/etc/passwd: its interpreter is not there"),
+        ("/etc/passwd", errno.ENOENT, 126, "/etc/passwd: its interpreter was not found"),
         ("/etc/passwd", errno.EACCES, 126, "/etc/passwd: not executable"),
         ("true", errno.E2BIG, 126, "true: Argument list too long"),
     ],

@@ -118,7 +118,7 @@ def test_layer_with_numbers_that_are_none_is_refused(root: Path, field: str) -> 
     with tarfile.open(fileobj=content, mode="w", format=tarfile.PAX_FORMAT) as tar:
         tar.addfile(entry)
     content.seek(0)
-    with pytest.raises(BadArchive, match="it cannot be read: "):
+    with pytest.raises(BadArchive, match="the archive cannot be read: "):
         unpack_layer(io.BufferedReader(content), str(root), Transfer(1 << 20))
 
 
@@ -150,7 +150,7 @@ def test_layer_is_refused_before_the_disk_is_full(tmp_path: Path) -> None:
         )
         content = io.BytesIO(pack({"big": b"x" * (40 * MIB)}))
         with pytest.raises(
-            DiskFull, match=r"disk has only .* MiB left, and the last 4 MiB are for"
+            DiskFull, match=r"disk has only .* MiB left, and the last 4 MiB are reserved for"
         ):
             unpack_layer(io.BufferedReader(content), str(disk), transfer)
         assert shutil.disk_usage(disk).free >= 2 * MIB
@@ -172,5 +172,5 @@ def test_users_are_those_of_the_image(tmp_path: Path) -> None:
     assert find("web:other") == Account(33, 66, (), "/srv")
     assert find("1000:7") == Account(1000, 7)
     for user in (f"{1 << 32}", f"web:{(1 << 32) - 1}"):
-        with pytest.raises(StepError, match="no user or group can have a number as in"):
+        with pytest.raises(StepError, match="user or group id out of range in"):
             find(user)

@@ -68,7 +68,7 @@ def test_questions_wait_until_containers_are_taken_back(tmp_path: Path) -> None:
         check_runner.open()
         return await early
 
-    assert asyncio.run(ask_early()) == "the task does not run"
+    assert asyncio.run(ask_early()) == "the task is not running"
 
 
 def test_many_questions_are_asked_one_after_the_other(

@@ -59,7 +59,7 @@ def test_v1_holds_devices_for_nobody_while_others_have_members() -> None:
     tree.refused = {"devices.deny": errno.EINVAL, "devices.allow": errno.EINVAL}
     hierarchy.prepare()
     devices["devices.list"] = "c 1:3 rwm"
-    with pytest.raises(OSError, match="tasks of another backend run on"):
+    with pytest.raises(OSError, match="another backend's tasks still use"):
         hierarchy.prepare(holds_devices=False)
     tree.refused.clear()
     hierarchy.prepare(holds_devices=False)
