@@ -92,8 +92,8 @@ def describe_broken_guarantee(quotas: Mapping[str, Quota], short: Amounts) -> st
     roles = list(_guaranteed_roles(quotas, name))
     more = ", …" if len(roles) > ROLES_NAMED_MAX else ""
     return (
-        f"{format_quantities({name: promised - short[name]})} would be left of the "
-        f"{format_quantities({name: promised})} that {', '.join(roles[:ROLES_NAMED_MAX])}{more} "
+        f"{format_quantities({name: total - short[name]})} would be left of the "
+        f"{format_quantities({name: total})} that {', '.join(roles[:ROLES_NAMED_MAX])}{more} "
         f"{'is' if len(roles) == 1 else 'are'} guaranteed"
     )
 

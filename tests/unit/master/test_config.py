@@ -78,9 +78,8 @@ def test_config_refuses_an_address_without_port() -> None:
 
 
 def test_config_refuses_to_choose_between_secrets_and_none() -> None:
-    assert (
-        refusal({})
-        == "credentials: pass either --credentials FILE or, for local testing, --insecure"
+    assert refusal({}) == (
+        "credentials: pass either --credentials FILE or, for local testing, --insecure"
     )
 
 

@@ -65,7 +65,7 @@ from protocol.model.ids import AgentId, FrameworkId, TaskId
 from protocol.support.decision import Refused
 from rlog.admin.compact_online import CompactionResult
 from rlog.admin.handlers import LogRequestHandler
-from rlog.admin.log_tail import Caller, Say
+from rlog.admin.log_tail import Caller, Send
 from rlog.raft.conf_change import ChangeRefused
 from tests.unit.master.rpc.fake_connection import RecordedLink
 
@@ -112,7 +112,7 @@ class Desk:
     def query(self, view: Any, done: Callable[[Sequence[Any] | QuorateError], None]) -> None:
         done(self.views)
 
-    def answer(self, request: ReadSnapshot | ReadEntries, caller: Caller, say: Say) -> None:
+    def answer(self, request: ReadSnapshot | ReadEntries, caller: Caller, say: Send) -> None:
         say(Failed(request.call, "COMPACTED", "not held"))
 
     def forget(self, caller: Caller) -> None:
