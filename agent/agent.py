@@ -343,9 +343,9 @@ class Agent:
             credentials=self._credentials,
             cluster=config.cluster,
         )
-        pace = ConnectionTimeouts(silence_s=config.silence_s)
+        timeouts = ConnectionTimeouts(silence_s=config.silence_s)
         origin = self._loop.state.origin
-        session = Session(config.masters, identity, self._rng, pace, self._hooks, origin=origin)
+        session = Session(config.masters, identity, self._rng, timeouts, self._hooks, origin=origin)
         self._session = self._effects.session = session
         return session
 

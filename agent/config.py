@@ -295,7 +295,9 @@ def _problems(config: AgentConfig) -> list[str]:
     found += _slack_problems(config)
     found += _permission_problems(config)
     if bool(config.credentials) == config.insecure:
-        found.append("credentials: give either --credentials FILE, or --insecure for local testing")
+        found.append(
+            "credentials: pass either --credentials FILE or, for local testing, --insecure"
+        )
     if config.silence_s < 2 * config.heartbeat_s:
         found.append(f"silence_s: must be at least twice heartbeat_s ({config.heartbeat_s:g})")
     return found
@@ -339,10 +341,10 @@ def _network_problems(config: AgentConfig) -> list[str]:
 
 
 def _permission_problems(config: AgentConfig) -> list[str]:
-    faults = {permission: validate_permission(permission) for permission in config.allow}
+    errors = {permission: validate_permission(permission) for permission in config.allow}
     found = [
         f"allow: {permission!r}: {error_text}"
-        for permission, error_text in faults.items()
+        for permission, error_text in errors.items()
         if error_text
     ]
     if len(config.allow) > ALLOWED_MAX:

@@ -117,7 +117,7 @@ def find_ephemeral_ports(ports: Ranges) -> Ranges:
 
 
 def ephemeral_overlap(ports: Ranges, ephemeral: str, reserved: str) -> Ranges:
-    """Return the ports that are in `ephemeral` ("32768 60999") but not in `reserved` ("80,90-99")."""
+    """Return the ports in `ephemeral` ("32768 60999") but not in `reserved` ("80,90-99")."""
     bounds = tuple(map(int, ephemeral.split()))
     if len(bounds) != 2:
         return ()
@@ -170,9 +170,9 @@ def detect_address(towards: str) -> str:
     family, kind, number, _, address = socket.getaddrinfo(
         host.strip("[]"), int(port), type=socket.SOCK_DGRAM
     )[0]
-    with socket.socket(family, kind, number) as probe:
-        probe.connect(address)
-        return str(probe.getsockname()[0])
+    with socket.socket(family, kind, number) as sock:
+        sock.connect(address)
+        return str(sock.getsockname()[0])
 
 
 def new_agent_id(hostname: str, suffix: int) -> str:

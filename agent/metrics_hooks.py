@@ -40,10 +40,10 @@ class AgentHooks(LoopHooks, Protocol):
     def sandboxes_removed(self, count: int) -> None:
         """Count garbage-collected sandboxes."""
 
-    def borrowers_held(self, share_milli: int) -> None:
+    def revocable_throttled(self, share_milli: int) -> None:
         """Report the share of their CPUs, in thousandths, that revocable tasks may use."""
 
-    def borrower_ended(self) -> None:
+    def revocable_evicted(self) -> None:
         """Count a revocable task that was evicted because it interfered with other tasks."""
 
 
@@ -80,8 +80,8 @@ class NullAgentHooks(NullLoopHooks):
     def sandboxes_removed(self, count: int) -> None:
         return
 
-    def borrowers_held(self, share_milli: int) -> None:
+    def revocable_throttled(self, share_milli: int) -> None:
         return
 
-    def borrower_ended(self) -> None:
+    def revocable_evicted(self) -> None:
         return

@@ -32,7 +32,9 @@ def allow_ports(directory: str, ports: Ranges) -> None:
     Raises: OSError.
     """
     os.makedirs(directory, 0o755, exist_ok=True)
-    attach_program(directory, assemble(ports, _find_home()), SOCKET_ADDRESS, (BIND_IPV4, BIND_IPV6))
+    attach_program(
+        directory, assemble(ports, _netns_cookie()), SOCKET_ADDRESS, (BIND_IPV4, BIND_IPV6)
+    )
 
 
 def assemble(ports: Ranges, home: int) -> bytes:
@@ -62,11 +64,11 @@ def _signed(value: int) -> int:
     return value - (1 << 32) if value >> 31 else value
 
 
-def _find_home() -> int:
+def _netns_cookie() -> int:
     """Return the cookie of this process's network namespace.
 
     Raises: OSError before Linux 5.14.
     """
-    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
-        cookie = probe.getsockopt(socket.SOL_SOCKET, SO_NETNS_COOKIE, 8)
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
+        cookie = sock.getsockopt(socket.SOL_SOCKET, SO_NETNS_COOKIE, 8)
     return int.from_bytes(cookie, sys.byteorder)

@@ -25,7 +25,7 @@ CONTROLLERS = ("cpu", "memory", "pids", "io", "cpuset", "hugetlb")
 LIMITING = CONTROLLERS[:3]
 WEIGHT_MIN, WEIGHT_MAX = 1, 10_000
 WEIGHT_PER_CPU = 100
-CARRIERS = 1  # Extra pids in a container's cgroup, for its log forwarder.
+LOG_FORWARDER_PIDS = 1  # Extra pids in a container's cgroup, for its log forwarder.
 
 
 class HierarchyV2:
@@ -80,7 +80,7 @@ class HierarchyV2:
                 self._files.write(f"{directory}/memory.swap.max", "0")
             self._protect_memory(directory, limits)
         if "pids" in self.controllers:
-            value = str(limits.pids_max + CARRIERS) if limits.pids_max else "max"
+            value = str(limits.pids_max + LOG_FORWARDER_PIDS) if limits.pids_max else "max"
             self._files.write(f"{directory}/pids.max", value)
         self._grant(directory, limits.extras)
 

@@ -85,7 +85,7 @@ def find_disconnect_kills(state: State, now_ns: int) -> dict[int, AcceptKill]:
     return found
 
 
-def apply_noted(state: State, event: MasterLostSince) -> None:
+def apply_master_lost(state: State, event: MasterLostSince) -> None:
     state.leaderless_ns = event.since_ns
 
 

@@ -214,5 +214,5 @@ def _last_status(
     if kill is None:
         return next_status(record, TaskState.FAILED, TaskReason.NONE, text, now_ns)
     kind = TaskState.FAILED if kill.reason in FAILURE_REASONS else TaskState.KILLED
-    words = "; ".join(filter(None, (kill.text, text)))
-    return next_status(record, kind, kill.reason, words, now_ns)
+    message = "; ".join(filter(None, (kill.text, text)))
+    return next_status(record, kind, kill.reason, message, now_ns)

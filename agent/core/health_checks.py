@@ -92,7 +92,7 @@ def decide_completed(state: State, command: CheckCompleted, now_ns: int) -> Outc
     )
 
 
-def apply_noted(state: State, event: CheckStatesChanged) -> None:
+def apply_changed(state: State, event: CheckStatesChanged) -> None:
     """Store the state of a launch's checks."""
     if event.launch in state.checked:
         state.checked[event.launch] = event.check_states

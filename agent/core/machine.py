@@ -201,9 +201,9 @@ def apply_soft(state: State, event: object) -> None:
         case SubscriptionDeadlineSet():
             executors.apply_subscription_deadline(state, event)
         case MasterLostSince():
-            deadlines.apply_noted(state, event)
+            deadlines.apply_master_lost(state, event)
         case CheckStatesChanged():
-            health_checks.apply_noted(state, event)
+            health_checks.apply_changed(state, event)
         case _:
             raise AssertionError(event)
 

@@ -156,11 +156,11 @@ def find_excess_tasks(state: State, resources: Resources) -> tuple[TaskRecord, .
     rest, excess = resources, []
     for launch in sorted(state.live.values()):
         record = state.tasks[launch]
-        held = record.description.resources
+        allocated = record.description.resources
         if record.description.is_revocable:
             continue
-        if rest.contains(held):
-            rest = rest - held
+        if rest.contains(allocated):
+            rest = rest - allocated
         else:
             excess.append(record)
     return tuple(excess)
@@ -171,14 +171,14 @@ def describe_excess_tasks(
 ) -> str:
     """Return an error message that lists the excess tasks and the remedies."""
     live = [state.tasks[launch].description for launch in state.live.values()]
-    held = sum_resources(each.resources for each in live if not each.is_revocable)
+    allocated = sum_resources(each.resources for each in live if not each.is_revocable)
     names = ", ".join(
         f"{record.framework_id}/{record.description.task_id}" for record in excess[:TASKS_NAMED_MAX]
     )
     more = f" and {len(excess) - TASKS_NAMED_MAX} more" if len(excess) > TASKS_NAMED_MAX else ""
     return (
         f"resources: {format_resources(resources)} is less than the running tasks' total of "
-        f"{format_resources(held)}; these tasks do not fit: {names}{more}. "
+        f"{format_resources(allocated)}; these tasks do not fit: {names}{more}. "
         "Restore the previous resources, or pass --drain to kill these tasks"
     )
 

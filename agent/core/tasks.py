@@ -187,10 +187,10 @@ def ended_status(record: TaskRecord, ended: ContainerEnded, now_ns: int) -> Task
 def end_task(state: State, record: TaskRecord, status: TaskStatus, now_ns: int) -> Decided:
     """Record a terminal status, clean up the container and end the dependent tasks."""
     others = kill_each(state, kills_after(state, record, status), now_ns)
-    orphans, said = executor_tasks.end_executor_tasks(state, record, status, now_ns)
+    orphans, orphan_effects = executor_tasks.end_executor_tasks(state, record, status, now_ns)
     return Decision(
         events=(StateChanged(status, record.start_ticks), *orphans, *others.events),
-        effects=(SendStatuses((status,)), destroy(record), *said, *others.effects),
+        effects=(SendStatuses((status,)), destroy(record), *orphan_effects, *others.effects),
         soft=plan_retry(state, now_ns),
     )
 

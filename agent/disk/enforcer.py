@@ -181,8 +181,8 @@ class DiskEnforcer:
             if volume is None or mount.is_read_only:
                 continue
             path = str(self._paths.volume(volume.id, volume.number, volume.disk))
-            places = (f"{self._sandbox_of(record)}/{mount.path}", *_names_of(path))
-            unnamed = unlinked.below(record.newest.pid, places)
+            directories = (f"{self._sandbox_of(record)}/{mount.path}", *_names_of(path))
+            unnamed = unlinked.below(record.newest.pid, directories)
             if volume.id not in sizes:
                 sizes[volume.id] = measure(path)
             usage = sizes[volume.id].plus(unnamed)

@@ -88,7 +88,7 @@ class GarbageCollector:
             layers += images.collect(live, young_ns, young_ns)
         sandboxes += len(free_sandboxes(self._paths, live, young_ns, self._is_short))
         if self._is_short():
-            log.warning("the disk is nearly full after garbage collection", **self._room())
+            log.warning("the disk is nearly full after garbage collection", **self._free_space())
         return Removed(sandboxes, layers, cached_bytes)
 
     async def watch_disk(self, loop: CheckpointLoop) -> None:
@@ -169,13 +169,13 @@ class GarbageCollector:
         return tuple(self._disk.find_excess(loop.state, launches))
 
     def _is_short(self) -> bool:
-        room, headroom = self._room(), self._config.disk_headroom
+        space, headroom = self._free_space(), self._config.disk_headroom
         return (
-            room["free_bytes"] < headroom * room["total_bytes"]
-            or room["free_files"] < headroom * room["total_files"]  # Some file systems report 0.
+            space["free_bytes"] < headroom * space["total_bytes"]
+            or space["free_files"] < headroom * space["total_files"]  # Some file systems report 0.
         )
 
-    def _room(self) -> dict[str, int]:
+    def _free_space(self) -> dict[str, int]:
         found = os.statvfs(self._paths.work_dir)
         return {
             "free_bytes": found.f_bavail * found.f_frsize,

@@ -44,7 +44,7 @@ class UnlinkedFiles:
     def below(
         self, pid: int, directories: tuple[str, ...], excluded: tuple[str, ...] = ()
     ) -> DiskUsage:
-        """Return the usage of the task of `pid` in `directories`, except for those in `excluded`."""
+        """Return the usage of the task of `pid` in `directories`, except for `excluded`."""
         inside, outside = (tuple(f"{each}/" for each in paths) for paths in (directories, excluded))
         return _add_up(
             file

@@ -43,8 +43,8 @@ class Transfer:
     def check(self, coming_bytes: int = 0) -> None:
         """Raise FetchCancelled if cancelled, or DiskFull if `coming_bytes` more do not fit."""
         self.cancellation.check()
-        if lack := self.check_headroom(coming_bytes):
-            raise DiskFull(lack)
+        if error_text := self.check_headroom(coming_bytes):
+            raise DiskFull(error_text)
 
     def check_size(self, size_bytes: int) -> None:
         """Raise ValueError if a file of this size exceeds `bytes_max` or the task's budget."""

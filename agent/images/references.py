@@ -34,7 +34,7 @@ class Kind(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Reference:
-    """A parsed reference. `location` is host/repository, a path or a URL. A digest overrides a tag."""
+    """A parsed reference. `location` is host/repository, a path or a URL. The digest wins."""
 
     kind: Kind
     location: str

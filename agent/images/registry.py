@@ -77,13 +77,13 @@ class Registry:
             challenge = error.headers.get("WWW-Authenticate", "")
             if error.status != UNAUTHORIZED or not challenge:
                 raise
-            self._authorization = self._answer(challenge)
+            self._authorization = self._authenticate(challenge)
             return open_url(url, self._web, {**headers, **self._authorize()})
 
     def _authorize(self) -> dict[str, str]:
         return {"Authorization": self._authorization} if self._authorization else {}
 
-    def _answer(self, challenge: str) -> str:
+    def _authenticate(self, challenge: str) -> str:
         """Return the Authorization header for a challenge: a bearer token or Basic credentials."""
         login = find_login(self._logins, self._reference.host)
         kind, _, rest = challenge.partition(" ")

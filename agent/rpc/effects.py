@@ -158,11 +158,11 @@ class EffectRunner:
         await self._starter.executor_server.stop()
         for start in self._starts.values():
             start.cancelled.set()
-        works = tuple(self._tasks)
-        for work in works:
+        steps = tuple(self._tasks)
+        for work in steps:
             work.cancel()
-        if works:
-            await asyncio.wait(works)
+        if steps:
+            await asyncio.wait(steps)
 
     def _start(self, launch: Launch) -> None:
         if launch.launch not in self._starts:
@@ -254,7 +254,7 @@ class EffectRunner:
         ended_ns = self.loop.state.now_ns
         self._starter.executor_server.close(effect.launch)
         images, mounts = self._starter.provisioner.images, self._starter.mounts
-        works: list[Callable[[], Awaitable[None]]] = [
+        steps: list[Callable[[], Awaitable[None]]] = [
             partial(self._clear, mark_ended, sandbox, ended_ns),
             partial(self._containerizer.destroy, str(effect.launch)),
             partial(self._network.leave, str(effect.launch)),
@@ -262,11 +262,11 @@ class EffectRunner:
             partial(self._clear, mounts.clear, effect.launch),
         ]
         if effect.group and not any(map(self._is_live, effect.group)):
-            works.append(partial(self._clear, remove_tree, self._paths.group(effect.group[0])))
+            steps.append(partial(self._clear, remove_tree, self._paths.group(effect.group[0])))
         pause_s = CLEANUP_RETRY_S_MIN
         failure = "container cleanup failed; retrying"
-        while works := [
-            work for work in works if not await self._try(failure, effect.launch, work)
+        while steps := [
+            work for work in steps if not await self._try(failure, effect.launch, work)
         ]:
             await asyncio.sleep(pause_s)
             pause_s = min(2 * pause_s, CLEANUP_RETRY_S_MAX)

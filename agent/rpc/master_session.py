@@ -48,7 +48,7 @@ class Session:
         masters: tuple[str, ...],
         identity: LinkIdentity,
         rng: random.Random,
-        pace: ConnectionTimeouts,
+        timeouts: ConnectionTimeouts,
         hooks: AgentHooks,
         *,
         origin: str = "",
@@ -61,7 +61,7 @@ class Session:
         self.on_message: Callable[[AgentMessage, int], None] = lambda message, size_bytes: None
         self._agent_id = identity.name
         self._hooks = hooks
-        self._connections = MasterConnections(masters, identity, self, rng, pace, origin=origin)
+        self._connections = MasterConnections(masters, identity, self, rng, timeouts, origin=origin)
         self._peer: Peer | None = None
         self._epoch = 0
         self._retry_timer: asyncio.TimerHandle | None = None

@@ -156,18 +156,18 @@ class Provisioner:
         """Delete all unused cache entries and image layers, and return a nonzero amount if any."""
         return self.cache.shrink(0) + self.images.free()
 
-    def _retry_with_eviction(self, bring: Callable[[], T]) -> T:
-        """Call `bring`. If the disk is full, delete unused cached data and retry once.
+    def _retry_with_eviction(self, download: Callable[[], T]) -> T:
+        """Call `download`. If the disk is full, delete unused cached data and retry once.
 
-        Raises: DiskFull, and any exception of `bring`.
+        Raises: DiskFull, and any exception of `download`.
         """
         try:
-            return bring()
+            return download()
         except DiskFull:
             self.cache.shrink(0)
             if not self._repulling:
                 self.images.free()
-            return bring()
+            return download()
 
     def _make_root(self, launch: Launch, image: Image) -> Path:
         """Create the container's writable layer, which shares the sandbox's disk quota."""

@@ -136,10 +136,10 @@ def restrict_sandboxes(paths: Paths, live: Iterable[int], *, has_mounts: bool) -
 
 def _has_mounts(directory: str) -> bool:
     try:
-        order = read_spec(directory)
+        spec = read_spec(directory)
     except (OSError, ValueError):  # The container has not started yet.
         return True
-    return order.has_namespaces or bool(order.runtime)
+    return spec.has_namespaces or bool(spec.runtime)
 
 
 def mark_ended(sandbox: Sandbox, stamp_ns: int) -> None:

@@ -30,9 +30,9 @@ class FixedEstimator:
     resources: Resources
 
     def estimate(self, records: Sequence[TaskRecord], series: Series) -> Resources | None:
-        held = _held(records)
+        allocated = _allocated(records)
         amounts = self.resources.scalars
-        return _rounded({name: min(amounts.get(name, 0), held[name]) for name in STEPS})
+        return _rounded({name: min(amounts.get(name, 0), allocated[name]) for name in STEPS})
 
 
 class UsageEstimator:
@@ -55,8 +55,8 @@ class UsageEstimator:
             if len(samples) > SAMPLES_MIN:
                 peaks = {"cpus": peak_cpus_milli(samples), "mem": peak_memory_bytes(samples)}
                 for name, peak in peaks.items():
-                    held = record.description.resources.scalars.get(name, 0)
-                    now[name] += max(0, held - peak - held * self._margin_milli // 1000)
+                    allocated = record.description.resources.scalars.get(name, 0)
+                    now[name] += max(0, allocated - peak - allocated * self._margin_milli // 1000)
         for name, amount in now.items():
             before = self._smooth.get(name, 0)
             rise = max((amount - before) // RISE, STEPS[name] // RISE)
@@ -79,7 +79,7 @@ def peak_memory_bytes(samples: Sequence[ContainerUsage]) -> int:
     return max(sample.memory_bytes for sample in samples)
 
 
-def _held(records: Sequence[TaskRecord]) -> dict[str, int]:
+def _allocated(records: Sequence[TaskRecord]) -> dict[str, int]:
     return {
         name: sum(record.description.resources.scalars.get(name, 0) for record in records)
         for name in STEPS

@@ -1,4 +1,4 @@
-"""Oversubscription: reports slack, detects interference, and throttles or evicts revocable tasks."""
+"""Reports slack, detects interference, and throttles or evicts revocable tasks."""
 
 import asyncio
 from collections.abc import Sequence
@@ -104,10 +104,10 @@ class Oversubscription:
         sandbox = self._paths.sandbox(record.framework_id, task_id, record.launch)
         if latency := read_latency(Path(sandbox)):
             return latency
-        held = record.description.resources.scalars.get("cpus", 0)
+        allocated = record.description.resources.scalars.get("cpus", 0)
         has = sweep.series.rates_of(record.launch).cpus_milli
         waited = waiting_milli(sweep.series.samples_of(record.launch))
-        if waited > WAITING_MILLI_MAX and has * 1000 < held * SERVED_MILLI:
+        if waited > WAITING_MILLI_MAX and has * 1000 < allocated * SERVED_MILLI:
             return f"waits for CPU {waited / 10:g}% of the time and gets only {has / 1000:g} cpus"
         return ""
 
@@ -123,13 +123,13 @@ class Oversubscription:
                 reason=TaskReason.REVOKED,
             )
             self._loop.submit(AcceptKill(kill, corrections.text))
-            self._hooks.borrower_ended()
+            self._hooks.revocable_evicted()
         if corrections.shares:
             share = next(iter(corrections.shares.values()))
             log.info(
                 "CPU share of revocable tasks changed", share_milli=share, reason=corrections.text
             )
-            self._hooks.borrowers_held(share)
+            self._hooks.revocable_throttled(share)
         for launch, share in corrections.shares.items():
             self._throttle(tasks[launch], share, corrections.text)
 

@@ -68,7 +68,7 @@ class Statistics:
     _unmeasured: dict[int, None] = field(default_factory=dict)  # Sandboxes left in this round.
 
     def on_container_exit(self, launch: int, usage: ContainerUsage) -> None:
-        """Add an exited container's final usage, or else its last sample, to its framework's sum."""
+        """Add an exited container's final usage, or its last sample, to its framework's sum."""
         record = self.loop.state.tasks.get(launch)
         if record is not None and launch not in self.ended:
             owner = (record.framework_id, record.role)

@@ -141,10 +141,10 @@ class AgentMetrics(LoopMetrics):
     def sandboxes_removed(self, count: int) -> None:
         self._sandboxes.inc(count)
 
-    def borrowers_held(self, share_milli: int) -> None:
+    def revocable_throttled(self, share_milli: int) -> None:
         self._held.set(share_milli / 1000)
 
-    def borrower_ended(self) -> None:
+    def revocable_evicted(self) -> None:
         self._borrowers_ended.inc()
 
     def usage(self, frameworks: Sequence[FrameworkUsage]) -> None:

@@ -86,13 +86,13 @@ class Table:
         return [_make(nft.nft_table_msg, kind, name=self._name) for kind in kinds]
 
     def _chain(self, chain: Chain) -> list[Message]:
-        place = [("NFTA_HOOK_HOOKNUM", chain.hook), ("NFTA_HOOK_PRIORITY", chain.priority)]
+        hook = [("NFTA_HOOK_HOOKNUM", chain.hook), ("NFTA_HOOK_PRIORITY", chain.priority)]
         made = _make(
             nft.nft_chain_msg,
             nft.NFT_MSG_NEWCHAIN,
             table=self._name,
             name=chain.name,
-            hook={"attrs": place},
+            hook={"attrs": hook},
             type=chain.kind,
             policy=ACCEPT,
         )
@@ -225,9 +225,9 @@ class Rules(Table):
                 kind,
                 table=self._name,
                 set=PORTS,
-                elements=elements[place : place + ELEMENTS_MAX],
+                elements=elements[index : index + ELEMENTS_MAX],
             )
-            for place in range(0, len(elements), ELEMENTS_MAX)
+            for index in range(0, len(elements), ELEMENTS_MAX)
         ]
 
 

@@ -56,7 +56,7 @@ def test_task_that_fills_the_disk_ends_and_not_the_agent(tmp_path: Path) -> None
             master.launch(2, "hog", "dd if=/dev/zero of=big bs=1M; exec sleep 100")
             hog = await master.end(2)
             assert (hog.state, hog.reason) == (TaskState.FAILED, TaskReason.DISK_LIMIT)
-            assert "the agent's disk was full, and it had most there: " in hog.message
+            assert "the agent's disk was full, and this task used the most: " in hog.message
             await until(lambda: shutil.disk_usage(work_dir).free > DISK_BYTES // 2)
             master.launch(3, "next", "head -c 1000000 /dev/zero > file")
             assert (await master.end(3)).state is TaskState.FINISHED

@@ -229,7 +229,7 @@ def test_agent_lends_more_at_once_and_less_when_its_tasks_fit(tmp_path: Path) ->
         await again.start()
         code, errors = await again.wait()
         assert code == 1
-        assert "in the way: f1/t1. Give it as much" in errors.splitlines()[-1]
+        assert "these tasks do not fit: f1/t1. Restore the previous" in errors.splitlines()[-1]
         os.kill(running.pid, 0)
         again = AgentProcess(work_dir, masters, *less, "--drain")
         await again.start()
@@ -307,7 +307,9 @@ def test_task_runs_as_its_user_if_it_may() -> None:
         await settle(master, 1, TaskState.FINISHED)
         master.launch(2, "t2", "true", user="daemon")
         failed = await master.status(2, TaskState.FAILED)
-        assert failed.message.startswith("it asks for user:daemon, which this agent does not allow")
+        assert failed.message.startswith(
+            "the task requests user:daemon, which this agent's `allow` setting forbids"
+        )
 
     with tempfile.TemporaryDirectory() as directory:
         os.chmod(directory, 0o755)

@@ -38,7 +38,7 @@ def test_borrower_is_held_back_then_ended_while_an_owner_is_too_slow(cluster: Cl
     assert ended["reason"] == "REVOKED"
     assert fault in ended["message"]
     log = (cluster.embedded.directory / "a1.log").read_text()
-    assert log.index("revocable tasks held") < log.index("revocable task ended")
+    assert log.index("CPU share of revocable tasks changed") < log.index("revocable task evicted")
     events = cluster.quorate("events", "--about", "borrower-0", "-o", "json").stdout
     assert "THROTTLED" in events
-    assert "wanted back" in run.communicate()[0]
+    assert "revocable resources were revoked" in run.communicate()[0]

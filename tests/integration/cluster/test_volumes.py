@@ -184,9 +184,12 @@ def test_operator_makes_resizes_and_destroys_a_volume(cluster: Cluster) -> None:
     absent = cluster.quorate("run", "--role", "db", "--volume", "w:w", "--", "true")
     assert (absent.returncode, "role db has no volume 'w'; `quorate" in absent.stderr) == (1, True)
     foreign = cluster.quorate("run", "--volume", "v:v", "--", "true")
-    assert (foreign.returncode, "it is for role db, give --role" in foreign.stderr) == (1, True)
+    assert (foreign.returncode, "it belongs to role db, so pass --role" in foreign.stderr) == (
+        1,
+        True,
+    )
     too_small = cluster.quorate("volume", "resize", name, "v", "500KiB")
-    assert (too_small.returncode, "bytes are in it" in too_small.stderr) == (1, True)
+    assert (too_small.returncode, "the volume holds" in too_small.stderr) == (1, True)
     (volume,) = cluster.ask("volume")
     assert (volume["size_bytes"], volume["is_shared"]) == (90 << 20, True)
     assert "90MiB" in cluster.quorate("volume").stdout

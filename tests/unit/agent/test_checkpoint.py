@@ -4,11 +4,11 @@ import pytest
 
 from agent.checkpoint import Checkpoint
 from protocol.errors import CorruptLog
-from tests.unit.agent.core.lives import Life
+from tests.unit.agent.core.harness import CoreHarness
 
 
 def test_dump_leaves_out_what_is_not_in_the_log() -> None:
-    life = Life()
+    life = CoreHarness()
     life.run()
     assert life.state.retry_ns > 0
     assert life.checkpoint.load(life.checkpoint.dump(life.state)).retry_ns == 0

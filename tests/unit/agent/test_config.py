@@ -41,13 +41,13 @@ def test_numbers_and_switches_may_be_set_as_text() -> None:
         (["kill_grace_s=0"], "kill_grace_s: expected `float` > 0.0"),
         (["backend=docker"], "backend: invalid enum value 'docker'"),
         (["listen=here"], "listen: 'here' is not host:port with a port from 0 to 65535"),
-        (["masters="], "masters: name at least one, as host:port"),
+        (["masters="], "masters: specify at least one address as host:port"),
         (["resources=cpus:many"], "resources: "),
         (["attributes=rack"], "attributes: 'rack' is not name:value"),
         (["silence_s=1"], "silence_s: must be at least twice heartbeat_s (2)"),
         (
             ["insecure=false"],
-            "credentials: give either --credentials FILE, or --insecure for a trial",
+            "credentials: pass either --credentials FILE or, for local testing, --insecure",
         ),
         (["nonsense"], "--set nonsense: must be key=value"),
     ],
@@ -61,7 +61,7 @@ def test_wrong_setting_is_named(settings: list[str], text: str) -> None:
 def test_file_that_is_not_toml_is_named(tmp_path: Path) -> None:
     file = tmp_path / "agent.toml"
     file.write_text("hostname = \n")
-    with pytest.raises(ConfigError, match=r"agent\.toml: not TOML"):
+    with pytest.raises(ConfigError, match=r"agent\.toml: invalid TOML"):
         load_config(str(file))
 
 

@@ -291,7 +291,7 @@ def test_v1_resize_below_what_is_used_is_refused_and_changes_nothing() -> None:
     before = values(tree, "/c1")
     tree.refused["memory.limit_in_bytes"] = errno.EBUSY
     fault = hierarchy.resize("c1", SMALLER)
-    assert fault == "it uses 1 MiB of memory, more than 48 MiB"
+    assert fault == "the task uses 1 MiB of memory, more than 48 MiB"
     assert values(tree, "/c1") == before
 
 
@@ -328,7 +328,7 @@ def test_v2_resize_below_what_is_used_is_refused_and_changes_nothing() -> None:
     tree.groups[group]["memory.high"] = "max"
     tree.groups[group]["memory.current"] = str(50 << 20)
     before = values(tree, "/c1")
-    assert hierarchy.resize("c1", SMALLER) == "it uses 50 MiB of memory, more than 48 MiB"
+    assert hierarchy.resize("c1", SMALLER) == "the task uses 50 MiB of memory, more than 48 MiB"
     assert values(tree, "/c1") == before
 
 

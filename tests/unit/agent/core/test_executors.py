@@ -129,7 +129,7 @@ def test_executor_that_keeps_a_killed_task_is_ended() -> None:
     assert KillContainer(1, 1) in effects
     newest = life.newest(1)
     assert newest.reason is TaskReason.EXECUTOR_SILENT
-    assert newest.message == "it did not end task t2 within the grace"
+    assert newest.message == "did not kill task t2 within the grace period"
 
 
 def test_executor_that_stays_away_is_ended_also_by_the_next_agent() -> None:

@@ -33,7 +33,7 @@ def checked_life(*checks: Check) -> CoreHarness:
 def asked(life: CoreHarness) -> list[int]:
     effects = life.give(Tick())
     assert not isinstance(effects, Refused)
-    return [each.place for each in effects if isinstance(each, RunCheck)]
+    return [each.index for each in effects if isinstance(each, RunCheck)]
 
 
 def answer(life: CoreHarness, faults: Sequence[str], place: int = 0) -> None:

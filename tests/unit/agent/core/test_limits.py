@@ -7,7 +7,7 @@ from protocol.messages.values import TaskReason, TaskState
 from tests.unit.agent.core.harness import CoreHarness
 from tests.unit.agent.core.test_deadlines import kills
 
-TEXT = "it had 9 MiB on disk, more than its 5 MiB"
+TEXT = "the task had 9 MiB on disk, more than its 5 MiB"
 
 
 def test_task_over_its_limit_fails_with_the_reason_also_after_a_restart() -> None:

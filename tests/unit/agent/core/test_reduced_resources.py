@@ -50,8 +50,9 @@ def test_what_is_in_the_way_is_named_and_ended_when_wanted() -> None:
     life = with_tasks("cpus:1;mem:1GiB", "cpus:2;mem:1GiB")
     less = parse_resources("cpus:2;mem:2GiB")
     assert describe_excess_tasks(life.state, less, find_excess_tasks(life.state, less)) == (
-        "resources: cpus:2;mem:2GiB is less than its tasks hold, cpus:3;mem:2GiB; in the way: "
-        "f1/t2. Give it as much as before, or end them with --drain"
+        "resources: cpus:2;mem:2GiB is less than the running tasks' total of cpus:3;mem:2GiB; "
+        "these tasks do not fit: f1/t2. "
+        "Restore the previous resources, or pass --drain to kill these tasks"
     )
     effects = life.give(KillExcessTasks(less))
     assert isinstance(effects, tuple)

@@ -141,7 +141,7 @@ def test_task_without_its_volume_is_dropped() -> None:
     (status,) = sent.statuses  # type: ignore[union-attr]
     assert (status.state, status.message) == (
         TaskState.DROPPED,
-        "the agent does not keep volume 'nothing'",
+        "the agent does not have volume 'nothing'",
     )
 
 

@@ -52,7 +52,7 @@ def life_with(
     [
         ("disk:4MiB", 3, []),
         ("", 3, []),  # without a limit
-        ("disk:2MiB", 3, ["it had 3 MiB on disk, more than its 2 MiB"]),
+        ("disk:2MiB", 3, ["the task had 3 MiB on disk, more than its 2 MiB"]),
         ("disk:4MiB", 1, ["volume data had 2 MiB on disk, more than its 1 MiB"]),
     ],
 )
@@ -72,11 +72,11 @@ def test_who_only_reads_a_volume_does_not_answer_for_it(paths: Paths) -> None:
 @pytest.mark.parametrize(
     ("disk", "least_mib", "text"),
     [
-        ("", 2, "the agent's disk was full, and it had most there: 3 MiB without a limit"),
+        ("", 2, "the agent's disk was full, and this task used the most: 3 MiB without a limit"),
         (
             "disk:1MiB",
             2,
-            "the agent's disk was full, and it had most there: 2 MiB beyond its 1 MiB",
+            "the agent's disk was full, and this task used the most: 2 MiB beyond its 1 MiB",
         ),
         ("disk:2MiB", 2, ""),  # its end would not make enough room
         ("disk:4MiB", 0, ""),  # it has what was promised to it
@@ -98,7 +98,7 @@ def test_file_without_a_name_counts_while_it_is_open(paths: Paths, place: str) -
         (directory / "gone").unlink()
         (excess,) = DiskEnforcer(paths).find_excess(state, (1,))
     expected = {
-        "sandbox": "it had 5 MiB on disk, more than its 4 MiB",
+        "sandbox": "the task had 5 MiB on disk, more than its 4 MiB",
         "volume": "volume data had 4 MiB on disk, more than its 3 MiB",
     }
     assert excess.text == expected[place]
@@ -117,7 +117,7 @@ def test_file_without_a_name_counts_while_it_is_memory(paths: Paths) -> None:
         place = c_void_p(libc.mmap(*arguments))
     path.unlink()
     (excess,) = DiskEnforcer(paths).find_excess(state, (1,))
-    assert excess.text == "it had 5 MiB on disk, more than its 4 MiB"
+    assert excess.text == "the task had 5 MiB on disk, more than its 4 MiB"
     assert libc.munmap(place, c_size_t(2 * MIB)) == 0
     assert list(DiskEnforcer(paths).find_excess(state, (1,))) == []
 
@@ -127,12 +127,14 @@ def test_empty_files_count_too(paths: Paths) -> None:
         (paths.sandbox("f1", "t1", 1) / str(number)).symlink_to("nowhere")
     files = FILES_MIN + 101
     (excess,) = DiskEnforcer(paths).find_excess(life_with("disk:4MiB", 3 * MIB).state, (1,))
-    assert excess.text == f"it had {files} files on disk, more than the 1024 of its 4 MiB"
+    assert (
+        excess.text == f"the task had {files} files on disk, more than the 1024 allowed for 4 MiB"
+    )
     greediest = DiskEnforcer(paths).find_largest_user(
         life_with("", MIB).state, (1,), DiskUsage(0, 100), {}
     )
     assert greediest is not None
-    assert greediest.text.endswith(f"it had most there: {files} files without a limit")
+    assert greediest.text.endswith(f"this task used the most: {files} files without a limit")
 
 
 def test_trial_leaves_nothing_and_says_why_nothing_holds(tmp_path: Path) -> None:

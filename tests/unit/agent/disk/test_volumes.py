@@ -105,9 +105,9 @@ def test_volume_of_a_disk_that_is_away_is_neither_made_nor_believed_gone(tmp_pat
     (disk / "quorate" / "data.3" / "file").write_text("kept")
     disk.rename(tmp_path / "away")
     disk.mkdir()
-    with pytest.raises(FileNotFoundError, match="the disk is not there"):
+    with pytest.raises(FileNotFoundError, match="the disk is not available"):
         make_volume(paths, there, DiskEnforcer(paths))
-    with pytest.raises(FileNotFoundError, match="the disk is not there"):
+    with pytest.raises(FileNotFoundError, match="the disk is not available"):
         wipe_volume(paths, "data", 3, "disk.a")
     disk.rmdir()
     (tmp_path / "away").rename(disk)
@@ -119,7 +119,7 @@ def test_disks_are_lent_as_they_are(tmp_path: Path) -> None:
     whole = Paths(str(tmp_path), {"mount.b": str(tmp_path)})
     with pytest.raises(ConfigError, match="is not the root of a mounted file system"):
         add_disks("cpus:1", whole)
-    with pytest.raises(ConfigError, match=r"disk\.a is none of the disks"):
+    with pytest.raises(ConfigError, match=r"disk\.a has no directory"):
         add_disks("cpus:1;disk.a:1GiB", Paths(str(tmp_path)))
     part = Paths(str(tmp_path), {"disk.a": str(tmp_path)})
     assert add_disks("cpus:1;disk.a:1GiB", part) == "cpus:1;disk.a:1GiB"

@@ -151,7 +151,9 @@ def test_what_is_no_archive_is_refused_in_one_line(
     tmp_path: Path, target: Path, content: bytes
 ) -> None:
     (tmp_path / "a.tar").write_bytes(content)
-    with pytest.raises(BadArchive, match=r"^it cannot be read: it is [^\n]+$"):
+    with pytest.raises(
+        BadArchive, match=r"^the archive cannot be read: (the file is|not a) [^\n]+$"
+    ):
         unpack(str(tmp_path / "a.tar"), str(target), MIB)
 
 
@@ -170,7 +172,7 @@ def test_tar_whose_names_would_fill_the_memory_is_refused(tmp_path: Path, target
             file.write(b"x" * MIB)
     tracemalloc.start()
     try:
-        with pytest.raises(BadArchive, match="a header of 67108864 bytes"):
+        with pytest.raises(BadArchive, match="a header has 67108864 bytes"):
             unpack(str(path), str(target), 1 << 30)
         assert tracemalloc.get_traced_memory()[1] < 16 * MIB
     finally:
@@ -188,7 +190,7 @@ def test_tar_with_a_map_of_holes_is_refused(tmp_path: Path, target: Path) -> Non
     content = (b"100000000\n" + 251 * b"1\n").ljust(512)
     new.write_bytes(entry.tobuf(tarfile.PAX_FORMAT) + content + bytes(1024))
     for path in (old, new):
-        with pytest.raises(BadArchive, match="has holes"):
+        with pytest.raises(BadArchive, match="is a sparse file"):
             unpack(str(path), str(target), MIB)
 
 
@@ -205,7 +207,7 @@ def test_tar_of_headers_without_end_is_refused(tmp_path: Path, target: Path) -> 
     name.type, name.size = tarfile.GNUTYPE_LONGNAME, 2
     header = name.tobuf(tarfile.GNU_FORMAT) + b"a".ljust(tarfile.BLOCKSIZE, b"\0")
     (tmp_path / "a.tar").write_bytes(header * 2000)
-    with pytest.raises(BadArchive, match="it cannot be read: "):
+    with pytest.raises(BadArchive, match="the archive cannot be read: "):
         unpack(str(tmp_path / "a.tar"), str(target), MIB)
 
 
@@ -213,7 +215,7 @@ def test_zip_whose_names_are_no_text_is_refused(tmp_path: Path, target: Path) ->
     path = zipped(tmp_path, lambda archive: archive.writestr("ä", "abc"))
     content = Path(path).read_bytes()
     Path(path).write_bytes(content.replace("ä".encode(), b"\xff\xff"))
-    with pytest.raises(BadArchive, match="it cannot be read: "):
+    with pytest.raises(BadArchive, match="the archive cannot be read: "):
         unpack(path, str(target), MIB)
 
 
@@ -316,7 +318,7 @@ def test_zip_with_a_directory_too_large_is_refused_unread(tmp_path: Path, target
         file.write(content)
     tracemalloc.start()
     try:
-        with pytest.raises(BadArchive, match="a directory of 1073741824 bytes"):
+        with pytest.raises(BadArchive, match="the zip directory has 1073741824 bytes"):
             unpack(str(path), str(target), MIB)
         assert tracemalloc.get_traced_memory()[1] < 8 * MIB
     finally:
@@ -344,7 +346,7 @@ def test_zip_packed_in_a_way_without_bounds_is_refused(
     def fill(zip_file: zipfile.ZipFile) -> None:
         zip_file.writestr("a", "abc", method)
 
-    with pytest.raises(BadArchive, match="otherwise than by deflate"):
+    with pytest.raises(BadArchive, match="a compression other than deflate"):
         unpack(zipped(tmp_path, fill), str(target), MIB)
 
 

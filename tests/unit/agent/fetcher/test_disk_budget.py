@@ -66,7 +66,7 @@ def test_files_count_together_also_those_that_are_here(
         place = address if is_far else str(shelf)
         uris = Uri(f"{place}/a"), Uri(f"{place}/b")
         fetch(sandbox, 80 * KIB, *uris)
-        with pytest.raises(FetchFailed, match=r"b: 0.03906 MiB beside 0.03906 MiB, but"):
+        with pytest.raises(FetchFailed, match=r"b: 0.03906 MiB in addition to 0.03906 MiB, but"):
             fetch(sandbox, 79 * KIB, *uris)
 
 

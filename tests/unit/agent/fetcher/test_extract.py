@@ -89,7 +89,7 @@ def test_unpacking_leaves_a_disk_that_is_nearly_full(tmp_path: Path) -> None:
         transfer = Transfer(
             1 << 30, check_headroom=lambda size: check_headroom(disk, 1 << 30, size)
         )
-        with pytest.raises(DiskFull, match="are for what tasks write"):
+        with pytest.raises(DiskFull, match="are reserved for running tasks"):
             unpack_in_worker(Kind.TAR, str(tmp_path / "a.tar"), str(disk), transfer)
 
 

@@ -78,7 +78,7 @@ def test_page_that_is_missing_is_named(source: Path, sandbox: Path) -> None:
     [
         ("HTTP/1.1 206 Partial Content\r\nContent-Length: 1\r\n\r\nx", "HTTP 206 Partial Content"),
         ("HTTP/1.1 204 No Content\r\n\r\n", "HTTP 204 No Content"),
-        ("SSH-2.0-x\r\n", "its server does not speak HTTP, but begins with 'SSH-2.0-x\\r\\n'"),
+        ("SSH-2.0-x\r\n", "the response is not HTTP; it begins with 'SSH-2.0-x\\r\\n'"),
     ],
 )
 def test_answer_that_is_no_page_is_named(sandbox: Path, answer: str, text: str) -> None:
@@ -169,7 +169,7 @@ def test_fetching_ends_when_nobody_wants_it(source: Path, sandbox: Path) -> None
     transfer = Transfer(1 << 20)
     transfer.cancellation.cancel()
     fetcher = Fetcher(str(sandbox), None, rules_of(sandbox), transfer, None)
-    with pytest.raises(FetchFailed, match="no longer wanted"):
+    with pytest.raises(FetchFailed, match=": cancelled"):
         fetcher.fetch((Uri(f"{source}/file"),))
 
 
@@ -206,7 +206,7 @@ def test_file_of_the_agent_itself_is_no_tasks(source: Path, sandbox: Path) -> No
     (sandbox / "link").symlink_to(source / "file")
     rules = replace(rules_of(sandbox), hidden=str(source))
     for path in (source / "file", sandbox / "link"):
-        with pytest.raises(FetchFailed, match="the agent's own"):
+        with pytest.raises(FetchFailed, match="the agent's work directory"):
             fetch(sandbox, Uri(str(path), filename="got"), rules=rules)
 
 

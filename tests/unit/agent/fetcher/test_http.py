@@ -46,13 +46,13 @@ def test_addresses_of_the_machine_are_blocked_as_soon_as_it_has_them() -> None:
 
     def body(_: Outside) -> None:
         for address in (HERE, f"::ffff:{HERE}"):
-            with pytest.raises(ValueError, match="is this machine"):
+            with pytest.raises(ValueError, match="is an address of this host"):
                 HOST_ONLY.check(address)
         for address in (OUTSIDE, later):
             HOST_ONLY.check(address)
         with IPRoute() as route:
             route.addr("add", index=1, address=later, prefixlen=24)
-        with pytest.raises(ValueError, match="is this machine"):
+        with pytest.raises(ValueError, match="is an address of this host"):
             open_url(f"http://{later}:1/", HttpContext(HOST_ONLY))
 
     run_apart(body)
@@ -65,8 +65,11 @@ def test_other_addresses_are_not(address: str) -> None:
 
 @pytest.mark.parametrize("host", ["127.0.0.1", "localhost", "127.1", "2130706433", "0x7f.1"])
 def test_no_name_of_an_address_gets_around_the_policy(host: str) -> None:
-    with pytest.raises(ValueError, match="fetch_blocked"):
-        open_url(f"http://{host}:1/", HttpContext(HOST_ONLY))
+    with (
+        socket.create_server(("127.0.0.1", 0)) as own,
+        pytest.raises(ValueError, match="fetch_blocked"),
+    ):
+        open_url(f"http://{host}:{own.getsockname()[1]}/", HttpContext(HOST_ONLY))
 
 
 @pytest.fixture
@@ -93,19 +96,20 @@ def test_redirects_are_followed_as_often_as_the_operator_says(
     web_here = HttpContext(HttpPolicy(redirects_max=3), cancellation)
     with web(tmp_path, answering(count_down)) as address:
         open_url(f"{address}/3", web_here).close()
-        with pytest.raises(HttpStatusError, match="redirected too often"):
+        with pytest.raises(HttpStatusError, match="too many redirects"):
             open_url(f"{address}/4", web_here)
-        with pytest.raises(ValueError, match="no redirect is followed"):
+        with pytest.raises(ValueError, match="fetch_redirects_max is 0"):
             open_url(f"{address}/1", HttpContext(HttpPolicy(redirects_max=0), cancellation))
 
 
 def test_redirect_to_a_blocked_address_is_not_followed(
     tmp_path: Path, cancellation: Cancellation
 ) -> None:
-    inward = redirecting("http://169.254.169.254/latest/meta-data")
-    web_here = HttpContext(HttpPolicy((ipaddress.ip_network("169.254.0.0/16"),)), cancellation)
-    with web(tmp_path, inward) as address, pytest.raises(ValueError, match="fetch_blocked"):
-        open_url(address, web_here)
+    web_here = HttpContext(HttpPolicy((ipaddress.ip_network("127.0.0.2/32"),)), cancellation)
+    with socket.create_server(("127.0.0.2", 0)) as blocked:
+        inward = redirecting(f"http://127.0.0.2:{blocked.getsockname()[1]}/")
+        with web(tmp_path, inward) as address, pytest.raises(ValueError, match="fetch_blocked"):
+            open_url(address, web_here)
 
 
 def test_proxy_is_asked_for_the_page(tmp_path: Path, cancellation: Cancellation) -> None:

@@ -59,7 +59,7 @@ def test_page_that_is_cut_is_read_on(
 
 
 @pytest.mark.parametrize(
-    ("tags", "text"), [(OTHER, "it has changed"), (NONE, "ended 200000 bytes too early")]
+    ("tags", "text"), [(OTHER, "the file changed"), (NONE, "ended 200000 bytes too early")]
 )
 def test_pieces_of_different_pages_are_not_put_together(
     tmp_path: Path, tags: list[str], text: str

@@ -85,7 +85,7 @@ def test_registry_gives_only_what_is_missing_to_who_logs_in(
         user, secret = LOGIN.split(":")
         logins.write_text(json.dumps({"auths": {host: {"username": user, "password": secret}}}))
         logins.chmod(0o600)
-        with pytest.raises(ValueError, match="no such image, or not for us"):
+        with pytest.raises(ValueError, match="no such image, or denies access"):
             pull(store, f"{host}/team/app:1")
         assert read(store, pull(store, f"{host}/team/app:1", str(logins))) == [b"base", b"1"]
         before = len(kind.answers)
@@ -107,7 +107,7 @@ def test_registry_that_says_nonsense_is_refused(store: ImageStore, said: bytes) 
 
     with web(store.layers, answering(answer)) as address:
         name = f"{address.removeprefix('http://')}/team/app:1"
-        with pytest.raises(ValueError, match="its token cannot be read"):
+        with pytest.raises(ValueError, match="the token cannot be read"):
             pull(store, name)
 
 
@@ -130,7 +130,7 @@ def test_blob_that_is_not_what_its_digest_says_is_refused(store: ImageStore, lay
     for blob in (layout / "blobs/sha256").iterdir():
         if blob.read_bytes().startswith(b"\x1f\x8b"):
             blob.write_bytes(blob.read_bytes() + b"\0")
-    with pytest.raises(ValueError, match="its content is sha256:"):
+    with pytest.raises(ValueError, match="the content is sha256:"):
         pull(store, f"oci:{layout}:1")
     assert os.listdir(store.layers) == []
 
@@ -196,7 +196,7 @@ def test_directory_with_files_of_the_agent_is_no_root(tmp_path: Path, store: Ima
     assert puller.pull(f"dir:{tmp_path}/root") == Image((f"{tmp_path}/root",))
     (tmp_path / "work/roots").mkdir(parents=True)
     for path in ("/", tmp_path, tmp_path / "work/roots"):
-        with pytest.raises(ValueError, match="the agent's own"):
+        with pytest.raises(ValueError, match="the agent's work directory"):
             puller.pull(f"dir:{path}")
 
 
@@ -233,5 +233,5 @@ def test_archive_that_cannot_be_read_is_refused_in_one_line(
 ) -> None:
     packed = pack({f"etc/{number}": os.urandom(1000) for number in range(200)})
     (tmp_path / "root.tar.gz").write_bytes(packed[:kept_bytes])
-    with pytest.raises(BadArchive, match=r"^it cannot be read: [^\n]+$"):
+    with pytest.raises(BadArchive, match=r"^the archive cannot be read: [^\n]+$"):
         pull(store, str(tmp_path / "root.tar.gz"))

@@ -7,7 +7,7 @@ import pytest
 
 from agent.checkpoint import Checkpoint, CheckpointLoop
 from agent.core.recovery import NameAgent
-from agent.core.status_updates import decide_tell
+from agent.core.status_updates import decide_inventory
 from agent.core.tasks import ContainerEnded
 from agent.metrics_hooks import NullAgentHooks
 from agent.rpc.handlers import Handlers, pending_statuses
@@ -72,7 +72,7 @@ def desk() -> Iterator[Desk]:
 
 
 def told(life: CoreHarness) -> tuple[TaskStatus, ...]:
-    decision = decide_tell(life.state)
+    decision = decide_inventory(life.state)
     assert isinstance(decision, Decision)
     assert decision.reply is not None
     return decision.reply.tasks

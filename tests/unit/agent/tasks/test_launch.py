@@ -32,7 +32,7 @@ def test_start_whose_server_never_answers_fails_in_time(tmp_path: Path) -> None:
         uri = Uri(f"http://127.0.0.1:{mute.getsockname()[1]}/file")
         task = TaskDescription(task_id="t1", command=("true",), uris=(uri,))
         outcome = asyncio.run(_run(starter, PendingLaunch(Launch(1, "fw-1", "web", task))))
-    text = "not there within 0.2 s; fetching file"
+    text = "timed out after 0.2 s; fetching file"
     assert outcome == LaunchFailed(1, TaskReason.FETCH_FAILED, text)
 
 
@@ -45,7 +45,7 @@ def test_agent_itself_refuses_what_its_operator_does_not_allow(tmp_path: Path) -
     wanted = Container(isolation=Isolation(capabilities=("SYS_NICE", "SYS_ADMIN")))
     task = TaskDescription(task_id="t1", command=("true",), container=wanted)
     outcome = asyncio.run(_run(starter, PendingLaunch(Launch(1, "fw-1", "web", task))))
-    text = "it asks for capability:SYS_ADMIN, which this agent does not allow (its setting `allow`)"
+    text = "the task requests capability:SYS_ADMIN, which this agent's `allow` setting forbids"
     assert outcome == LaunchFailed(1, TaskReason.LAUNCH_FAILED, text)
 
 

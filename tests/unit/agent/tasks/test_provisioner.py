@@ -147,7 +147,7 @@ def test_server_that_never_ends_is_left_when_nobody_waits_for_it(
         assert await hear(seen)
         if not is_late:
             start.cancelled.set()
-        with pytest.raises(FetchFailed, match="not there within" if is_late else "unwanted"):
+        with pytest.raises(FetchFailed, match="timed out after" if is_late else "cancelled"):
             await fetching
         assert not await hear(seen)
 
@@ -166,7 +166,7 @@ def test_fetch_that_nobody_waits_for_ends_without_a_word(tmp_path: Path) -> None
         fetching = asyncio.create_task(fetch(provisioner, start, tmp_path))
         assert await hear(seen)
         start.cancelled.set()
-        with pytest.raises(FetchFailed, match="unwanted"):
+        with pytest.raises(FetchFailed, match="cancelled"):
             await fetching
         await asyncio.to_thread(provisioner._fetching._threads.shutdown)
 
@@ -287,7 +287,7 @@ def test_who_waited_for_a_place_in_vain_leaves_nothing_behind(tmp_path: Path) ->
 
 
 @pytest.mark.parametrize(
-    ("name", "registry", "is_local"),
+    ("name", "registry", "expected"),
     [
         ("app:1", "oci:/srv/images", True),
         ("oci:/srv/images/app:1", "docker.io", True),

@@ -16,8 +16,8 @@ PSI = "some avg10={} avg60=0.00 avg300=0.00 total=9\nfull avg10=0.00 total=1\n"
     [
         (500, "0.00", Memory()),
         (500, "9.99", Memory()),
-        (40, "0.00", Memory("4% of the machine's memory is left")),
-        (20, "0.00", Memory("2% of the machine's memory is left", is_critical=True)),
+        (40, "0.00", Memory("only 4% of the host's memory is available")),
+        (20, "0.00", Memory("only 2% of the host's memory is available", is_critical=True)),
         (500, "12.50", Memory("processes wait for memory 12.5% of the time")),
         (500, "30.00", Memory("processes wait for memory 30% of the time", is_critical=True)),
     ],
@@ -44,7 +44,13 @@ def test_waiting_is_of_the_last_two_samples() -> None:
 
 @pytest.mark.parametrize(
     ("content", "fault"),
-    [("23.5 20\n", "its latency is 23.5, not 20"), ("20 20", ""), ("a b", ""), ("5", ""), ("", "")],
+    [
+        ("23.5 20\n", "its latency is 23.5, above the target of 20"),
+        ("20 20", ""),
+        ("a b", ""),
+        ("5", ""),
+        ("", ""),
+    ],
 )
 def test_latency_above_what_it_should_be_is_told(tmp_path: Path, content: str, fault: str) -> None:
     (tmp_path / LATENCY_FILE).write_text(content)
