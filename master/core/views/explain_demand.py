@@ -53,7 +53,7 @@ def find_shortage(state: State, settings: Settings, claim: FrameworkRole, want: 
         most = max(amounts.get(name, 0) for amounts in free)
         if most < amount:
             wanted, found = (format_quantities({name: each}) for each in (amount, most))
-            return f"no agent offers {wanted} (the maximum is {found.partition(':')[2]})"
+            return f"no agent offers {wanted} (the largest offer has {found.partition(':')[2]})"
     return f"no agent offers all of {format_quantities(want.amounts)} at once"
 
 
