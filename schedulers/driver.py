@@ -8,7 +8,7 @@ import secrets
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import TypeVar, cast
+from typing import cast
 
 from protocol.codecs.framework import decode_framework_message, encode_framework_message
 from protocol.errors import Denied, UnknownMessage
@@ -63,8 +63,9 @@ from protocol.messages.values import (
 from protocol.resources import Resources
 from protocol.support.library_logging import log
 from protocol.transport.connection import Peer
-from protocol.transport.master_connections import MasterLinks
+from protocol.transport.master_connections import MasterConnections
 from protocol.transport.reconnecting_client import ConnectionTimeouts
+from schedulers.callbacks import CallbackQueue
 from schedulers.calls import Call, PendingCalls, operation_key
 from schedulers.identity import Framework
 from schedulers.offers import OfferTracker, ids_of
@@ -74,15 +75,15 @@ SUBSCRIBE_TIMEOUT_S = 10.0  # An unanswered subscribe call is retried after this
 RETRY_S = 0.5  # The delay before a retry after a transient refusal.
 STOP_S_MAX = 10.0  # `run` waits this long for the masters to confirm `stop` or `leave`.
 ENDED = (OperationState.FINISHED, OperationState.FAILED)
-T = TypeVar("T")
 TRANSIENT_REASONS = frozenset({"NOT_LEADER", "NOT_SUBSCRIBED", "OVERLOADED", "INTERNAL"})
 
 
 class Scheduler:
     """Base class of a framework's scheduler. Override the callbacks that you need.
 
-    The driver runs the callbacks one at a time on the event loop of `Driver.run`, so a callback
-    must not block. Only `updated` may be a coroutine. If a callback raises an exception, the driver
+    The driver runs the callbacks one at a time and in order, on the event loop of `Driver.run`.
+    A callback must not block, but any callback may be `async`: the next one then starts when it has
+    finished, so it must not wait for a later callback. If a callback raises an exception, the driver
     stops and `Driver.run` raises that exception. No callback runs after the driver has stopped.
 
     Each subscription starts with `subscribed`. Offers, status updates and the results of calls
@@ -93,7 +94,7 @@ class Scheduler:
     All arguments except the driver are immutable, and the scheduler may keep them.
     """
 
-    def subscribed(self, driver: Driver, tasks: Sequence[TaskStatus]) -> None:
+    def subscribed(self, driver: Driver, tasks: Sequence[TaskStatus]) -> Awaitable[None] | None:
         """Called when the leader accepts the subscription, and again after each reconnection.
 
         `tasks` holds the latest status of the framework's active tasks, and `driver.framework_id`
@@ -103,7 +104,7 @@ class Scheduler:
         Mesos: `registered` and `reregistered`.
         """
 
-    def offered(self, driver: Driver, offers: Sequence[Offer]) -> None:
+    def offered(self, driver: Driver, offers: Sequence[Offer]) -> Awaitable[None] | None:
         """Called with new resource offers. The default declines them.
 
         Answer each offer with `Driver.accept` or `Driver.decline`, now or later. An offer stays in
@@ -112,14 +113,17 @@ class Scheduler:
         Mesos: `resourceOffers`.
         """
         driver.decline(offers)
+        return None
 
-    def rescinded(self, driver: Driver, offers: Sequence[str]) -> None:
+    def rescinded(self, driver: Driver, offers: Sequence[str]) -> Awaitable[None] | None:
         """Called with the IDs of open offers that are no longer valid.
 
         Mesos: `offerRescinded`.
         """
 
-    def inverse_offers(self, driver: Driver, offers: Sequence[InverseOffer]) -> None:
+    def inverse_offers(
+        self, driver: Driver, offers: Sequence[InverseOffer]
+    ) -> Awaitable[None] | None:
         """Called with inverse offers when agents are scheduled to drain.
 
         Move the listed tasks before `unavailable_ns`, and reply with
@@ -129,16 +133,18 @@ class Scheduler:
 
         Mesos: the `INVERSE_OFFERS` event.
         """
-        self.asked_to_leave(driver, offers)
+        return self.asked_to_leave(driver, offers)
 
-    def inverse_offers_rescinded(self, driver: Driver, offers: Sequence[str]) -> None:
+    def inverse_offers_rescinded(
+        self, driver: Driver, offers: Sequence[str]
+    ) -> Awaitable[None] | None:
         """Called with the IDs of inverse offers that are no longer valid.
 
         Either the drain was cancelled, or the framework has no tasks left on the agent.
 
         Mesos: the `RESCIND_INVERSE_OFFER` event.
         """
-        self.may_stay(driver, offers)
+        return self.may_stay(driver, offers)
 
     def updated(self, driver: Driver, status: TaskStatus) -> Awaitable[None] | None:
         """Called once for each status update of a task.
@@ -146,7 +152,7 @@ class Scheduler:
         The driver acknowledges the update when this method returns, and filters out
         retransmissions. A restarted scheduler receives unacknowledged updates again. Define the
         method with `async` to persist the status first: the driver then acknowledges it when the
-        coroutine finishes, and other callbacks can run in the meantime.
+        coroutine finishes. To persist many statuses at once, use `Driver.defer_acknowledgement`.
 
         A status with `sequence` 0 answers a reconciliation and may repeat a known state.
 
@@ -154,16 +160,18 @@ class Scheduler:
         """
         return None
 
-    def framework_message(self, driver: Driver, executor: str, content: bytes) -> None:
+    def framework_message(
+        self, driver: Driver, executor: str, content: bytes
+    ) -> Awaitable[None] | None:
         """Called with a message from an executor. Delivery is best effort.
 
         `executor` is the ID of the executor's own task.
 
         Mesos: `frameworkMessage`.
         """
-        self.noted(driver, executor, content)
+        return self.noted(driver, executor, content)
 
-    def operation_updated(self, driver: Driver, status: OperationStatus) -> None:
+    def operation_updated(self, driver: Driver, status: OperationStatus) -> Awaitable[None] | None:
         """Called with the status of a reservation or volume operation.
 
         The driver acknowledges FINISHED and FAILED when this method returns. A status can arrive
@@ -171,15 +179,15 @@ class Scheduler:
 
         Mesos: the `UPDATE_OPERATION_STATUS` event.
         """
-        self.operated(driver, status)
+        return self.operated(driver, status)
 
-    def done(self, driver: Driver, call: int) -> None:
+    def done(self, driver: Driver, call: int) -> Awaitable[None] | None:
         """Called when the call with this number has taken effect durably.
 
         Mesos has no equivalent, because it does not confirm calls.
         """
 
-    def refused(self, driver: Driver, call: int, reason: str, text: str) -> None:
+    def refused(self, driver: Driver, call: int, reason: str, text: str) -> Awaitable[None] | None:
         """Called when the call with this number certainly had no effect.
 
         `reason` is a stable code, such as UNKNOWN_OFFER, OVER_CLAIMED or LOST_OFFER, and `text`
@@ -190,7 +198,9 @@ class Scheduler:
         Mesos reports such failures as status updates with TASK_ERROR or TASK_DROPPED.
         """
 
-    def preemption_notice(self, driver: Driver, recalls: Sequence[Recall]) -> None:
+    def preemption_notice(
+        self, driver: Driver, recalls: Sequence[Recall]
+    ) -> Awaitable[None] | None:
         """Called when the masters need the resources of preemptible or revocable tasks.
 
         Stop the listed tasks within `grace_ns`. Tasks that still run after that are killed with the
@@ -198,9 +208,9 @@ class Scheduler:
 
         Mesos has no equivalent.
         """
-        self.asked_back(driver, recalls)
+        return self.asked_back(driver, recalls)
 
-    def cluster_view(self, driver: Driver, view: ClusterView) -> None:
+    def cluster_view(self, driver: Driver, view: ClusterView) -> Awaitable[None] | None:
         """Called after `Driver.observe` with the free resources of agents.
 
         A view with `is_first` starts a new listing, and later views hold only the agents that
@@ -208,9 +218,9 @@ class Scheduler:
 
         Mesos has no equivalent.
         """
-        self.viewed(driver, view)
+        return self.viewed(driver, view)
 
-    def transaction_result(self, driver: Driver, answer: Transacted) -> None:
+    def transaction_result(self, driver: Driver, answer: Transacted) -> Awaitable[None] | None:
         """Called with the result of `Driver.transact`, in place of `done`.
 
         If `is_committed` is true, all placements were launched except those in `conflicts`.
@@ -218,9 +228,9 @@ class Scheduler:
 
         Mesos has no equivalent.
         """
-        self.transacted(driver, answer)
+        return self.transacted(driver, answer)
 
-    def disconnected(self, driver: Driver) -> None:
+    def disconnected(self, driver: Driver) -> Awaitable[None] | None:
         """Called when the subscription is lost. The driver reconnects automatically.
 
         Tasks keep running, subject to the framework's `failover_timeout_s`.
@@ -228,7 +238,7 @@ class Scheduler:
         Mesos: `disconnected`.
         """
 
-    def failed(self, driver: Driver, reason: str, text: str) -> None:
+    def failed(self, driver: Driver, reason: str, text: str) -> Awaitable[None] | None:
         """Called when the masters reject this scheduler permanently.
 
         For example, authentication failed, the framework was removed, or another scheduler took it
@@ -239,25 +249,27 @@ class Scheduler:
 
     # The default of each current callback calls its old name, so a subclass may override either.
 
-    def asked_to_leave(self, driver: Driver, offers: Sequence[InverseOffer]) -> None:
+    def asked_to_leave(
+        self, driver: Driver, offers: Sequence[InverseOffer]
+    ) -> Awaitable[None] | None:
         """Deprecated alias of `inverse_offers`."""
 
-    def may_stay(self, driver: Driver, offers: Sequence[str]) -> None:
+    def may_stay(self, driver: Driver, offers: Sequence[str]) -> Awaitable[None] | None:
         """Deprecated alias of `inverse_offers_rescinded`."""
 
-    def asked_back(self, driver: Driver, recalls: Sequence[Recall]) -> None:
+    def asked_back(self, driver: Driver, recalls: Sequence[Recall]) -> Awaitable[None] | None:
         """Deprecated alias of `preemption_notice`."""
 
-    def operated(self, driver: Driver, status: OperationStatus) -> None:
+    def operated(self, driver: Driver, status: OperationStatus) -> Awaitable[None] | None:
         """Deprecated alias of `operation_updated`."""
 
-    def viewed(self, driver: Driver, view: ClusterView) -> None:
+    def viewed(self, driver: Driver, view: ClusterView) -> Awaitable[None] | None:
         """Deprecated alias of `cluster_view`."""
 
-    def transacted(self, driver: Driver, answer: Transacted) -> None:
+    def transacted(self, driver: Driver, answer: Transacted) -> Awaitable[None] | None:
         """Deprecated alias of `transaction_result`."""
 
-    def noted(self, driver: Driver, executor: str, content: bytes) -> None:
+    def noted(self, driver: Driver, executor: str, content: bytes) -> Awaitable[None] | None:
         """Deprecated alias of `framework_message`."""
 
 
@@ -308,7 +320,7 @@ class Driver:
         self._framework = framework
         self._scheduler = scheduler
         self._token = framework.token or secrets.token_hex(16)
-        self._connections = MasterLinks(
+        self._connections = MasterConnections(
             framework.addresses,
             framework.identify(),
             self,
@@ -320,7 +332,8 @@ class Driver:
         self._subscribe_call = 0
         self._timer: asyncio.TimerHandle | None = None
         self._offers = OfferTracker()
-        self._updates = UpdateTracker(self._send_best_effort, self._end)
+        self._callbacks = CallbackQueue(self._callback_failed)
+        self._updates = UpdateTracker(self._callbacks, self._send_best_effort, self._end)
         self._refusals: dict[str, tuple[str, str]] = {}
         self._is_stopping = False
         self._ended: asyncio.Future[None] | None = None
@@ -354,6 +367,7 @@ class Driver:
         finally:
             self._cancel_timer()
             self._is_stopping = True
+            await self._callbacks.close()
             await self._connections.stop()
 
     def leave(self) -> None:
@@ -460,6 +474,15 @@ class Driver:
         A later status update has the reason RESIZED, or explains why the resize failed.
         """
         return self._call(ResizeTask(0, task, resources))
+
+    def defer_acknowledgement(self, until: Awaitable[object]) -> None:
+        """Acknowledge the current status update only when `until` has finished.
+
+        Call this in `Scheduler.updated`. Later callbacks run in the meantime, so many statuses can
+        share one write. The acknowledgement of a later update of the same task covers this one. An
+        exception of `until` stops the driver.
+        """
+        self._updates.defer(until)
 
     def reconcile(self, tasks: Sequence[str] = ()) -> int:
         """Request the latest status of `tasks` (default: all active tasks).
@@ -677,7 +700,7 @@ class Driver:
             if isinstance(call, SetRoles):
                 self._framework = replace(self._framework, roles=call.roles, filters=call.filters)
             if isinstance(call, Teardown | Leave):
-                self._end()
+                self._callbacks.add(self._end)
             elif call is not None and not is_internal:
                 self._invoke(self._scheduler.done, answer.call)
 
@@ -709,7 +732,10 @@ class Driver:
             self._fail(reason, text)
             return
         self._invoke(self._scheduler.refused, number, reason, text)
-        if left := [offer_id for offer_id in open_again if offer_id in self.offers]:
+        self._callbacks.add(partial(self._decline_unused, open_again))
+
+    def _decline_unused(self, ids: Sequence[str]) -> None:
+        if left := [offer_id for offer_id in ids if offer_id in self.offers]:
             self.decline(left)
 
     def _rescind(self, ids: Sequence[str]) -> None:
@@ -726,7 +752,7 @@ class Driver:
         for number in self._calls.confirm((status.task_id,)):
             self._invoke(self._scheduler.done, number)
         if not self._has_ended:
-            self._updates.take(status, partial(self._invoke, self._scheduler.updated))
+            self._updates.take(status, partial(self._run_callback, self._scheduler.updated))
 
     def _operation_updated(self, status: OperationStatus) -> None:
         """Deliver an operation's status, and acknowledge it if it is terminal."""
@@ -740,24 +766,26 @@ class Driver:
             self._invoke(self._scheduler.done, number)
         self._invoke(self._scheduler.operation_updated, status)
         if status.state in ENDED:
-            self._send_best_effort(AcknowledgeOperations((status.operation_id,)))
+            acknowledgement = AcknowledgeOperations((status.operation_id,))
+            self._callbacks.add(partial(self._send_best_effort, acknowledgement))
 
-    def _invoke(self, callback: Callable[..., T], *arguments: object) -> T | None:
-        if self._has_ended:
-            return None
-        try:
-            return callback(self, *arguments)
-        except Exception as error:
-            log.error("scheduler callback failed", callback=callback.__name__)
+    def _invoke(self, callback: Callable[..., object], *arguments: object) -> None:
+        self._callbacks.add(partial(self._run_callback, callback, *arguments))
+
+    def _run_callback(self, callback: Callable[..., object], *arguments: object) -> object:
+        return None if self._has_ended else callback(self, *arguments)
+
+    def _callback_failed(self, error: BaseException) -> None:
+        if not self._has_ended:
+            log.error("scheduler callback failed", error=repr(error))
             self._end(error)
-            raise
 
     def _fail(self, reason: str, text: str) -> None:
         if self._is_stopping:
             self._end()  # The caller wanted to stop anyway.
             return
         self._invoke(self._scheduler.failed, reason, text)
-        self._end(Denied(reason, text))
+        self._callbacks.add(partial(self._end, Denied(reason, text)))
 
     @property
     def _has_ended(self) -> bool:

@@ -2,9 +2,8 @@
 
 import random
 
-from protocol.codecs.fast_path import KEEP, KEPT
-from protocol.codecs.framework import decode_framework_message
-from protocol.messages.framework import Kept
+from protocol.codecs.framework import decode_framework_message, encode_framework_message
+from protocol.messages.framework import Keep, Kept
 from protocol.transport.reconnecting_client import ConnectionTimeouts
 from rlog.client import keeper
 from rlog.client.keeper import HeldLease
@@ -60,13 +59,14 @@ def endpoint_of(framework: Framework) -> Endpoint:
 
     Raises: ValueError if the credentials hold no secret for a framework.
     """
-    return Endpoint(framework.addresses, framework.identify(), KEEP.close, _unwrap)
+    return Endpoint(framework.addresses, framework.identify(), _wrap, _unwrap)
+
+
+def _wrap(request: bytes) -> bytes:
+    return encode_framework_message(Keep(request))
 
 
 def _unwrap(payload: bytes) -> bytes | None:
-    answer = KEPT.open(payload)
-    if answer is not None:
-        return answer
     message = decode_framework_message(payload)
     return message.answer if isinstance(message, Kept) else None
 

@@ -3,9 +3,12 @@
 import asyncio
 from collections import OrderedDict
 from collections.abc import Awaitable, Callable
+from functools import partial
+from typing import Any
 
 from protocol.messages.framework import Acknowledge, Acknowledgement
 from protocol.messages.values import TaskStatus
+from schedulers.callbacks import CallbackQueue
 
 SEEN_MAX = 100_000  # The number of tasks whose latest update is kept for deduplication.
 ACKNOWLEDGEMENTS_MAX = 1000  # The batch size of one message.
@@ -15,42 +18,51 @@ class UpdateTracker:
     """Filters retransmissions: the masters resend each update until it is acknowledged."""
 
     def __init__(
-        self, send: Callable[[Acknowledge], None], fail: Callable[[BaseException], None]
+        self,
+        callbacks: CallbackQueue,
+        send: Callable[[Acknowledge], None],
+        fail: Callable[[BaseException], None],
     ) -> None:
-        """`send` may drop a message. `fail` receives the exception of a failed async handler."""
-        self._send, self._fail = send, fail
+        """`send` may drop a message. `fail` receives the exception of a failed deferral."""
+        self._callbacks, self._send, self._fail = callbacks, send, fail
         self._newest: OrderedDict[str, tuple[int, int]] = OrderedDict()
-        self._handling: dict[asyncio.Task[None], Acknowledgement] = {}
-        self._unhandled: dict[Acknowledgement, None] = {}
+        self._unhandled: set[Acknowledgement] = set()
+        self._deferral: asyncio.Future[Any] | None = None  # Of the update that is being handled.
         self._waiting: list[Acknowledgement] = []
 
-    def take(
-        self, status: TaskStatus, deliver: Callable[[TaskStatus], Awaitable[None] | None]
-    ) -> None:
+    def take(self, status: TaskStatus, deliver: Callable[[TaskStatus], object]) -> None:
         """Deliver a new update, and acknowledge it when the handler has finished.
 
         A status with sequence 0 is always delivered and needs no acknowledgement.
         """
         ack = Acknowledgement(status.task_id, status.launch, status.sequence)
-        is_new = not status.sequence or self._is_later(ack)
-        handling = deliver(status) if is_new else None
-        if is_new and status.sequence:
-            self._see(ack)
-        if handling is not None:
-            task = asyncio.get_running_loop().create_task(_finish(handling))
-            self._handling[task], self._unhandled[ack] = ack, None
-            task.add_done_callback(self._handled)
+        if not status.sequence or self._is_later(ack):
+            if status.sequence:
+                self._see(ack)
+                self._unhandled.add(ack)
+            self._callbacks.add(partial(deliver, status), partial(self._handled, ack))
         elif ack not in self._unhandled:
             self._acknowledge(ack)
 
-    def _handled(self, task: asyncio.Task[None]) -> None:
-        ack = self._handling.pop(task)
-        self._unhandled.pop(ack, None)
-        if task.cancelled():
+    def defer(self, until: Awaitable[object]) -> None:
+        """Acknowledge the update that is being handled only when `until` has finished."""
+        self._deferral = asyncio.ensure_future(until)
+
+    def _handled(self, ack: Acknowledgement) -> None:
+        deferral, self._deferral = self._deferral, None
+        if deferral is None:
+            self._unhandled.discard(ack)
+            self._acknowledge(ack)
+        else:
+            deferral.add_done_callback(partial(self._deferral_ended, ack))
+
+    def _deferral_ended(self, ack: Acknowledgement, deferral: "asyncio.Future[Any]") -> None:
+        if deferral.cancelled():
             return
-        if (error := task.exception()) is not None:
+        if (error := deferral.exception()) is not None:
             self._fail(error)
         else:
+            self._unhandled.discard(ack)
             self._acknowledge(ack)
 
     def _is_later(self, ack: Acknowledgement) -> bool:
@@ -74,7 +86,3 @@ class UpdateTracker:
         waiting, self._waiting = self._waiting, []
         for start in range(0, len(waiting), ACKNOWLEDGEMENTS_MAX):
             self._send(Acknowledge(tuple(waiting[start : start + ACKNOWLEDGEMENTS_MAX])))
-
-
-async def _finish(handling: Awaitable[None]) -> None:
-    await handling

@@ -1,4 +1,4 @@
-"""`python -m quorate.cli`, where the `quorate` script is not installed."""
+"""Entry point for `python -m quorate.cli`, which works without the installed `quorate` script."""
 
 from quorate.cli.main import main
 

@@ -1,4 +1,4 @@
-"""Questions to masters and agents: answers, or one clear trouble."""
+"""Send operator requests to masters and agents, and turn failures into command errors."""
 
 import asyncio
 import getpass
@@ -54,18 +54,17 @@ from protocol.transport.operator_client import OperatorClient
 from quorate.cli.target import CommandError, MisuseError, RefusedError, Target
 
 MASTERS_MAX = 15
-ANSWER_S_MAX = 6.0  # longer than it takes to elect a leader
-MASTER_S_MAX = 3.0  # one silent master must not hold up the view of the others
+RESPONSE_TIMEOUT_S = 6.0  # Longer than a leader election.
+MASTER_S_MAX = 3.0  # One unresponsive master must not delay the status of the others.
 REMEDIES = {
-    "SECRET_NEEDED": "; give --credentials FILE",
-    "WRONG_SECRET": "; compare the line in --credentials with the masters'",
+    "SECRET_NEEDED": "; pass --credentials FILE",
+    "WRONG_SECRET": "; check that the secret in --credentials matches the masters'",
 }
 
 T = TypeVar("T")
 A = TypeVar("A")
 
-# How each list is answered: by which message, in which of its fields, and how the last one of a
-# page is named to get the next.
+# For each list request: the response type, its field with the items, and an item's page key.
 PAGES: dict[type, tuple[type, str, Callable[[Any], str]]] = {
     ListAgents: (Agents, "agents", lambda view: view.agent_id),
     ListFrameworks: (Frameworks, "frameworks", lambda view: view.framework_id),
@@ -90,20 +89,20 @@ PAGES: dict[type, tuple[type, str, Callable[[Any], str]]] = {
 }
 
 
-def quieten() -> None:
-    """Log nothing: a person reads the answer, not what links say of themselves."""
+def silence_logging() -> None:
+    """Suppress the connection layer's log lines, so that only the command's output appears."""
     structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(logging.CRITICAL))
 
 
-def run(question: Coroutine[Any, Any, T]) -> T:
-    """Run a question to its end.
+def run(request: Coroutine[Any, Any, T]) -> T:
+    """Run a coroutine to completion on a new event loop.
 
     Raises: CommandError.
     """
-    quieten()
+    silence_logging()
     try:
-        return uvloop.run(question)
-    except ValueError as error:  # an address that is none
+        return uvloop.run(request)
+    except ValueError as error:  # An address is not valid.
         raise MisuseError(f"--masters: {error}") from None
     except Denied as error:
         remedy = REMEDIES.get(error.code, "")
@@ -113,9 +112,9 @@ def run(question: Coroutine[Any, Any, T]) -> T:
 
 
 def identify(target: Target, role: LinkRole = LinkRole.OPERATOR) -> LinkIdentity:
-    """Return whom we are to the cluster.
+    """Return the identity with which this command authenticates.
 
-    Raises: MisuseError when the credentials name nobody who may ask.
+    Raises: MisuseError if the credentials have no principal with this role.
     """
     name = f"{getpass.getuser()}@{socket.gethostname()}"
     if target.is_insecure:
@@ -128,136 +127,137 @@ def identify(target: Target, role: LinkRole = LinkRole.OPERATOR) -> LinkIdentity
     return LinkIdentity(role, name, principal, credentials, "")
 
 
-async def connect(target: Target, *, is_old_welcome: bool = False) -> OperatorClient:
-    """Return a client of whichever master leads.
+async def connect(target: Target, *, allow_stale: bool = False) -> OperatorClient:
+    """Return a client that is connected to the leader.
 
-    `is_old_welcome`: while nobody leads it shows what the masters know, and says so. Raises:
-    CommandError, Unavailable, Denied.
+    With `allow_stale`, a follower may serve reads while there is no leader, and a warning is
+    printed.
+
+    Raises: CommandError, Unavailable, Denied.
     """
-    client = await OperatorClient.connect(target.masters, identify(target), ANSWER_S_MAX)
-    if is_old_welcome:
-        client.on_old = _tell_old
+    client = await OperatorClient.connect(target.masters, identify(target), RESPONSE_TIMEOUT_S)
+    if allow_stale:
+        client.on_stale_read = _warn_stale
     return client
 
 
-def _tell_old(told: ToldByMember) -> None:
-    when = time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(told.stamp_ns / 1e9))
+def _warn_stale(reported: ToldByMember) -> None:
+    when = time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(reported.stamp_ns / 1e9))
     sys.stderr.write(
-        f"nobody leads: this is what {told.master} knew, last written at {when} "
-        f"(entry {told.index})\n"
+        f"no leader: showing the possibly stale state of {reported.master}, last written at {when} "
+        f"(entry {reported.index})\n"
     )
 
 
-async def ask(target: Target, question: OperatorMessage, answer: type[A]) -> A:
-    """Return the leading master's answer.
+async def ask(target: Target, request: OperatorMessage, answer: type[A]) -> A:
+    """Send one request to the leader and return its response.
 
     Raises: CommandError, Unavailable, Denied.
     """
     client = await connect(target)
     try:
-        return await ask_over(client, question, answer)
+        return await send_over(client, request, answer)
     finally:
         await client.close()
 
 
-async def ask_over(client: OperatorClient, question: OperatorMessage, answer: type[A]) -> A:
-    """Return the answer that comes over an open link.
+async def send_over(client: OperatorClient, request: OperatorMessage, answer: type[A]) -> A:
+    """Send a request on an open connection and return its response.
 
     Raises: CommandError, Unavailable, Denied.
     """
-    found = await client.ask(question)
+    found = await client.ask(request)
     if isinstance(found, Failed):
         raise RefusedError(found.text or found.reason, found.reason)
     if not isinstance(found, answer):
         raise CommandError(
-            f"unexpected answer {type(found).__name__}; is the cluster a newer version?"
+            f"unexpected response {type(found).__name__}; is the cluster a newer version?"
         )
     return found
 
 
-async def list_all(client: OperatorClient, question: List) -> list[Any]:
-    """Return all views of a list, page by page.
+async def list_all(client: OperatorClient, request: List) -> list[Any]:
+    """Return all items of a paginated list.
 
     Raises: CommandError, Unavailable, Denied.
     """
-    answer, field, key_of = PAGES[type(question)]
+    answer, field, key_of = PAGES[type(request)]
     views: list[Any] = []
     while True:
-        page: Any = await ask_over(client, question, answer)
+        page: Any = await send_over(client, request, answer)
         views += getattr(page, field)
         if not page.is_more:
             return views
-        question = replace(question, after=key_of(views[-1]))
+        request = replace(request, after=key_of(views[-1]))
 
 
-async def ask_for_list(
-    target: Target, question: List, *, is_old_welcome: bool = False
-) -> list[Any]:
-    """Return all views of a list from the leading master, or as `connect` says.
+async def fetch_list(target: Target, request: List, *, allow_stale: bool = False) -> list[Any]:
+    """Connect to the leader and return all items of a list. See `connect` for `allow_stale`.
 
     Raises: CommandError, Unavailable, Denied.
     """
-    client = await connect(target, is_old_welcome=is_old_welcome)
+    client = await connect(target, allow_stale=allow_stale)
     try:
-        return await list_all(client, question)
+        return await list_all(client, request)
     finally:
         await client.close()
 
 
-async def ask_every_master(target: Target) -> list[MasterView]:
-    """Return what every master says of itself; those that do not answer are unreachable ones.
+async def query_all_masters(target: Target) -> list[MasterView]:
+    """Return each master's own status. A master that does not respond is marked unreachable.
 
-    Masters that others name are asked too, so one address is enough to see the whole cluster.
+    Masters that appear in a response are queried too, so one address is enough to find the whole
+    cluster.
     """
     own: dict[str, MasterView] = {}
-    told: list[tuple[MasterView, ...]] = []
+    reported: list[tuple[MasterView, ...]] = []
     asked: set[str] = set()
     waiting = list(target.masters)
     while waiting and len(asked) < MASTERS_MAX:
         asked.update(waiting)
-        answers = await asyncio.gather(*[_ask_master(target, address) for address in waiting])
+        answers = await asyncio.gather(*[_query_master(target, address) for address in waiting])
         for address, views in zip(waiting, answers, strict=True):
             view = views[0] if views else MasterView(address=address)
             own[view.address] = view
-        told += [views for views in answers if views]
+        reported += [views for views in answers if views]
         named = {view.address: None for views in answers for view in views}
         waiting = [address for address in named if address not in asked and address not in own]
-    return [_add_told(own[address], told) for address in sorted(own)]
+    return [_merge_peer_views(own[address], reported) for address in sorted(own)]
 
 
-def tell_troubles(views: Sequence[MasterView]) -> None:
-    """Say on stderr which of these masters take no part, and why."""
+def print_master_errors(views: Sequence[MasterView]) -> None:
+    """Print on stderr the error of each master that is suspended or unreachable from the leader."""
     for view in views:
         if view.trouble:
-            verb = "" if is_aside(view) else " does not answer the leader"
+            verb = "" if is_suspended(view) else " is unreachable from the leader"
             sys.stderr.write(f"{view.address}{verb}: {view.trouble}\n")
 
 
-def is_aside(view: MasterView) -> bool:
-    """Whether a master answers, and takes no part."""
+def is_suspended(view: MasterView) -> bool:
+    """Return whether a master responds but does not take part in the log."""
     return view.is_reachable and not view.role
 
 
 def require_leader(views: Sequence[MasterView]) -> None:
-    """Raises: CommandError when none of these masters leads."""
+    """Raises: CommandError if none of these masters is the leader."""
     if not any(view.role == "leader" for view in views):
         raise CommandError(
-            "no master leads: more than half of the masters must be reachable, and all of a new or "
+            "no leader: a majority of the masters must be reachable, or all of them in a new or "
             "restored cluster"
         )
 
 
-def _add_told(view: MasterView, told: list[tuple[MasterView, ...]]) -> MasterView:
-    """Return a view with what the leader knows better: whether it belongs, how far it is behind.
+def _merge_peer_views(view: MasterView, reported: list[tuple[MasterView, ...]]) -> MasterView:
+    """Add the leader's knowledge of a master's membership and lag to the master's own status.
 
-    Without a leader it is what the master itself says, or what others say of a silent one.
+    If there is no leader, keep the master's own status, or use its peers' if it is unreachable.
     """
-    leading = [views for views in told if views[0].role == "leader"]
+    leading = [views for views in reported if views[0].role == "leader"]
     if leading:
         newest = max(leading, key=lambda views: views[0].term)
-        told = [newest]
+        reported = [newest]
         view = replace(view, member=view.member if view.member == "removed" else "")
-    for views in told:
+    for views in reported:
         for known in views:
             is_better = known.member and view.member in ("", "removed")
             if known.address == view.address and is_better:
@@ -266,12 +266,12 @@ def _add_told(view: MasterView, told: list[tuple[MasterView, ...]]) -> MasterVie
     return view
 
 
-async def _ask_master(target: Target, address: str) -> tuple[MasterView, ...]:
-    """Return one master's view of itself, then of the others; nothing when it is silent."""
+async def _query_master(target: Target, address: str) -> tuple[MasterView, ...]:
+    """Return a master's status followed by its view of its peers, or () if it is unreachable."""
     try:
         client = await OperatorClient.connect_agent(address, identify(target), MASTER_S_MAX)
         try:
-            return (await ask_over(client, ListMasters(), Masters)).masters
+            return (await send_over(client, ListMasters(), Masters)).masters
         finally:
             await client.close()
     except Unavailable:

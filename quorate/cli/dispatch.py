@@ -1,10 +1,10 @@
-"""What a command of another program's becomes: that program, with its signals and exit codes."""
+"""Replace the `quorate` process with the program that implements a subcommand."""
 
 import os
 import sys
 from typing import NoReturn
 
-DAEMONS = {
+PROGRAMS = {
     "master": "master",
     "agent": "agent",
     "rlog": "rlog",
@@ -12,32 +12,33 @@ DAEMONS = {
     "state": "quorate.cli.commands.state",
     "journal": "quorate.cli.commands.state.journal",
 }
-ASKING = ("run", "state", "journal")  # those that find the dev cluster by themselves
-TARGETS = {"--masters": "QUORATE_MASTERS", "--log": "QUORATE_LOG"}  # who is asked
+CLIENT_PROGRAMS = ("run", "state", "journal")  # These programs default to the running dev cluster.
+# Each flag that selects a cluster, with its environment variable.
+TARGETS = {"--masters": "QUORATE_MASTERS", "--log": "QUORATE_LOG"}
 
 
-def become(daemon: str, arguments: list[str]) -> NoReturn:
-    """Replace this process by the daemon's own, so that signals and exit codes are its own."""
+def exec_program(program: str, arguments: list[str]) -> NoReturn:
+    """Execute the program in place of this process, so that signals reach it directly."""
     environment = dict(os.environ)
-    is_told = not environment.keys().isdisjoint(TARGETS.values()) or any(
-        argument.partition("=")[0] in TARGETS for argument in _own_words(arguments)
+    has_target = not environment.keys().isdisjoint(TARGETS.values()) or any(
+        argument.partition("=")[0] in TARGETS for argument in _own_arguments(arguments)
     )
-    if daemon in ASKING and not is_told:
+    if program in CLIENT_PROGRAMS and not has_target:
         from quorate.cli.target import read_dev_file
 
         dev = read_dev_file()
         if dev is not None:
             environment["QUORATE_MASTERS"] = ",".join(dev.masters)
             environment.setdefault("QUORATE_CREDENTIALS", dev.credentials)
-    command = [sys.executable, "-P", "-m", DAEMONS[daemon], *arguments]
-    os.execve(sys.executable, command, environment)  # noqa: S606 – our own module
+    command = [sys.executable, "-P", "-m", PROGRAMS[program], *arguments]
+    os.execve(sys.executable, command, environment)  # noqa: S606 - The module name is a constant.
 
 
-def _own_words(arguments: list[str]) -> list[str]:
-    """Return what is before the user's command, as far as that can be told without the options."""
-    for place, word in enumerate(arguments):
-        before = arguments[place - 1] if place else ""
+def _own_arguments(arguments: list[str]) -> list[str]:
+    """Return the arguments before the user's command, guessing which options take a value."""
+    for index, word in enumerate(arguments):
+        before = arguments[index - 1] if index else ""
         is_value = before.startswith("-") and "=" not in before
         if word == "--" or not (word.startswith("-") or is_value):
-            return arguments[:place]
+            return arguments[:index]
     return arguments

@@ -1,4 +1,4 @@
-"""The `quorate` command: what an operator may ask, start and try."""
+"""The `quorate` command: its top-level subcommands and its error handling."""
 
 import os
 import sys
@@ -13,16 +13,17 @@ from quorate.cli.commands.agent import maintenance
 from quorate.cli.commands.log import commands as log
 from quorate.cli.commands.resources import bookings, policy, quota, reservations, volumes
 from quorate.cli.commands.task import commands as tasks
-from quorate.cli.dispatch import become
-from quorate.cli.options import Output, Plan, on_cluster
+from quorate.cli.dispatch import exec_program
+from quorate.cli.options import Output, Plan, Task, on_cluster
 from quorate.cli.target import Target
 
 PASS_ON = {"ignore_unknown_options": True, "allow_extra_args": True, "help_option_names": []}
-PANEL_DAEMONS, PANEL_TRY = "Start a part of a cluster", "Try a whole cluster on this machine"
+PANEL_DAEMONS, PANEL_TRY = "Start daemons and jobs", "Try a local cluster"
 
 app = typer.Typer(
     name="quorate",
-    help="A cluster manager: resource offers, a replicated log, containers.",
+    help="Operate Quorate, a cluster manager with resource offers, a replicated log and "
+    "containers.",
     no_args_is_help=True,
     add_completion=False,
     pretty_exceptions_enable=False,
@@ -41,15 +42,26 @@ app.add_typer(reservations.app)
 app.add_typer(volumes.app, name="volume")
 app.add_typer(bookings.app, name="booking")
 
-All = Annotated[bool, typer.Option("-a", "--all", help="Ended ones too.")]
-Count = Annotated[int, typer.Option(min=1, max=9, metavar="N")]
-Directory = Annotated[str, typer.Option("--dir", help="Where to keep all files.", metavar="DIR")]
+All = Annotated[
+    bool, typer.Option("-a", "--all", help="Include tasks or frameworks that have ended.")
+]
+MasterCount = Annotated[int, typer.Option(min=1, max=9, metavar="N", help="Number of masters.")]
+AgentCount = Annotated[int, typer.Option(min=1, max=9, metavar="N", help="Number of agents.")]
+Directory = Annotated[
+    str,
+    typer.Option(
+        "--dir",
+        help="Directory for the cluster's data and logs.",
+        show_default="a new temporary directory",
+        metavar="DIR",
+    ),
+]
 
 
-def _list(target: Target, what: str, form: str, **how: Any) -> None:
+def _list(target: Target, subject: str, form: str, **options: Any) -> None:
     from quorate.cli.commands.lists import show_list
 
-    show_list(what, target, form, **how)
+    show_list(subject, target, form, **options)
 
 
 @app.command("ps")
@@ -69,12 +81,12 @@ def list_agents(
     target: Target,
     output: Output = "table",
 ) -> None:
-    """List agents and what is allocated on them."""
+    """List agents and their allocated resources."""
     _list(target, "agents", output)
     if output == "table":
-        from quorate.cli.commands.agent.failure_guard import tell_guard
+        from quorate.cli.commands.agent.failure_guard import print_guard_status
 
-        tell_guard(target)
+        print_guard_status(target)
 
 
 @app.command("frameworks")
@@ -94,7 +106,7 @@ def list_offers(
     target: Target,
     output: Output = "table",
 ) -> None:
-    """List offers that no framework has answered yet."""
+    """List outstanding offers."""
     _list(target, "offers", output)
 
 
@@ -104,7 +116,7 @@ def list_operations(
     target: Target,
     output: Output = "table",
 ) -> None:
-    """List operations of frameworks that wait for agents, or to be acknowledged."""
+    """List framework operations that are pending on an agent or not yet acknowledged."""
     _list(target, "operations", output)
 
 
@@ -122,11 +134,21 @@ def list_roles(
 @on_cluster
 def set_weight(
     target: Target,
-    role: Annotated[str, typer.Argument(metavar="ROLE")],
-    weight: Annotated[float, typer.Argument(min=0.001, max=1_000_000, metavar="WEIGHT")],
+    role: Annotated[
+        str, typer.Argument(metavar="ROLE", help="Name of the role, such as eng or eng/search.")
+    ],
+    weight: Annotated[
+        float,
+        typer.Argument(
+            min=0.001,
+            max=1_000_000,
+            metavar="WEIGHT",
+            help="New weight, relative to the role's siblings.",
+        ),
+    ],
     plan: Plan = False,
 ) -> None:
-    """Set a role's fair-share weight (1 unless set)."""
+    """Set a role's fair-share weight. The default weight is 1."""
     from quorate.cli.commands.actions import set_weight
 
     set_weight(target, role, round(weight * 1000), is_plan=plan)
@@ -136,10 +158,15 @@ def set_weight(
 @on_cluster
 def explain(
     target: Target,
-    name: Annotated[str, typer.Argument(metavar="FRAMEWORK|ROLE|TASK", help="Its id or name.")],
+    name: Annotated[
+        str,
+        typer.Argument(
+            metavar="FRAMEWORK|ROLE|TASK", help="ID or name of the framework, role or task."
+        ),
+    ],
     output: Output = "table",
 ) -> None:
-    """Say why a framework or a role is, or is not, offered anything; what a task waits for."""
+    """Explain why a framework or role does or does not receive offers, or why a task is waiting."""
     from quorate.cli.commands.explain import explain
 
     explain(target, name, output)
@@ -149,10 +176,19 @@ def explain(
 @on_cluster
 def kill_tasks(
     target: Target,
-    tasks: Annotated[list[str], typer.Argument(metavar="TASK…", help="task, or framework/task.")],
+    tasks: Annotated[
+        list[str],
+        typer.Argument(metavar="TASK…", help="Tasks to kill, each as TASK or FRAMEWORK/TASK."),
+    ],
     grace: Annotated[
         float | None,
-        typer.Option(metavar="SECONDS", help="From SIGTERM to SIGKILL.", min=0, max=86_400),
+        typer.Option(
+            metavar="SECONDS",
+            help="Time between a task's kill signal and SIGKILL.",
+            show_default="each task's own",
+            min=0,
+            max=86_400,
+        ),
     ] = None,
     plan: Plan = False,
 ) -> None:
@@ -166,11 +202,13 @@ def kill_tasks(
 @on_cluster
 def remove_framework(
     target: Target,
-    framework: Annotated[str, typer.Argument(metavar="FRAMEWORK", help="Its id or name.")],
+    framework: Annotated[
+        str, typer.Argument(metavar="FRAMEWORK", help="ID or name of the framework.")
+    ],
     yes: Yes = False,
     plan: Plan = False,
 ) -> None:
-    """Remove a framework for good and kill its tasks."""
+    """Remove a framework permanently and kill its tasks."""
     from quorate.cli.commands.actions import remove_framework
 
     remove_framework(target, framework, is_plan=plan, is_agreed=yes)
@@ -180,12 +218,16 @@ def remove_framework(
 @on_cluster
 def read_logs(
     target: Target,
-    task: Annotated[str, typer.Argument(metavar="TASK", help="task, or framework/task.")],
+    task: Task,
     *,
-    follow: Annotated[bool, typer.Option("-f", "--follow", help="Until the task ends.")] = False,
-    stderr: Annotated[bool, typer.Option("--stderr", help="Instead of stdout.")] = False,
+    follow: Annotated[
+        bool, typer.Option("-f", "--follow", help="Keep printing output until the task ends.")
+    ] = False,
+    stderr: Annotated[
+        bool, typer.Option("--stderr", help="Print the task's stderr instead of its stdout.")
+    ] = False,
 ) -> None:
-    """Print what a task wrote."""
+    """Print a task's output."""
     from quorate.cli.commands.task.logs import print_log
 
     print_log(target, task, "stderr" if stderr else "stdout", is_followed=follow)
@@ -195,15 +237,24 @@ def read_logs(
 @on_cluster
 def show_files(
     target: Target,
-    task: Annotated[str, typer.Argument(metavar="TASK", help="task, or framework/task.")],
-    path: Annotated[str, typer.Argument(metavar="[PATH]", help="In its sandbox.")] = "",
+    task: Task,
+    path: Annotated[
+        str,
+        typer.Argument(
+            metavar="[PATH]", help="Path inside the sandbox.", show_default="the sandbox's root"
+        ),
+    ] = "",
     *,
     save: Annotated[
-        str, typer.Option(metavar="PLACE", help="Copy it there, with all below it; -: to stdout.")
+        str,
+        typer.Option(
+            metavar="DEST",
+            help="Copy the file or directory to this local path. Use - to write a file to stdout.",
+        ),
     ] = "",
     output: Output = "table",
 ) -> None:
-    """List or copy what is in a task's sandbox, also after its end."""
+    """List or download the files in a task's sandbox, even after the task has ended."""
     from quorate.cli.commands.task.files import save_files, show_files
 
     if save:
@@ -216,14 +267,18 @@ def show_files(
 @on_cluster
 def run_in_task(
     target: Target,
-    task: Annotated[str, typer.Argument(metavar="TASK", help="task, or framework/task.")],
-    command: Annotated[list[str], typer.Argument(metavar="COMMAND…")],
+    task: Task,
+    command: Annotated[
+        list[str],
+        typer.Argument(metavar="COMMAND…", help="The program to run, followed by its arguments."),
+    ],
     *,
     terminal: Annotated[
-        bool, typer.Option("-t", "--tty", help="Give it a terminal: ours, with its size.")
+        bool,
+        typer.Option("-t", "--tty", help="Allocate a terminal and connect it to the local one."),
     ] = False,
 ) -> None:
-    """Run a command in a task's container, with our input, and end with its exit status."""
+    """Run a command in a task's container, forward stdin to it, and exit with its status."""
     from quorate.cli.commands.task.exec import run_in_task
 
     raise SystemExit(run_in_task(target, task, command, has_terminal=terminal))
@@ -233,9 +288,9 @@ def run_in_task(
 @on_cluster
 def attach_to_task(
     target: Target,
-    task: Annotated[str, typer.Argument(metavar="TASK", help="task, or framework/task.")],
+    task: Task,
 ) -> None:
-    """Join a task that runs with a terminal or input of its own; ctrl-P ctrl-Q leaves it."""
+    """Attach to a task that was started with a terminal or open stdin. Ctrl-P Ctrl-Q detaches."""
     from quorate.cli.commands.task.exec import attach_to_task
 
     raise SystemExit(attach_to_task(target, task))
@@ -243,41 +298,41 @@ def attach_to_task(
 
 @app.command("master", context_settings=PASS_ON, rich_help_panel=PANEL_DAEMONS)
 def start_master() -> None:
-    """Start a master here (`quorate master --help`)."""
-    become("master", sys.argv[2:])  # click would drop `--`
+    """Start a master on this host (`quorate master --help`)."""
+    exec_program("master", sys.argv[2:])  # Use the raw arguments, because click drops `--`.
 
 
 @app.command("rlog", context_settings=PASS_ON, rich_help_panel=PANEL_DAEMONS)
 def start_log() -> None:
-    """Start a log without a cluster here (`quorate rlog --help`)."""
-    become("rlog", sys.argv[2:])  # click would drop `--`
+    """Start a standalone replicated log on this host (`quorate rlog --help`)."""
+    exec_program("rlog", sys.argv[2:])
 
 
 @app.command("run", context_settings=PASS_ON, rich_help_panel=PANEL_DAEMONS)
 def run_command() -> None:
     """Run a command in the cluster and wait for it (`quorate run --help`)."""
-    become("run", sys.argv[2:])  # click would drop `--`
+    exec_program("run", sys.argv[2:])
 
 
 @app.command("state", context_settings=PASS_ON)
 def use_state() -> None:
-    """Get, put, list and watch what schedulers keep (`quorate state --help`)."""
-    become("state", sys.argv[2:])  # click would drop `--`
+    """Read and change replicated keys and leases (`quorate state --help`)."""
+    exec_program("state", sys.argv[2:])
 
 
 @app.command("journal", context_settings=PASS_ON)
 def use_journal() -> None:
-    """Read and write journals that schedulers keep (`quorate journal --help`)."""
-    become("journal", sys.argv[2:])  # click would drop `--`
+    """Read and write replicated journals (`quorate journal --help`)."""
+    exec_program("journal", sys.argv[2:])
 
 
 @app.command("dev", rich_help_panel=PANEL_TRY)
 def run_dev(
-    masters: Count = 3,
-    agents: Count = 2,
+    masters: MasterCount = 3,
+    agents: AgentCount = 2,
     directory: Directory = "",
 ) -> None:
-    """Run a whole cluster in the foreground until ctrl-C."""
+    """Run a local development cluster in the foreground until interrupted."""
     from quorate.cli.dev.dev import run_dev
 
     run_dev(masters, agents, directory)
@@ -285,10 +340,10 @@ def run_dev(
 
 @app.command("demo", rich_help_panel=PANEL_TRY)
 def run_demo(
-    masters: Count = 3,
-    agents: Count = 2,
+    masters: MasterCount = 3,
+    agents: AgentCount = 2,
 ) -> None:
-    """Show what a cluster does when its leading master dies, in half a minute."""
+    """Show in half a minute how a cluster survives the loss of its leader."""
     from quorate.cli.dev.demo import run_demo
 
     raise SystemExit(run_demo(masters, agents))
@@ -299,16 +354,18 @@ def _names_file(error: Exception) -> TypeGuard[OSError]:
 
 
 def open_closed_streams() -> None:
-    """Have all three standard streams: the next socket would become one that we began without."""
+    """Open /dev/null for each closed standard stream, so that no socket takes its descriptor."""
     for name, mode in (("stdin", "r"), ("stdout", "w"), ("stderr", "w")):
         if getattr(sys, name) is None:
-            nothing = os.open(os.devnull, os.O_RDWR)  # it is the lowest number that is free
-            os.set_inheritable(nothing, True)  # for who takes our place
-            setattr(sys, name, open(nothing, mode, closefd=False))  # noqa: SIM115 - until we end
+            # The kernel assigns the lowest free descriptor, which is the closed stream's.
+            nothing = os.open(os.devnull, os.O_RDWR)
+            # The program that `exec_program` starts needs it too.
+            os.set_inheritable(nothing, True)
+            setattr(sys, name, open(nothing, mode, closefd=False))  # noqa: SIM115 - It stays open.
 
 
 def main() -> None:
-    """Run the command line; troubles end with one line and exit status 1, misuse with 2."""
+    """Run the command line. An error prints one line and exits with 1, or with 2 for misuse."""
     open_closed_streams()
     try:
         app()

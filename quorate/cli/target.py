@@ -1,4 +1,4 @@
-"""Which cluster a command speaks to, and as whom."""
+"""Determine the cluster that a command connects to and the credentials that it uses."""
 
 import json
 import os
@@ -7,15 +7,16 @@ from dataclasses import dataclass
 from pathlib import Path
 
 DEFAULT_MASTERS = "127.0.0.1:7000"
-DEV_FILE = ".quorate/dev.json"  # in the home directory; there while `quorate dev` runs
+# Relative to the home directory. The file exists while `quorate dev` runs.
+DEV_FILE = ".quorate/dev.json"
 
 
 class CommandError(Exception):
-    """What a command cannot do; its text is for the operator and says what to do next."""
+    """A command failed. The message tells the operator the cause and the remedy."""
 
 
 class RefusedError(CommandError):
-    """What the masters refuse, and the name that they have for the reason."""
+    """A server refused a request. `reason` is the stable code of the refusal."""
 
     def __init__(self, text: str, reason: str) -> None:
         super().__init__(text)
@@ -23,12 +24,12 @@ class RefusedError(CommandError):
 
 
 class MisuseError(CommandError):
-    """A command that is wrong whatever the cluster is like."""
+    """The command line is not valid, regardless of the cluster's state."""
 
 
 @dataclass(frozen=True, slots=True)
 class Target:
-    """Masters to ask, and the secret to show them."""
+    """The masters' addresses and the credentials for them."""
 
     masters: tuple[str, ...]
     credentials: str = ""
@@ -36,9 +37,9 @@ class Target:
 
 
 def find_target(masters: str, credentials: str, is_insecure: bool) -> Target:
-    """Return what was named, else the running dev cluster, else this machine's master.
+    """Return the named cluster, or else the running dev cluster, or else the local master.
 
-    Raises: MisuseError when there is no secret to show.
+    Raises: MisuseError if there are no credentials and `is_insecure` is false.
     """
     dev = read_dev_file()
     if not masters and dev is not None:
@@ -48,8 +49,8 @@ def find_target(masters: str, credentials: str, is_insecure: bool) -> Target:
         credentials = dev.credentials
     if not credentials and not is_insecure:
         raise MisuseError(
-            f"no secret for {','.join(addresses)}: give --credentials FILE (or set "
-            "QUORATE_CREDENTIALS), or --insecure when the masters run so; "
+            f"no credentials for {','.join(addresses)}: pass --credentials FILE (or set "
+            "QUORATE_CREDENTIALS), or pass --insecure if the masters run without authentication; "
             "`quorate dev` starts a cluster that needs neither"
         )
     return Target(addresses, credentials, is_insecure)
@@ -60,7 +61,7 @@ def dev_file() -> Path:
 
 
 def read_dev_file() -> Target | None:
-    """Return the running dev cluster; None when there is none (or its process is gone)."""
+    """Return the running dev cluster, or None if there is none or its process has exited."""
     try:
         found = json.loads(dev_file().read_text())
         os.kill(int(found["pid"]), 0)
@@ -77,7 +78,7 @@ def write_dev_file(target: Target, pid: int) -> None:
 
 
 def remove_dev_file(pid: int) -> None:
-    """Remove the file, unless it is of another process."""
+    """Remove the dev file, unless it belongs to another process."""
     with suppress(OSError, ValueError, KeyError, TypeError):
         if json.loads(dev_file().read_text())["pid"] == pid:
             dev_file().unlink()

@@ -1,1 +1,1 @@
-"""`quorate run`: one command, one or more times, somewhere in the cluster."""
+"""`quorate run`: a framework that runs one or more instances of a command in the cluster."""

@@ -1,4 +1,4 @@
-"""Starts `quorate run` as a process of its own."""
+"""Entry point of the `quorate run` process."""
 
 from schedulers.run.main import main
 

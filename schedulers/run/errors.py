@@ -1,13 +1,13 @@
-"""Why a run does not go on here."""
+"""Exceptions that end a run in this process."""
 
 
 class JobError(Exception):
-    """The options do not describe a job; the text names the one that is wrong."""
+    """The options do not describe a valid job. The message names the offending option."""
 
 
-class TakenOver(Exception):  # noqa: N818 - nothing is wrong: the run goes on elsewhere
-    """Another replica leads this run now."""
+class TakenOver(Exception):  # noqa: N818 - A takeover is not an error.
+    """Another replica has become the leader of this job."""
 
 
-class NotKept(Exception):  # noqa: N818 - the house names what happened
-    """The log takes nothing more of a kept run; the text says why."""
+class JournalRefused(Exception):  # noqa: N818
+    """The log refused to record a durable job's progress. The message gives the reason."""

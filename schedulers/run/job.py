@@ -1,4 +1,4 @@
-"""The job: what is to run, how often, and what each instance needs."""
+"""The job model: the tasks to run, the number of instances and their resource demands."""
 
 import os
 import re
@@ -18,31 +18,32 @@ from protocol.messages.values import (
     Variable,
 )
 from protocol.model.ids import check_id
-from protocol.model.uris import conceal_secrets
+from protocol.model.uris import redact_secrets
 from protocol.resources import parse_resources, sum_resources
 from schedulers.groups import make_group
 from schedulers.matching import Demand, Placement, list_ports, pick_ports
 from schedulers.run.errors import JobError
 from schedulers.run.task_flags import (
-    AS_AGENTS_DO,
-    AS_USUAL,
+    DEFAULT_ISOLATION,
+    DEFAULT_TIMING,
+    CheckTiming,
     IsolationOptions,
-    Pace,
     find_ports,
     make_container,
     make_isolation,
     parse_checks,
 )
 
-INSTANCES_MAX = 10_000  # more is a job for a framework that stays
-ID_CHARS_MAX = 100  # of a name, so that a number still fits behind it
-URI_WISHES = ("name", "sha256", "executable", "packed")
+INSTANCES_MAX = 10_000  # Larger jobs need a long-running framework.
+# The maximum length of a job name leaves room for the instance number in task IDs.
+ID_CHARS_MAX = 100
+URI_OPTIONS = ("name", "sha256", "executable", "packed")
 ARCHIVES = (".tar.gz", ".tgz", ".tar.bz2", ".tar.xz", ".tar.zst", ".tar", ".zip")
 
 
 @dataclass(frozen=True, slots=True)
 class JobOptions:
-    """What the command line says, unchecked."""
+    """The unvalidated task options from the command line."""
 
     command: Sequence[str]
     cpus: str = "0.1"
@@ -61,21 +62,21 @@ class JobOptions:
     cpus_limit: str = ""
     mem_limit: str = ""
     max_time: float = 0
-    cut_off: float = 0  # seconds
+    disconnect_timeout: float = 0  # In seconds.
     kill_grace: float = 0
     kill_signal: str = ""
     preemptible: bool = False
     priority: int = 0
     checks: Sequence[str] = ()
     ready_checks: Sequence[str] = ()
-    check_pace: Pace = AS_AGENTS_DO
+    check_timing: CheckTiming = DEFAULT_TIMING
     network: str = ""
     publish: Sequence[str] = ()
     receive_max: str = ""
     send_max: str = ""
     image: str = ""
     no_entrypoint: bool = False
-    isolation: IsolationOptions = AS_USUAL
+    isolation: IsolationOptions = DEFAULT_ISOLATION
     secrets: Sequence[str] = ()
     tty: bool = False
     stdin: bool = False
@@ -83,7 +84,7 @@ class JobOptions:
 
 @dataclass(frozen=True, slots=True)
 class Member:
-    """One task of every instance: the whole of it, or a named one of a group."""
+    """The template of one task per instance. `name` is empty unless the task is in a group."""
 
     description: TaskDescription
     demand: Demand
@@ -93,7 +94,7 @@ class Member:
 
 
 class Job:
-    """The instances by name, what each needs of one agent, and the tasks that it consists of."""
+    """A job's instances, each with its resource demand on one agent and its tasks."""
 
     def __init__(self, name: str, members: Sequence[Member], instances: int = 1) -> None:
         """Raises: JobError."""
@@ -105,18 +106,18 @@ class Job:
         names = [f"{name}-{number}" for number in range(instances)]
         self.volumes = needed.volumes
         self.demands = {each: replace(needed, name=each) for each in names}
-        self.tasks = {  # by id: the member, and what stands before its output
-            self._id_of(instance, member.name): (member, self._mark_of(instance, member.name))
+        self.tasks = {  # Maps each task ID to its member and the prefix of its output lines.
+            self._id_of(instance, member.name): (member, self._prefix_of(instance, member.name))
             for instance in names
             for member in members
         }
 
     def tasks_of(self, instance: str) -> tuple[str, ...]:
-        """Return the ids of an instance's tasks."""
+        """Return the IDs of an instance's tasks."""
         return tuple(self._id_of(instance, name) for name in self.members)
 
     def instance_of(self, task: str) -> str:
-        """Return the instance that a task is of."""
+        """Return the instance to which a task belongs."""
         member = self.tasks[task][0].name
         return task.removesuffix(f".{member}") if member else task
 
@@ -144,7 +145,7 @@ class Job:
     def _id_of(self, instance: str, member: str) -> str:
         return f"{instance}.{member}" if member else instance
 
-    def _mark_of(self, instance: str, member: str) -> str:
+    def _prefix_of(self, instance: str, member: str) -> str:
         number = instance.rpartition("-")[2] if len(self.demands) > 1 else ""
         return ".".join(filter(None, (number, member)))
 
@@ -158,17 +159,17 @@ def make_job(options: JobOptions) -> Job:
 def make_member(options: JobOptions) -> Member:
     """Return the task that the options describe. Raises: JobError."""
     if not any(options.command[:1]) and (options.is_shell or not options.image):
-        raise JobError("no command is given; write it after --, as in: quorate run -- echo hello")
+        raise JobError("no command: pass it after --, as in: quorate run -- echo hello")
     if not 0 <= options.ports <= 1000:
         raise JobError(f"--ports {options.ports}: 0 to 1000 are allowed")
     try:
         resources = parse_resources(_join_amounts(options))
         limits = parse_resources(_join({"cpus": options.cpus_limit, "mem": options.mem_limit}))
         constraints = tuple(map(parse_constraint, options.constraints))
-        checks = parse_checks(options.checks, options.ready_checks, options.check_pace)
+        checks = parse_checks(options.checks, options.ready_checks, options.check_timing)
     except ValueError as error:
         raise JobError(str(error)) from None
-    image = conceal_secrets(options.image)
+    image = redact_secrets(options.image)
     name = check_name(options.name or name_of(options.command or image.split("/")[-1:]))
     command = tuple(options.command)
     if options.is_shell:
@@ -181,7 +182,7 @@ def make_member(options: JobOptions) -> Member:
         user=options.user,
         limits=limits,
         completion_ns=int(options.max_time * 1e9),
-        cut_off_ns=int(options.cut_off * 1e9),
+        cut_off_ns=int(options.disconnect_timeout * 1e9),
         kill_grace_ns=int(options.kill_grace * 1e9),
         kill_signal=_parse_signal(options.kill_signal),
         priority=options.priority,
@@ -197,25 +198,25 @@ def make_member(options: JobOptions) -> Member:
 
 
 def check_name(name: str) -> str:
-    """Return the name as it can stand in ids of tasks. Raises: JobError."""
-    if fault := check_id(name[:ID_CHARS_MAX]):
-        raise JobError(f"--name {name!r}: {fault}")
+    """Return the name, truncated for use in task IDs. Raises: JobError if it is not valid."""
+    if error := check_id(name[:ID_CHARS_MAX]):
+        raise JobError(f"--name {name!r}: {error}")
     return name[:ID_CHARS_MAX]
 
 
 def name_of(command: Sequence[str]) -> str:
-    """Return what a command is called when it is given no name."""
+    """Derive the default job name from the command."""
     words = command[0].split() or ["task"]
     name = re.sub(r"[^A-Za-z0-9._-]+", "-", os.path.basename(words[0])).strip("-.")
     return name or "task"
 
 
 def _join_demands(demands: Sequence[Demand]) -> Demand:
-    """Return what is needed of one agent for all of them. Raises: JobError."""
+    """Combine the demands of a group's tasks into one. Raises: JobError."""
     resources = sum_resources(each.resources for each in demands)
     named = sum(len(list_ports(each.resources)) for each in demands)
     if named > len(list_ports(resources)):
-        raise JobError("two tasks of the group are to be published at the same port")
+        raise JobError("two tasks of the group publish the same host port")
     return Demand(
         "",
         resources,
@@ -252,7 +253,7 @@ def _parse_variable(text: str) -> Variable:
 
 
 def _parse_signal(text: str) -> int:
-    """Return the number of `INT`, `SIGINT` or `2`; 0 when none is named."""
+    """Parse a signal such as `INT`, `SIGINT` or `2`. Return 0 for an empty string."""
     if not text:
         return 0
     name = text.upper()
@@ -261,7 +262,9 @@ def _parse_signal(text: str) -> int:
             return int(signal.Signals(int(name)))
         return int(signal.Signals[name if name.startswith("SIG") else f"SIG{name}"])
     except (KeyError, ValueError):
-        raise JobError(f"--kill-signal {text!r} is no signal; give INT, QUIT, 10, …") from None
+        raise JobError(
+            f"--kill-signal {text!r} is not a signal; use a name or number such as INT or 10"
+        ) from None
 
 
 def _parse_mount(text: str) -> Mount:
@@ -273,11 +276,11 @@ def _parse_mount(text: str) -> Mount:
 
 
 def _make_uri(text: str) -> Uri:
-    """Return the URI; behind # stands what to do with it: name=…&sha256=…&executable&packed."""
-    value, _, wishes = text.partition("#")
-    chosen = dict(wish.partition("=")[::2] for wish in wishes.split("&") if wish)
-    if unknown := next((key for key in chosen if key not in URI_WISHES), ""):
-        raise JobError(f"--uri {text!r}: {unknown!r} is none of {', '.join(URI_WISHES)}")
+    """Parse a URI whose fragment holds the fetch options: name=…&sha256=…&executable&packed."""
+    value, _, fragment = text.partition("#")
+    chosen = dict(option.partition("=")[::2] for option in fragment.split("&") if option)
+    if unknown := next((key for key in chosen if key not in URI_OPTIONS), ""):
+        raise JobError(f"--uri {text!r}: unknown option {unknown!r}; use {', '.join(URI_OPTIONS)}")
     if not value.strip():
         raise JobError("--uri is empty")
     digits = chosen.get("sha256", "")

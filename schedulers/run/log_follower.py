@@ -1,4 +1,4 @@
-"""Follows what tasks write, read from their sandboxes on the agents."""
+"""Stream the output of tasks by polling their sandbox files on the agents."""
 
 import asyncio
 import sys
@@ -7,27 +7,27 @@ from dataclasses import dataclass
 
 from protocol.errors import Denied, QuorateError
 from protocol.messages.operator import FileChunk, ReadFile
-from protocol.model.file_chunks import Pieces
+from protocol.model.file_chunks import ChunkAssembler
 from protocol.security.handshake import LinkIdentity
 from protocol.transport.operator_client import OperatorClient
 
 CHUNK_BYTES = 256 << 10
 POLL_S_MIN = 0.05
 POLL_S_MAX = 0.5
-READS_MAX = 16  # at once on one agent
-PATIENCE_S = 10.0  # an agent that does not answer after a task has ended is given up
-ANSWER_S = 5.0  # an agent that restarted at the same address answers by then
-RETRY_S = 2.0  # between two tries of an agent that cannot be read
-LINE_BYTES_MAX = 64 << 10  # a longer one is written in pieces
+READS_MAX = 16  # Concurrent reads per agent.
+GIVE_UP_S = 10.0  # After a task ends, stop waiting for an unresponsive agent after this time.
+REQUEST_TIMEOUT_S = 5.0  # An agent that restarts at the same address responds within this time.
+RETRY_S = 2.0  # The delay between attempts to reach an agent.
+LINE_BYTES_MAX = 64 << 10  # Longer lines are split.
 REMEDIES = {
-    "SECRET_NEEDED": "; give --credentials FILE",
-    "WRONG_SECRET": "; compare our line in --credentials with the agent's",
+    "SECRET_NEEDED": "; pass --credentials FILE",
+    "WRONG_SECRET": "; check that the secret in --credentials matches the agent's",
 }
 
 
 @dataclass(frozen=True, slots=True)
 class Source:
-    """One file of one task, and where to write it; an empty prefix leaves it as it is."""
+    """A task's output file and its destination. An empty prefix copies the bytes unchanged."""
 
     framework_id: str
     task_id: str
@@ -37,22 +37,22 @@ class Source:
 
 
 def write_stdout(content: bytes) -> None:
-    """Write to our stdout. Raises: BrokenPipeError."""
+    """Write to stdout and flush. Raises: BrokenPipeError."""
     sys.stdout.buffer.write(content)
     sys.stdout.buffer.flush()
 
 
 def write_stderr(content: bytes) -> None:
-    """Write to our stderr. Raises: BrokenPipeError."""
+    """Write to stderr and flush. Raises: BrokenPipeError."""
     sys.stderr.buffer.write(content)
     sys.stderr.buffer.flush()
 
 
 class AgentOutput:
-    """Reads files on one agent, over one link that is opened when first needed.
+    """Reads files from one agent over a lazily opened connection.
 
-    `locate` tells an agent's address of now, also when none is given; `warn` hears once why files
-    cannot be read.
+    `locate` returns the agent's current address, and is also used if `address` is empty. `warn` is
+    called once with the reason if the files cannot be read.
     """
 
     def __init__(
@@ -62,7 +62,7 @@ class AgentOutput:
         locate: Callable[[Source], Awaitable[str]],
         warn: Callable[[str], None],
     ) -> None:
-        self.is_denied = False  # by the agent, which would deny it again
+        self.is_denied = False  # The agent refused access, so a retry would fail too.
         self._address = address
         self._identity = identity
         self._locate = locate
@@ -74,8 +74,8 @@ class AgentOutput:
         self._has_warned = False
 
     async def read(self, source: Source, offset: int) -> FileChunk | None:
-        """Return what is there from `offset` on; None when it cannot be had now."""
-        question = ReadFile(
+        """Return the next chunk from `offset`, or None if it is currently unavailable."""
+        request = ReadFile(
             framework_id=source.framework_id,
             task_id=source.task_id,
             file=source.file,
@@ -87,15 +87,15 @@ class AgentOutput:
             if client is None:
                 return None
             try:
-                answer = await client.ask(question, ANSWER_S)
-            except QuorateError as fault:
-                await self._drop(client, fault, source)
+                answer = await client.ask(request, REQUEST_TIMEOUT_S)
+            except QuorateError as error:
+                await self._drop(client, error, source)
                 return None
-        # The sandbox is made a moment after the task is accepted; what stays is given up later.
+        # The sandbox appears shortly after the launch, so the caller retries a refusal.
         return answer if isinstance(answer, FileChunk) else None
 
     async def close(self) -> None:
-        """Close the link."""
+        """Close the connection."""
         if self._client is not None:
             await self._client.close()
 
@@ -108,77 +108,78 @@ class AgentOutput:
                     return None
                 try:
                     self._client = await OperatorClient.connect_agent(
-                        self._address, self._identity, PATIENCE_S
+                        self._address, self._identity, GIVE_UP_S
                     )
                     self.is_denied = False
-                except QuorateError as fault:
-                    await self._recover(fault, source)
+                except QuorateError as error:
+                    await self._recover(error, source)
             return self._client
 
-    async def _drop(self, client: OperatorClient, fault: QuorateError, source: Source) -> None:
-        """Close a link that does not answer, unless another read has done so."""
+    async def _drop(self, client: OperatorClient, error: QuorateError, source: Source) -> None:
+        """Close an unresponsive connection, unless another read has already closed it."""
         async with self._opening:
             if self._client is client:
                 self._client = None
                 await client.close()
-                await self._recover(fault, source)
+                await self._recover(error, source)
 
-    async def _recover(self, fault: QuorateError, source: Source) -> None:
-        """Go where the agent is now; when it is nowhere else, say what is wrong and pause."""
+    async def _recover(self, error: QuorateError, source: Source) -> None:
+        """Switch to the agent's new address. If it has none, warn and delay the next attempt."""
         address = await self._locate(source)
         if address and address != self._address:
             self._address = address
             return
-        self.is_denied = isinstance(fault, Denied)
+        self.is_denied = isinstance(error, Denied)
         self._next_try_s = asyncio.get_running_loop().time() + RETRY_S
         if self._has_warned:
             return
         self._has_warned = True
-        why = f"{fault} Trying on."
-        if isinstance(fault, Denied):
-            why = f"refused: {fault}{REMEDIES.get(fault.code, '')}"
-        self.warn(f"the output of tasks at {self._address} cannot be read: {why}")
+        why = f"{error} Retrying."
+        if isinstance(error, Denied):
+            why = f"refused: {error}{REMEDIES.get(error.code, '')}"
+        self.warn(f"cannot read task output from {self._address}: {why}")
 
 
 async def follow(output: AgentOutput, source: Source, ended: asyncio.Event) -> str:
-    """Copy a file as it grows until the task has ended and all is copied.
+    """Copy a growing file until the task has ended and the file is fully copied.
 
-    Returns what is missing, empty when nothing is. Raises: BrokenPipeError.
+    Returns: a description of the output that could not be read, or an empty string.
+    Raises: BrokenPipeError.
     """
     loop = asyncio.get_running_loop()
     lines = LineWriter(source)
-    whose = f"{source.file} of {source.task_id}"
-    pieces = Pieces(lines.write, lambda text: output.warn(f"{whose}: {text}"))
+    label = f"{source.file} of {source.task_id}"
+    chunks = ChunkAssembler(lines.write, lambda text: output.warn(f"{label}: {text}"))
     pause_s = POLL_S_MIN
     given_up_s: float | None = None
     while True:
         was_ended = ended.is_set()
-        chunk = await output.read(source, pieces.offset)
-        if chunk is not None and pieces.is_news(chunk):
-            # A pipe that nobody empties must not hold the links.
-            await loop.run_in_executor(None, pieces.add, chunk)
+        chunk = await output.read(source, chunks.offset)
+        if chunk is not None and chunks.has_new_data(chunk):
+            # Write in a thread, so that a full pipe does not block the event loop.
+            await loop.run_in_executor(None, chunks.add, chunk)
             pause_s = POLL_S_MIN
             continue
         if chunk is not None and (chunk.is_final or was_ended):
             break
         if chunk is None and was_ended:
-            given_up_s = given_up_s or loop.time() + PATIENCE_S
+            given_up_s = given_up_s or loop.time() + GIVE_UP_S
             if output.is_denied or loop.time() >= given_up_s:
-                await loop.run_in_executor(None, _finish, pieces, lines)
-                return f"{whose} from byte {pieces.offset} on"
+                await loop.run_in_executor(None, _finish, chunks, lines)
+                return f"{label} from byte {chunks.offset} on"
         await _wait(ended, pause_s if not was_ended else POLL_S_MIN)
         pause_s = min(2 * pause_s, POLL_S_MAX)
-    await loop.run_in_executor(None, _finish, pieces, lines)
+    await loop.run_in_executor(None, _finish, chunks, lines)
     return ""
 
 
-def _finish(pieces: Pieces, lines: "LineWriter") -> None:
-    pieces.finish()
+def _finish(chunks: ChunkAssembler, lines: "LineWriter") -> None:
+    chunks.finish()
     lines.finish()
 
 
 async def _wait(ended: asyncio.Event, pause_s: float) -> None:
-    """Pause, but no longer than until the task has ended."""
+    """Sleep for `pause_s`, but wake early if the task ends in the meantime."""
     if ended.is_set():
         await asyncio.sleep(pause_s)
         return
@@ -190,14 +191,14 @@ async def _wait(ended: asyncio.Event, pause_s: float) -> None:
 
 
 class LineWriter:
-    """Puts the source's prefix before each line; writes whole lines so that tasks do not mix."""
+    """Prefixes each line, and writes only whole lines so that tasks' output is not interleaved."""
 
     def __init__(self, source: Source) -> None:
         self._source = source
         self._partial = b""
 
     def write(self, content: bytes) -> None:
-        """Write the lines that are complete."""
+        """Write the complete lines and buffer the rest."""
         prefix, sink = self._source.prefix, self._source.sink
         if not prefix:
             sink(content)
@@ -210,7 +211,7 @@ class LineWriter:
             sink(b"".join(prefix + line + b"\n" for line in lines))
 
     def finish(self) -> None:
-        """Write a last line that has no end."""
+        """Write the final line if it has no newline."""
         if self._partial:
             self._source.sink(self._source.prefix + self._partial + b"\n")
             self._partial = b""

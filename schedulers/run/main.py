@@ -16,8 +16,14 @@ from schedulers.run.errors import JobError
 from schedulers.run.group_file import GroupFile
 from schedulers.run.job import make_job
 from schedulers.run.options import collect_job, find_given
-from schedulers.run.progress import Screen
-from schedulers.run.runner import DETACHED_FAILOVER_S, FAILOVER_S, RunOptions, keep_job, run_job
+from schedulers.run.progress import ProgressPrinter
+from schedulers.run.runner import (
+    DETACHED_FAILOVER_S,
+    FAILOVER_S,
+    RunOptions,
+    run_durable_job,
+    run_job,
+)
 from schedulers.run.task_flags import CHECK_FAILURES, CHECK_INTERVAL_S, CHECK_TIMEOUT_S
 
 app = typer.Typer(
@@ -79,8 +85,9 @@ def run(
         typer.Option(
             "--uri",
             metavar="URI",
-            help="Fetch a file into the sandbox and extract it if it is an archive. Options "
-            "follow the URI: #name=…&sha256=…&executable&packed. Repeatable.",
+            help="Fetch a file into the sandbox and extract it if it is an archive. Append # and "
+            "any of name=NAME, sha256=DIGEST, executable and packed (do not extract), joined by "
+            "&. Repeatable.",
         ),
     ] = None,
     image: Annotated[
@@ -111,7 +118,7 @@ def run(
             help="Print the task IDs and exit. The tasks keep running for up to a week.",
         ),
     ] = False,
-    keep: Annotated[
+    durable: Annotated[
         str,
         typer.Option(
             "--durable",
@@ -132,7 +139,7 @@ def run(
         Literal["text", "json"],
         typer.Option("-o", "--output", help="Format of the task status messages."),
     ] = "text",
-    cut_off: Annotated[
+    disconnect_timeout: Annotated[
         float,
         typer.Option(
             "--disconnect-timeout",
@@ -414,7 +421,7 @@ def run(
             rich_help_panel=PANEL_ISOLATION,
         ),
     ] = False,
-    unfiltered: Annotated[
+    no_seccomp: Annotated[
         bool,
         typer.Option(
             "--no-seccomp",
@@ -503,20 +510,21 @@ def run(
 ) -> None:
     """Run a command in the cluster, show its output, and exit with its status.
 
-    Interrupting `quorate run` kills the tasks. With --detach, the tasks keep running for up to a
-    week, after which the masters remove their framework. The same limit applies to a --durable job
-    whose `quorate run` process was killed, until another process resumes it.
+    Interrupting `quorate run` kills the tasks. With --detach, the tasks keep
+    running for up to a week, after which the masters remove their framework. The
+    same limit applies to a --durable job whose `quorate run` process was killed,
+    until another process resumes it.
     """
     given = locals()
     # Suppress the connection layer's log lines, so that the user sees only progress output.
     structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(logging.CRITICAL))
-    screen = Screen(is_json=output == "json")
+    progress = ProgressPrinter(is_json=output == "json")
     try:
-        given["name"] = name = name or keep
+        given["name"] = name = name or durable
         job = None  # None resumes the recorded durable job.
         if group:
             job = GroupFile(group, context).make_job(name, instances)
-        elif not keep or find_given(context):
+        elif not durable or find_given(context):
             job = make_job(collect_job(given))
         framework = Framework(
             name=job.name if job else name,
@@ -528,21 +536,22 @@ def run(
             is_region_aware=any_region,
             credentials=load_secrets(credentials, is_insecure=insecure),
         )
-        if keep and detach:
+        if durable and detach:
             raise JobError(
-                "--durable cannot be combined with --detach: a durable job needs a running scheduler"
+                "--durable cannot be combined with --detach: a durable job needs a running "
+                "scheduler"
             )
         options = RunOptions(detach, timeout)
-        if keep:
-            status = uvloop.run(keep_job(keep, job, framework, screen, options))
+        if durable:
+            status = uvloop.run(run_durable_job(durable, job, framework, progress, options))
         else:
             assert job is not None
-            status = uvloop.run(run_job(job, framework, screen, options))
+            status = uvloop.run(run_job(job, framework, progress, options))
     except (JobError, ValueError) as error:
-        screen.warn(str(error))
+        progress.warn(str(error))
         raise SystemExit(2) from None
-    except QuorateError as fault:
-        screen.warn(str(fault))
+    except QuorateError as error:
+        progress.warn(str(error))
         raise SystemExit(1) from None
     except KeyboardInterrupt:  # Interrupted while on standby.
         raise SystemExit(128 + signal.SIGINT) from None

@@ -1,4 +1,4 @@
-"""What a run asks the masters as an operator would."""
+"""Operator API queries that `quorate run` uses to locate agents and explain delays."""
 
 from collections.abc import Collection
 
@@ -16,22 +16,22 @@ from protocol.security.handshake import LinkIdentity
 from protocol.transport.operator_client import OperatorClient
 from schedulers.run.log_follower import Source
 
-ANSWER_S = 3.0  # for the masters to say it
+REQUEST_TIMEOUT_S = 3.0  # The timeout for connecting and for each response.
 SHORTAGE = "SHORTAGE"
-VOLUMES_MADE = "`quorate volume` lists those there are, `quorate volume create` makes one"
+VOLUME_HINT = "`quorate volume` lists the volumes, and `quorate volume create` creates one"
 
 
 async def find_agent(masters: tuple[str, ...], identity: LinkIdentity, source: Source) -> str:
-    """Return where the masters say that the source's agent is; empty when they do not."""
+    """Return the address of the agent that runs the source's task, or "" if it is unknown."""
     name = f"{source.framework_id}/{source.task_id}"
-    answer = await _ask(masters, identity, ListTasks(task=name))
+    answer = await _query(masters, identity, ListTasks(task=name))
     views = answer.tasks if isinstance(answer, Tasks) else ()
     return max(views, key=lambda view: view.status.launch).agent_address if views else ""
 
 
 async def find_shortage(masters: tuple[str, ...], identity: LinkIdentity, framework_id: str) -> str:
-    """Return what the masters lack for what a framework asked for; empty when they do not say."""
-    answer = await _ask(masters, identity, Explain(framework_id=framework_id))
+    """Return the masters' explanation of a framework's resource shortage, or "" if none."""
+    answer = await _query(masters, identity, Explain(framework_id=framework_id))
     findings = answer.findings if isinstance(answer, Explanation) else ()
     return next((each.text for each in findings if each.reason == SHORTAGE), "")
 
@@ -39,32 +39,37 @@ async def find_shortage(masters: tuple[str, ...], identity: LinkIdentity, framew
 async def find_absent_volume(
     masters: tuple[str, ...], identity: LinkIdentity, names: Collection[str], role: str
 ) -> str | None:
-    """Say which of these a role has not; empty: it has all, None: the masters do not say."""
-    roles: dict[str, dict[str, None]] = {}  # of the volumes that there are
-    question, is_more = ListVolumes(), True
+    """Return an error if the role lacks a volume, "" if it has all, or None if the query fails."""
+    # Maps each volume ID to the roles that own a volume with that ID.
+    roles: dict[str, dict[str, None]] = {}
+    request, is_more = ListVolumes(), True
     while is_more:
-        answer = await _ask(masters, identity, question)
+        answer = await _query(masters, identity, request)
         if not isinstance(answer, Volumes):
             return None
         for each in answer.volumes:
             roles.setdefault(each.volume.id, {})[each.volume.role] = None
-            question = ListVolumes(after=f"{each.agent_id}/{each.volume.id}")
+            request = ListVolumes(after=f"{each.agent_id}/{each.volume.id}")
         is_more = answer.is_more
     for name in names:
         owners = roles.get(name, {})
         if not any(f"{role}/".startswith(f"{owner}/") for owner in owners):
-            why = f"it is for role {' and '.join(owners)}, give --role" if owners else VOLUMES_MADE
+            why = (
+                f"it belongs to role {' and '.join(owners)}, so pass --role"
+                if owners
+                else VOLUME_HINT
+            )
             return f"role {role} has no volume {name!r}; {why}"
     return ""
 
 
-async def _ask(
-    masters: tuple[str, ...], identity: LinkIdentity, question: ListTasks | Explain | ListVolumes
+async def _query(
+    masters: tuple[str, ...], identity: LinkIdentity, request: ListTasks | Explain | ListVolumes
 ) -> OperatorMessage | None:
     try:
-        client = await OperatorClient.connect(masters, identity, ANSWER_S)
+        client = await OperatorClient.connect(masters, identity, REQUEST_TIMEOUT_S)
         try:
-            return await client.ask(question, ANSWER_S)
+            return await client.ask(request, REQUEST_TIMEOUT_S)
         finally:
             await client.close()
     except QuorateError:

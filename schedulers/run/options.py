@@ -1,4 +1,4 @@
-"""Which options of the command line are a task's, and what they say together."""
+"""Separate the per-task options of `quorate run` from those that apply to the whole run."""
 
 import dataclasses
 from collections.abc import Mapping, Sequence
@@ -8,29 +8,31 @@ import typer
 
 from schedulers.run.errors import JobError
 from schedulers.run.job import JobOptions
-from schedulers.run.task_flags import Pace, collect_options
+from schedulers.run.task_flags import CheckTiming, collect_options
 
-OF_THE_RUN = (
-    *(
-        "group",
-        "name",
-        "instances",
-        "detach",
-        "keep",
-        "timeout",
-        "output",
-        "revocable",
-        "any_region",
-    ),
-    *("role", "masters", "credentials", "insecure", "help"),
+RUN_PARAMETERS = (
+    "group",
+    "name",
+    "instances",
+    "detach",
+    "durable",
+    "timeout",
+    "output",
+    "revocable",
+    "any_region",
+    "role",
+    "masters",
+    "credentials",
+    "insecure",
+    "help",
 )
 
 
 def collect_job(given: Mapping[str, Any]) -> JobOptions:
-    """Return the options of a task among all that a command line gave."""
+    """Build the task options from the parsed command-line parameters."""
     names = ("delay", "interval", "timeout", "grace", "failures")
     fields: dict[str, Any] = {
-        "check_pace": Pace(*(given[f"check_{each}"] for each in names)),
+        "check_timing": CheckTiming(*(given[f"check_{each}"] for each in names)),
         "isolation": collect_options(given),
     }
     for each in dataclasses.fields(JobOptions):
@@ -40,7 +42,7 @@ def collect_job(given: Mapping[str, Any]) -> JobOptions:
 
 
 def parse_job(context: typer.Context, words: Sequence[str]) -> JobOptions:
-    """Return what words of a command line say of a task. Raises: JobError."""
+    """Parse command-line arguments into task options. Raises: JobError."""
     try:
         return collect_job(context.command.make_context("quorate run", list(words)).params)
     except typer.TyperException as error:
@@ -48,18 +50,18 @@ def parse_job(context: typer.Context, words: Sequence[str]) -> JobOptions:
 
 
 def list_options(context: typer.Context, *, with_aliases: bool = True) -> dict[str, str]:
-    """Return the long options that are a task's, each with the name of its parameter."""
+    """Map each long task option, without its dashes, to the name of its parameter."""
     return {
         option.removeprefix("--"): parameter.name
         for parameter in context.command.params
         if with_aliases or not getattr(parameter, "hidden", False)
         for option in parameter.opts
-        if parameter.name and parameter.name not in OF_THE_RUN and option.startswith("--")
+        if parameter.name and parameter.name not in RUN_PARAMETERS and option.startswith("--")
     }
 
 
 def find_given(context: typer.Context) -> str:
-    """Return the first option of a task, or the command, that the command line gave."""
+    """Name the first task option or the command on the command line. Return "" if there is none."""
     for option, parameter in {**list_options(context, with_aliases=False), "": "command"}.items():
         source = context.get_parameter_source(parameter)
         if source is not None and source.name == "COMMANDLINE":

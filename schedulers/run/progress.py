@@ -1,4 +1,4 @@
-"""What a person (or a program, with json) is told on stderr while a job runs."""
+"""Progress output of `quorate run` on stderr, as text or JSON."""
 
 import sys
 
@@ -8,7 +8,7 @@ from rich.text import Text
 
 from protocol.messages.values import TaskReason, TaskState, TaskStatus
 from protocol.model.task import HEALTH, READINESS, describe_checks
-from protocol.support.stdout import say
+from protocol.support.stdout import print_line
 
 STYLES = {
     TaskState.RUNNING: "green",
@@ -21,30 +21,30 @@ STYLES = {
 }
 
 
-class Remarks(Console):
-    """A console that nobody need read; its parent would end the process, and its output before."""
+class ProgressConsole(Console):
+    """A console that tolerates a closed pipe. Rich's default would discard stdout and exit."""
 
     def on_broken_pipe(self) -> None:
-        """Say no more."""
+        """Discard all further output."""
         self.quiet = True
 
 
-class Screen:
-    """Writes one line per event; colours on a terminal only."""
+class ProgressPrinter:
+    """Writes one line per event, with colours only on a terminal."""
 
     def __init__(self, *, is_json: bool) -> None:
         self._is_json = is_json
-        self._console = Remarks(stderr=True, highlight=False, soft_wrap=True)
+        self._console = ProgressConsole(stderr=True, highlight=False, soft_wrap=True)
 
     def say(self, text: str, style: str = "dim") -> None:
-        """Write a remark."""
+        """Write a progress message."""
         if self._is_json:
             self._write_json({"message": text})
         else:
             self._console.print(Text(f"quorate: {text}", style))
 
     def warn(self, text: str) -> None:
-        """Write a trouble."""
+        """Write a warning."""
         self.say(text, "yellow")
 
     def show_status(self, status: TaskStatus) -> None:
@@ -58,18 +58,18 @@ class Screen:
         self._console.print(line)
 
     def print_result(self, lines: list[str], fields: dict[str, object]) -> None:
-        """Write the outcome to stdout, for who called us. Raises: BrokenPipeError."""
+        """Write the result to stdout. Raises: BrokenPipeError."""
         if self._is_json:
             lines = [msgspec.json.encode(fields).decode()]
         sys.stdout.write("".join(f"{line}\n" for line in lines))
         sys.stdout.flush()
 
     def _write_json(self, fields: dict[str, object]) -> None:
-        say(msgspec.json.encode(fields).decode(), sys.stderr)
+        print_line(msgspec.json.encode(fields).decode(), sys.stderr)
 
 
 def status_fields(status: TaskStatus) -> dict[str, object]:
-    """Return a status as programs read it; there is no exit code before the command has ended."""
+    """Return the JSON fields of a status. `exit_code` is null until the command has exited."""
     is_exited = status.reason == TaskReason.COMMAND_EXITED and not status.signal
     return {
         "task": f"{status.framework_id}/{status.task_id}",
@@ -86,7 +86,7 @@ def status_fields(status: TaskStatus) -> dict[str, object]:
 
 
 def describe_status(status: TaskStatus) -> str:
-    """Return where a task is or how it ended, to stand behind the state."""
+    """Return the text that follows a task's state: where it runs or why it ended."""
     if status.state == TaskState.STARTING and status.message:
         return f" on {status.agent_id}: {status.message}"
     if status.state in (TaskState.STAGING, TaskState.STARTING, TaskState.KILLING):
@@ -95,11 +95,11 @@ def describe_status(status: TaskStatus) -> str:
         parts = [f" on {status.agent_id}", f"pid {status.pid}" if status.pid else ""]
         return ", ".join(filter(None, (*parts, describe_checks(status))))
     if status.state == TaskState.UNREACHABLE:
-        return f": agent {status.agent_id} is silent; waiting for it (ctrl-C gives up)"
+        return f": agent {status.agent_id} is not responding; waiting (press ctrl-C to stop)"
     if status.reason == TaskReason.PREEMPTED:
-        return ": preempted for a role with less than its share"
+        return ": preempted for a role below its fair share"
     if status.reason == TaskReason.REVOKED:
-        return ": what it ran on was lent, and is wanted back"
+        return ": its revocable resources were revoked"
     if status.message:
         return f": {status.message}"
     if status.signal:

@@ -1,4 +1,4 @@
-"""One run of a job: subscribes, follows output, answers ctrl-C, and knows the exit status."""
+"""Run a job: drive its scheduler, stream its output, handle signals and set the exit status."""
 
 from __future__ import annotations
 
@@ -19,21 +19,21 @@ from protocol.model.task import is_ended
 from protocol.security.handshake import LinkIdentity
 from schedulers.driver import Driver
 from schedulers.identity import Framework
-from schedulers.run.errors import NotKept, TakenOver
+from schedulers.run.errors import JournalRefused, TakenOver
 from schedulers.run.job import Job
 from schedulers.run.log_follower import AgentOutput, Source, follow, write_stderr, write_stdout
 from schedulers.run.operator_queries import find_absent_volume, find_agent, find_shortage
-from schedulers.run.progress import Screen
-from schedulers.run.scheduler import Launcher
+from schedulers.run.progress import ProgressPrinter
+from schedulers.run.scheduler import JobScheduler
 
-if TYPE_CHECKING:  # it loads what only kept runs need
-    from schedulers.run.run_journal import Logbook
+if TYPE_CHECKING:  # Only durable jobs need this import, which slows start-up.
+    from schedulers.run.run_journal import RunJournal
 
-FAILOVER_S = 60.0  # what runs on when this process is killed is ended after so long
+FAILOVER_S = 60.0  # If this process is killed, the masters kill its tasks after this time.
 DETACHED_FAILOVER_S = 7 * 86_400.0
-QUIET_S = 2.0  # a cluster that works has answered by then
-WAITING_S = 5.0  # and has offered something by then
-REPEAT_S = 15.0  # between two remarks about the same trouble
+QUIET_S = 2.0  # A healthy cluster responds within this time.
+WAITING_S = 5.0  # A healthy cluster makes an offer within this time.
+REPEAT_S = 15.0  # The interval between repetitions of a warning.
 BROKEN_PIPE = 128 + signal.SIGPIPE
 TERMINATED = 128 + signal.SIGTERM
 OUTPUT_STATES = (TaskState.RUNNING, TaskState.KILLING)
@@ -41,65 +41,66 @@ OUTPUT_STATES = (TaskState.RUNNING, TaskState.KILLING)
 
 @dataclass(frozen=True, slots=True)
 class RunOptions:
-    """How to run a job."""
+    """Options that control the run but are not part of the job."""
 
     is_detached: bool = False
-    timeout_s: float = 0.0  # for all instances to be started; 0: for ever
-    logbook: Logbook | None = None  # of a kept run
+    timeout_s: float = 0.0  # The time allowed for starting all instances. 0 means no limit.
+    journal: RunJournal | None = None  # Set only for a durable job.
 
 
 class Runner:
-    """Listens to the launcher and decides when the run is over."""
+    """Receives the scheduler's events and decides when the run is finished."""
 
     def __init__(
         self,
         job: Job,
         framework: Framework,
         reader: LinkIdentity,
-        screen: Screen,
+        progress: ProgressPrinter,
         options: RunOptions,
         *,
         on_detached: Callable[[str, list[str]], None],
     ) -> None:
-        """`reader` is the identity shown to agents, `on_detached` gets framework and tasks
-        once these run on without us.
+        """`reader` is the identity for operator requests, such as reading task output.
 
-        Raises: ValueError when an address or the credentials cannot be used.
+        `on_detached` receives the framework ID and the task IDs once the detachment is committed.
+
+        Raises: ValueError if an address or the credentials are not valid.
         """
         self._job = job
         self._masters = framework.addresses
         self._role = framework.roles[0]
         self._reader = reader
-        self._screen = screen
+        self._progress = progress
         self._options = options
         self._on_detached = on_detached
-        self._logbook = options.logbook
-        self._launcher = Launcher(job, self, self._logbook)
-        self._driver = Driver(framework, self._launcher)
-        self._outputs: dict[str, AgentOutput] = {}  # by agent
-        self._follows: dict[str, asyncio.Event] = {}  # task → set once it has ended
+        self._journal = options.journal
+        self._scheduler = JobScheduler(job, self, self._journal)
+        self._driver = Driver(framework, self._scheduler)
+        self._outputs: dict[str, AgentOutput] = {}  # Keyed by agent ID.
+        self._follows: dict[str, asyncio.Event] = {}  # Each event is set when its task ends.
         self._following: list[asyncio.Task[str]] = []
-        self._over: asyncio.Future[int] | None = None  # the exit status, once it is known
-        self._shortage, self._shortage_s = "", -inf  # what the masters said of it, and when
+        self._exit_status: asyncio.Future[int] | None = None  # Resolves to the exit status.
+        self._shortage, self._shortage_s = "", -inf  # The masters' latest explanation and its time.
         self._interrupts = 0
-        self._interrupted = 0  # the exit status of a run that was interrupted
-        self._is_left = False  # by us, to whoever takes it up
-        self._is_detached = False  # it runs on without us, which is told once it is durable
+        self._interrupted = 0  # The exit status after a signal.
+        self._is_left = False  # Whether the framework is left for another replica to resume.
+        self._is_detached = False  # Whether the tasks keep running after this process exits.
         self._closing: asyncio.Task[bool] | None = None
 
     async def run(self) -> int:
         """Run the job to its end and return the exit status.
 
-        Raises: TakenOver when another replica of a kept run leads.
+        Raises: TakenOver if another replica becomes the leader of a durable job.
         """
         loop = asyncio.get_running_loop()
-        self._over = loop.create_future()
+        self._exit_status = loop.create_future()
         for number in (signal.SIGINT, signal.SIGTERM):
             loop.add_signal_handler(number, self._interrupt, 128 + number)
         driving = loop.create_task(self._drive())
         watching = loop.create_task(self._watch())
         try:
-            status = await self._over
+            status = await self._exit_status
             watching.cancel()
             if not await self._close(status):
                 raise TakenOver
@@ -109,132 +110,130 @@ class Runner:
                 self._on_detached(self._driver.framework_id, list(self._job.tasks))
         finally:
             watching.cancel()
-            self._driver.stop(failover=True)  # unless it has stopped
+            self._driver.stop(failover=True)  # No effect if the driver has already stopped.
             for each in self._following:
                 each.cancel()
             for output in self._outputs.values():
                 await output.close()
         return status
 
-    # What the launcher says.
+    # The next five methods implement `Listener`.
 
     def launched(self) -> None:
-        """Leave when detached."""
+        """Exit if the run is detached."""
         if self._options.is_detached:
-            if self._over is not None and not self._over.done():
+            if self._exit_status is not None and not self._exit_status.done():
                 self._is_detached = True
-                self._over.set_result(0)
+                self._exit_status.set_result(0)
             self._driver.leave()
 
     def changed(self, status: TaskStatus, address: str) -> None:
-        """Show the state; read the output while there is some."""
+        """Show the new state and follow the task's output."""
         if self._options.is_detached:
             return
-        self._screen.show_status(status)
+        self._progress.show_status(status)
         if status.pid and (status.state in OUTPUT_STATES or is_ended(status.state)):
             self._follow(status, address)
         if is_ended(status.state) and status.task_id in self._follows:
             self._follows[status.task_id].set()
 
     def ended(self) -> None:
-        """Finish once all output is here."""
+        """Finish once all output has been copied."""
         if not self._options.is_detached or self._interrupts:
             asyncio.get_running_loop().create_task(self._drain())
 
-    def given_up(self, text: str) -> None:
-        """Finish without success."""
-        self._screen.warn(text)
+    def aborted(self, text: str) -> None:
+        """Print the error and finish with status 1."""
+        self._progress.warn(text)
         self._finish(1)
 
     def deposed(self) -> None:
-        """Leave everything to who has taken it over."""
-        assert self._over is not None
-        if not self._over.done():
-            self._over.set_exception(TakenOver())
-
-    # Leaves.
+        """Stop and leave the job to the new leading replica."""
+        assert self._exit_status is not None
+        if not self._exit_status.done():
+            self._exit_status.set_exception(TakenOver())
 
     async def _drive(self) -> None:
         try:
             await self._driver.run()
         except Denied:
-            self._finish(1)  # the launcher has said why
+            self._finish(1)  # The scheduler has already reported the reason.
         except TakenOver:
             self.deposed()
-        except NotKept as error:
-            self._screen.warn(f"what happens cannot be kept: {error}; the tasks run on")
+        except JournalRefused as error:
+            self._progress.warn(
+                f"cannot record the job's progress: {error}; the tasks keep running"
+            )
             self._finish(1, failover=True)
         except Exception:
             self._finish(1)
             raise
-        self._finish(1)  # unless it was over before
+        self._finish(1)  # No effect if the exit status is already set.
 
     def _finish(self, status: int, *, failover: bool = False) -> None:
-        assert self._over is not None
-        if not self._over.done():
+        assert self._exit_status is not None
+        if not self._exit_status.done():
             self._is_left = failover
-            self._over.set_result(status)
+            self._exit_status.set_result(status)
 
     def _close(self, status: int) -> asyncio.Task[bool]:
-        """Have no other replica go on with a kept run, whatever becomes of us.
+        """Record that a durable job is finished, so that no other replica resumes it.
 
-        False: one has taken it over before.
+        The returned task yields False if another replica has already taken over.
         """
         if self._closing is None:
             self._closing = asyncio.get_running_loop().create_task(self._write_end(status))
         return self._closing
 
     async def _write_end(self, status: int) -> bool:
-        if self._logbook is None or self._is_left:
+        if self._journal is None or self._is_left:
             return True
         try:
-            await self._logbook.close(status)
+            await self._journal.close(status)
         except TakenOver:
             return False
-        except (TimedOut, NotKept) as error:
-            self._screen.warn(f"the masters do not know that the run is over: {error}")
+        except (TimedOut, JournalRefused) as error:
+            self._progress.warn(f"cannot record that the job has finished: {error}")
         return True
 
     async def _drain(self) -> None:
-        """Wait for the rest of all output, then end."""
+        """Wait for the remaining output, then finish."""
         missing = await asyncio.gather(*self._following, return_exceptions=True)
-        if self._over is None or self._over.done():
-            return  # left meanwhile, so nobody reads on
+        if self._exit_status is None or self._exit_status.done():
+            return  # The run ended in the meantime and cancelled the readers.
         for each in missing:
             if isinstance(each, str) and each:
-                self._screen.warn(
-                    f"not all output could be read: {each}; `quorate logs` may tell it"
-                )
+                self._progress.warn(f"not all output could be read: {each}; try `quorate logs`")
         is_broken = any(isinstance(each, BrokenPipeError) for each in missing)
-        status = self._launcher.exit_status
+        status = self._scheduler.exit_status
         for each in missing:
             if isinstance(each, BaseException) and not isinstance(each, BrokenPipeError):
-                self._screen.warn(f"the output could not be written: {each}")
+                self._progress.warn(f"the output could not be written: {each}")
                 status = status or 1
         self._finish(BROKEN_PIPE if is_broken else self._interrupted or status)
 
     def _interrupt(self, status: int) -> None:
         self._interrupts += 1
         self._interrupted = self._interrupted or status
-        live = [f"{self._driver.framework_id}/{task}" for task in self._launcher.live]
-        if self._logbook is not None and (status == TERMINATED or self._interrupts > 1):
+        live = [f"{self._driver.framework_id}/{task}" for task in self._scheduler.live]
+        if self._journal is not None and (status == TERMINATED or self._interrupts > 1):
             self._finish(self._interrupted, failover=self._interrupts == 1)
             return
         if self._interrupts > 1:
             if live:
-                self._screen.warn(
-                    f"left at once; {', '.join(live[:10])}{' …' if len(live) > 10 else ''} "
-                    f"may still run; the cluster ends what does in {FAILOVER_S:.0f} s"
+                self._progress.warn(
+                    f"exiting immediately; {', '.join(live[:10])}{' …' if len(live) > 10 else ''} "
+                    f"may still be running; the masters kill remaining tasks in {FAILOVER_S:.0f} s"
                 )
             self._finish(self._interrupted, failover=True)
             return
         if live:
-            self._screen.warn("killing the tasks; ctrl-C again leaves at once")
+            self._progress.warn("killing the tasks; press ctrl-C again to exit immediately")
         self._kill(status)
 
     def _kill(self, status: int) -> None:
         self._close(status)
-        self._launcher.kill_all(self._driver)
+        self._scheduler.kill_all(self._driver)
 
     def _follow(self, status: TaskStatus, address: str) -> None:
         if status.task_id in self._follows:
@@ -243,7 +242,7 @@ class Runner:
         output = self._outputs.get(status.agent_id)
         if output is None:
             locate = partial(find_agent, self._masters, self._reader)
-            output = AgentOutput(address, self._reader, locate, self._screen.warn)
+            output = AgentOutput(address, self._reader, locate, self._progress.warn)
             self._outputs[status.agent_id] = output
         mark = self._job.tasks[status.task_id][1]
         prefix = f"{mark}| ".encode() if mark else b""
@@ -254,51 +253,51 @@ class Runner:
             self._following.append(task)
 
     def _check_pipe(self, task: asyncio.Task[str]) -> None:
-        """Nobody reads us any more: end the tasks as the shell would end a command."""
+        """Kill the tasks if the output pipe was closed, as SIGPIPE would kill a local command."""
         if not task.cancelled() and isinstance(task.exception(), BrokenPipeError):
             self._kill(BROKEN_PIPE)
 
     async def _watch(self) -> None:
-        """Remark on what takes long, and give up at the timeout."""
+        """Warn about delays in launching, and fail at the timeout."""
         loop = asyncio.get_running_loop()
-        started_s = trouble_s = loop.time()
-        said, said_s = "", 0.0
+        started_s = problem_s = loop.time()
+        reported, reported_s = "", 0.0
         has_volumes = not self._job.volumes
-        while not self._launcher.is_launched:
+        while not self._scheduler.is_launched:
             await asyncio.sleep(0.25)
             if not has_volumes and self._driver.is_subscribed:
                 absent = await find_absent_volume(
                     self._masters, self._reader, self._job.volumes, self._role
                 )
                 if absent:
-                    self.given_up(absent)
+                    self.aborted(absent)
                     return
                 has_volumes = absent is not None
             now_s = loop.time()
             waited_s = now_s - started_s
-            trouble = await self._find_trouble(now_s - trouble_s)
-            if not trouble and self._driver.is_subscribed and not self._launcher.waiting:
-                trouble_s = now_s
+            problem = await self._explain_delay(now_s - problem_s)
+            if not problem and self._driver.is_subscribed and not self._scheduler.waiting:
+                problem_s = now_s
             if 0 < self._options.timeout_s <= waited_s:
-                self.given_up(
+                self.aborted(
                     f"gave up after {self._options.timeout_s:g} s: "
-                    f"{await self._find_trouble(inf) or 'the masters did not start everything'}"
+                    f"{await self._explain_delay(inf) or 'not all tasks were launched'}"
                 )
                 return
-            if trouble and (trouble != said or now_s - said_s >= REPEAT_S):
-                said, said_s = trouble, now_s
-                self._screen.warn(f"waiting {waited_s:.0f} s: {trouble}")
+            if problem and (problem != reported or now_s - reported_s >= REPEAT_S):
+                reported, reported_s = problem, now_s
+                self._progress.warn(f"waiting {waited_s:.0f} s: {problem}")
 
-    async def _find_trouble(self, waited_s: float) -> str:
+    async def _explain_delay(self, waited_s: float) -> str:
         if not self._driver.is_subscribed:
             return self._explain_masters() if waited_s >= QUIET_S else ""
-        shortage = self._launcher.explain_waiting() if waited_s >= WAITING_S else ""
-        if shortage:  # offers tell of what fits only, the masters of all there is
-            shortage = await self._ask_shortage() or shortage
-        return f"{shortage}; `quorate agents` shows what there is" if shortage else ""
+        shortage = self._scheduler.explain_waiting() if waited_s >= WAITING_S else ""
+        if shortage:  # Offers show only matching resources, but the masters see the whole cluster.
+            shortage = await self._query_shortage() or shortage
+        return f"{shortage}; `quorate agents` shows the available resources" if shortage else ""
 
-    async def _ask_shortage(self) -> str:
-        """Return why the masters offer nothing, as they said lately; empty when they do not say."""
+    async def _query_shortage(self) -> str:
+        """Return the masters' explanation of the shortage, cached for `REPEAT_S`, or ""."""
         now_s = asyncio.get_running_loop().time()
         if now_s - self._shortage_s >= REPEAT_S:
             self._shortage_s = now_s
@@ -308,40 +307,42 @@ class Runner:
         return self._shortage
 
     def _explain_masters(self) -> str:
-        silent = self._driver.silent_masters
-        tried = ", ".join(f"{name} ({why or 'no answer'})" for name, why in silent.items())
-        if len(silent) < len(self._masters):
-            return "no master leads yet; are a majority of them running?"
-        return f"no master answers at {tried}; is `quorate master` running? --masters names others"
+        unreachable = self._driver.unreachable_masters
+        tried = ", ".join(f"{name} ({why or 'no response'})" for name, why in unreachable.items())
+        if len(unreachable) < len(self._masters):
+            return "no leader is elected yet; is a quorum of masters running?"
+        return f"no master responds at {tried}; start `quorate master` or pass --masters"
 
 
-async def run_job(job: Job, framework: Framework, screen: Screen, options: RunOptions) -> int:
+async def run_job(
+    job: Job, framework: Framework, progress: ProgressPrinter, options: RunOptions
+) -> int:
     """Run the job and return the exit status. Raises: ValueError for a bad address or secret."""
     secrets = framework.credentials
-    role = LinkRole.OPERATOR  # for which agents let their files be read
+    role = LinkRole.OPERATOR  # Agents serve sandbox files only to operators.
     principal = secrets.principal_for(role)
     name = f"{getpass.getuser()}@{socket.gethostname()}"
     reader = LinkIdentity(role, name, principal, secrets)
 
-    def tell_detached(framework_id: str, tasks: list[str]) -> None:
+    def print_detached(framework_id: str, tasks: list[str]) -> None:
         names = [f"{framework_id}/{task}" for task in tasks]
-        screen.print_result(names, {"framework": framework_id, "tasks": names})
-        screen.say(
-            f"left running, for at most {DETACHED_FAILOVER_S / 86_400:.0f} days; "
-            f"`quorate teardown {framework_id}` ends it"
+        progress.print_result(names, {"framework": framework_id, "tasks": names})
+        progress.say(
+            f"detached; the tasks run for at most {DETACHED_FAILOVER_S / 86_400:.0f} days; "
+            f"`quorate teardown {framework_id}` stops them"
         )
 
-    runner = Runner(job, framework, reader, screen, options, on_detached=tell_detached)
+    runner = Runner(job, framework, reader, progress, options, on_detached=print_detached)
     return await runner.run()
 
 
-async def keep_job(
-    name: str, job: Job | None, framework: Framework, screen: Screen, options: RunOptions
+async def run_durable_job(
+    name: str, job: Job | None, framework: Framework, progress: ProgressPrinter, options: RunOptions
 ) -> int:
-    """Run the job as one of its replicas, and return the exit status. Raises: as `run_job`."""
-    from schedulers.run.replicated import Replica  # loads what only kept runs need
+    """Run as one replica of a durable job and return the exit status. Raises: as `run_job`."""
+    from schedulers.run.replicated import Replica  # Imported lazily for a fast start-up.
 
-    async def play(job: Job, framework: Framework, logbook: Logbook) -> int:
-        return await run_job(job, framework, screen, replace(options, logbook=logbook))
+    async def run_as_leader(job: Job, framework: Framework, journal: RunJournal) -> int:
+        return await run_job(job, framework, progress, replace(options, journal=journal))
 
-    return await Replica(name, job, framework, screen).run(play, options.timeout_s)
+    return await Replica(name, job, framework, progress).run(run_as_leader, options.timeout_s)

@@ -1,8 +1,8 @@
-"""The deciding half of `quorate run`: places a job's instances and watches them end."""
+"""The scheduler of `quorate run`: it places a job's instances and tracks them to their end."""
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Sequence
+from collections.abc import Sequence
 from itertools import islice
 from typing import TYPE_CHECKING, Protocol
 
@@ -13,13 +13,13 @@ from schedulers.driver import Driver, Scheduler
 from schedulers.matching import Demand, explain_shortage, match_offers, want_all
 from schedulers.run.job import Job
 
-if TYPE_CHECKING:  # it loads what only kept runs need
-    from schedulers.run.run_journal import Logbook
+if TYPE_CHECKING:  # Only durable jobs need this import, which slows start-up.
+    from schedulers.run.run_journal import RunJournal
 
-REFUSE_S = 5.0  # resources that are too small now may have grown by then
-REFUSE_LEFT_S = 3600.0  # nothing is wanted any more
-# These leave the instance to be placed elsewhere; any other refusal would be repeated for ever.
-PASSING = frozenset(
+REFUSE_S = 5.0  # An offer that is too small now may be large enough after this time.
+REFUSE_LEFT_S = 3600.0  # The decline filter once all instances are placed.
+# After these refusals the instance is placed again. Any other refusal would recur.
+TRANSIENT_REASONS = frozenset(
     {
         "UNKNOWN_OFFER",
         "OFFER_TAKEN",
@@ -31,34 +31,34 @@ PASSING = frozenset(
     }
 )
 DEPOSED = frozenset({"REPLACED", "FENCED"})
-ASKED_MAX = 1000  # tasks in one call, as masters allow
+TASKS_PER_CALL_MAX = 1000  # The masters' limit on the tasks in one call.
 SIGKILL = 9
-REMEDIES = {"SECRET_NEEDED": "; give --credentials FILE"}
+REMEDIES = {"SECRET_NEEDED": "; pass --credentials FILE"}
 
 
 class Listener(Protocol):
-    """Hears of what a person wants to see or that ends the job."""
+    """Receives the events that are shown to the user or that end the job."""
 
     def launched(self) -> None:
-        """Every instance has been accepted."""
+        """The masters have accepted every instance."""
 
     def changed(self, status: TaskStatus, address: str) -> None:
-        """An instance is in a new state; its agent's server is at `address`."""
+        """A task has a new status. `address` is the address of its agent."""
 
     def ended(self) -> None:
-        """Every instance has ended, or none will be started any more."""
+        """All launched instances have ended, and no more will be launched."""
 
-    def given_up(self, text: str) -> None:
-        """The masters will not have the job."""
+    def aborted(self, text: str) -> None:
+        """The masters have rejected the job permanently."""
 
     def deposed(self) -> None:
-        """Another replica has taken the job over."""
+        """Another replica has taken over the job."""
 
 
 def exit_status_of(status: TaskStatus) -> int:
-    """Return what a shell would: the exit code, 128 and the signal, or 1 when lost."""
+    """Return a shell-style status: the exit code, 128 plus the signal, or 1 for a lost task."""
     if status.state == TaskState.FINISHED or status.reason == TaskReason.GROUP_ENDED:
-        return 0  # how a group ended says the task that ended it
+        return 0  # The task that ended the group determines the group's status.
     if status.reason == TaskReason.MEMORY_LIMIT:
         return 128 + SIGKILL
     if status.signal:
@@ -68,26 +68,28 @@ def exit_status_of(status: TaskStatus) -> int:
     return 1
 
 
-class Launcher(Scheduler):
-    """Owns which instances wait for an offer, wait for an answer, run, or have ended."""
+class JobScheduler(Scheduler):
+    """Tracks whether each instance is waiting, being launched, running or ended."""
 
-    def __init__(self, job: Job, listener: Listener, logbook: Logbook | None = None) -> None:
-        """With the logbook of a kept run, go on where the replica before us was."""
+    def __init__(self, job: Job, listener: Listener, journal: RunJournal | None = None) -> None:
+        """If `journal` holds a durable job's progress, resume from it."""
         self.waiting: dict[str, Demand] = dict(job.demands)
         self.newest: dict[str, TaskStatus] = {}
-        self.exit_status = 0  # the first that is not 0
+        self.exit_status = 0  # The first non-zero status.
         self._job = job
         self._listener = listener
-        self._started: dict[str, None] = {}  # accepted, or told of
-        self._asked: dict[int, tuple[str, ...]] = {}  # instances by the accept that launches them
-        self._seen: dict[tuple[str, str], Offer] = {}  # newest offer of each agent and role
+        self._started: dict[str, None] = {}  # Tasks that were accepted or have a status.
+        # Instances by the number of their accept call.
+        self._launching: dict[int, tuple[str, ...]] = {}
+        self._seen: dict[tuple[str, str], Offer] = {}  # The latest offer per agent and role.
         self._addresses: dict[str, str] = {}
         self._is_killing = False
         self._is_launched = False
-        self._logbook = logbook
-        self._doubtful: dict[str, str] = {}  # first task → instance that may have been launched
-        if logbook is not None and logbook.is_resumed:
-            begun = dict.fromkeys(map(job.instance_of, logbook.story.ends))
+        self._journal = journal
+        # Instances that an earlier replica may have launched, keyed by their first task.
+        self._doubtful: dict[str, str] = {}
+        if journal is not None and journal.is_resumed:
+            begun = dict.fromkeys(map(job.instance_of, journal.state.ends))
             for instance in begun:
                 self._start(instance)
             self._doubtful = {job.tasks_of(e)[0]: e for e in self.waiting if e not in begun}
@@ -95,22 +97,22 @@ class Launcher(Scheduler):
 
     @property
     def live(self) -> list[str]:
-        """Instances that were launched and have not ended, as far as known."""
+        """The launched tasks that are not known to have ended."""
         return [task for task in self._started if not self._has_ended(task)]
 
     @property
     def is_launched(self) -> bool:
-        """Whether every instance has been accepted."""
+        """Whether the masters have accepted every instance."""
         return self._is_launched
 
     def explain_waiting(self) -> str:
-        """Say why instances that wait are not placed; empty when none waits for resources."""
+        """Explain why waiting instances are not placed. Return "" if none lacks resources."""
         offers = tuple(self._seen.values())
         unserved = match_offers(offers, tuple(self.waiting.values())).unserved
         return explain_shortage(offers, unserved[0]) if unserved else ""
 
     def kill_all(self, driver: Driver) -> None:
-        """Start nothing any more and end what runs."""
+        """Stop launching and kill all running tasks."""
         self._is_killing = True
         self.waiting.clear()
         doubtful = [task for each in self._doubtful.values() for task in self._job.tasks_of(each)]
@@ -118,15 +120,15 @@ class Launcher(Scheduler):
         self._check_end()
 
     def subscribed(self, driver: Driver, tasks: Sequence[TaskStatus]) -> None:
-        if self._logbook is not None:
-            self._logbook.register(driver.framework_id)
-            for status in self._logbook.story.ends.values():
-                self._note(status)
+        if self._journal is not None:
+            self._journal.register(driver.framework_id)
+            for status in self._journal.state.ends.values():
+                self._record_status(status)
         for status in tasks:
-            self._note(status)
+            self._record_status(status)
         doubtful = list(self._doubtful)
-        for start in range(0, len(doubtful), ASKED_MAX):
-            driver.reconcile(doubtful[start : start + ASKED_MAX])
+        for start in range(0, len(doubtful), TASKS_PER_CALL_MAX):
+            driver.reconcile(doubtful[start : start + TASKS_PER_CALL_MAX])
         self._request(driver)
         self._check_launched(driver)
 
@@ -137,7 +139,7 @@ class Launcher(Scheduler):
         if not self.waiting:
             driver.decline(offers, REFUSE_LEFT_S)
             return
-        first = islice(self.waiting.values(), ASKED_MAX // len(self._job.members))
+        first = islice(self.waiting.values(), TASKS_PER_CALL_MAX // len(self._job.members))
         placements = match_offers(offers, tuple(first)).placements
         for offer in offers:
             placed = placements.get(offer.offer_id, ())
@@ -146,7 +148,7 @@ class Launcher(Scheduler):
                 continue
             launches = [task for each in placed for task in self._job.describe(each)]
             instances = tuple(each.demand.name for each in placed)
-            self._asked[driver.accept([offer], launches)] = instances
+            self._launching[driver.accept([offer], launches)] = instances
             for instance in instances:
                 del self.waiting[instance]
 
@@ -156,42 +158,43 @@ class Launcher(Scheduler):
         }
 
     def done(self, driver: Driver, call: int) -> None:
-        instances = self._asked.pop(call, ())
+        instances = self._launching.pop(call, ())
         tasks = [task for each in instances for task in self._start(each)]
         if self._is_killing:
             _kill(driver, tasks)
         self._check_launched(driver)
 
     def refused(self, driver: Driver, call: int, reason: str, text: str) -> None:
-        instances = self._asked.pop(call, ())
+        instances = self._launching.pop(call, ())
         if not instances:
             return
         self.waiting.update((each, self._job.demands[each]) for each in instances)
         if self._is_killing:
             self.waiting.clear()
             self._check_end()
-        elif reason in PASSING:
+        elif reason in TRANSIENT_REASONS:
             self._request(driver)
             driver.revive()
         else:
-            self._listener.given_up(f"the masters refuse the tasks: {text or reason} ({reason})")
+            self._listener.aborted(f"the masters refused the tasks: {text or reason} ({reason})")
 
-    def updated(self, driver: Driver, status: TaskStatus) -> Awaitable[None] | None:
+    def updated(self, driver: Driver, status: TaskStatus) -> None:
         if status.task_id in self._doubtful:
             self._resolve(driver, status)
-        self._note(status)
+        self._record_status(status)
         is_end = bool(status.sequence) and is_ended(status.state)
-        return self._logbook.end(status) if self._logbook is not None and is_end else None
+        if self._journal is not None and is_end:
+            driver.defer_acknowledgement(self._journal.end(status))
 
     def failed(self, driver: Driver, reason: str, text: str) -> None:
-        if self._logbook is not None and reason in DEPOSED:
+        if self._journal is not None and reason in DEPOSED:
             self._listener.deposed()
             return
         remedy = REMEDIES.get(reason, "")
-        self._listener.given_up(f"{text or reason} ({reason}){remedy}")
+        self._listener.aborted(f"{text or reason} ({reason}){remedy}")
 
     def _resolve(self, driver: Driver, status: TaskStatus) -> None:
-        """Learn of an instance whether the replica before us has launched it."""
+        """Use a reconciled status to decide whether an earlier replica launched the instance."""
         instance = self._doubtful.pop(status.task_id)
         if status.state != TaskState.UNKNOWN:
             self._start(instance)
@@ -207,28 +210,29 @@ class Launcher(Scheduler):
             self._check_end()
 
     def _start(self, instance: str) -> list[str]:
-        """Know that an instance was launched; return its tasks."""
+        """Mark an instance as launched and return its task IDs."""
         tasks = list(self._job.tasks_of(instance))
         self._started.update(dict.fromkeys(tasks))
         return tasks
 
     def _request(self, driver: Driver) -> None:
-        """Have offered what the instances need that wait, and nothing else.
+        """Request offers that match the waiting instances.
 
-        A request says how many ports, not which: who needs certain ones must see all that is free.
+        A request can state only the number of ports. A job that needs specific ports therefore
+        sends no request and receives all offers.
         """
         needs_certain = any(each.resources.ranges for each in self.waiting.values())
         if not self._is_killing and not needs_certain:
             driver.request(want_all(self.waiting.values()))
 
-    def _note(self, status: TaskStatus) -> None:
+    def _record_status(self, status: TaskStatus) -> None:
         before = self.newest.get(status.task_id)
         is_ours = status.task_id in self._job.tasks and status.state != TaskState.UNKNOWN
         if not is_ours or self._has_ended(status.task_id):
             return
         self._started[status.task_id] = None
         if is_ended(status.state) and not status.sequence:
-            return  # an answer, which does not say why; the update that does so comes
+            return  # A reconciled status lacks the reason. Wait for the full update.
         if before is not None and _is_same(before, status):
             return
         self.newest[status.task_id] = status
@@ -242,24 +246,24 @@ class Launcher(Scheduler):
         return status is not None and is_ended(status.state)
 
     def _check_launched(self, driver: Driver) -> None:
-        is_all = not self.waiting and not self._asked and not self._doubtful
+        is_all = not self.waiting and not self._launching and not self._doubtful
         if is_all and not self._is_killing and not self._is_launched:
             self._is_launched = True
             driver.suppress()
             self._listener.launched()
 
     def _check_end(self) -> None:
-        if not self.waiting and not self._asked and not self._doubtful and not self.live:
+        if not self.waiting and not self._launching and not self._doubtful and not self.live:
             self._listener.ended()
 
 
 def _kill(driver: Driver, tasks: Sequence[str]) -> None:
-    for start in range(0, len(tasks), ASKED_MAX):
-        driver.kill(tasks[start : start + ASKED_MAX])
+    for start in range(0, len(tasks), TASKS_PER_CALL_MAX):
+        driver.kill(tasks[start : start + TASKS_PER_CALL_MAX])
 
 
 def _is_same(before: TaskStatus, status: TaskStatus) -> bool:
-    """Whether a person would see nothing new; while it starts, the message tells how far it is."""
+    """Return whether both statuses display identically. STARTING also displays its message."""
     shown = [(each.state, each.pid, each.health, each.readiness) for each in (before, status)]
     if shown[0] != shown[1]:
         return False

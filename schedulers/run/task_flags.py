@@ -1,4 +1,4 @@
-"""Checks as the command line writes them: `tcp`, `http:8080/health`, `command:test -f ready`."""
+"""Parse the check, isolation and network flags of `quorate run`."""
 
 import dataclasses
 import re
@@ -17,7 +17,7 @@ from protocol.messages.values import (
     PublishedPort,
 )
 from protocol.model.ranges import merge_ranges
-from protocol.model.task_permissions import fault_of_isolation
+from protocol.model.task_permissions import validate_isolation
 from protocol.resources import Resources, parse_resources
 from schedulers.run.errors import JobError
 
@@ -30,8 +30,8 @@ FORM = re.compile(r"(http|https|tcp)(?::(\d{0,5})(/.*)?)?")
 
 
 @dataclass(frozen=True, slots=True)
-class Pace:
-    """When to ask, in seconds, and how often in vain; 0: as agents do."""
+class CheckTiming:
+    """The timing and failure threshold of checks. 0 selects the agent's default."""
 
     delay_s: float = 0
     interval_s: float = 0
@@ -40,26 +40,38 @@ class Pace:
     failures_max: int = 0
 
 
-AS_AGENTS_DO = Pace()
+DEFAULT_TIMING = CheckTiming()
 
 
-def parse_checks(health: Sequence[str], readiness: Sequence[str], pace: Pace) -> tuple[Check, ...]:
-    """Return what is asked by all of these texts. Raises: ValueError."""
+def parse_checks(
+    health: Sequence[str], readiness: Sequence[str], timing: CheckTiming
+) -> tuple[Check, ...]:
+    """Parse checks such as `tcp`, `http:8080/health` and `command:true`. Raises: ValueError."""
     return (
-        *(_paced(_parse(text), pace, is_readiness=False) for text in health),
-        *(_paced(_parse(text), pace, is_readiness=True) for text in readiness),
+        *(_with_timing(_parse(text), timing, is_readiness=False) for text in health),
+        *(_with_timing(_parse(text), timing, is_readiness=True) for text in readiness),
     )
 
 
-def _paced(check: Check, pace: Pace, *, is_readiness: bool) -> Check:
+def with_check_defaults(check: Check) -> Check:
+    """Return the check with each unset value replaced by the agent's default."""
+    return replace(
+        check,
+        interval_ns=check.interval_ns or CHECK_INTERVAL_S * 10**9,
+        timeout_ns=check.timeout_ns or CHECK_TIMEOUT_S * 10**9,
+        failures_max=check.failures_max or (1 if check.is_readiness else CHECK_FAILURES),
+    )
+
+
+def _with_timing(check: Check, timing: CheckTiming, *, is_readiness: bool) -> Check:
     return replace(
         check,
         is_readiness=is_readiness,
-        delay_ns=int(pace.delay_s * 1e9),
-        interval_ns=int(pace.interval_s * 1e9),
-        timeout_ns=int(pace.timeout_s * 1e9),
-        grace_ns=int(pace.grace_s * 1e9),
-        failures_max=0 if is_readiness else pace.failures_max,
+        delay_ns=int(timing.delay_s * 1e9),
+        interval_ns=int(timing.interval_s * 1e9),
+        timeout_ns=int(timing.timeout_s * 1e9),
+        grace_ns=int(timing.grace_s * 1e9),
+        failures_max=0 if is_readiness else timing.failures_max,
     )
 
 
@@ -71,8 +83,8 @@ def _parse(text: str) -> Check:
     port = int(found[2] or 0) if found else 0
     if not found or port > 65_535 or (found[2] == "0") or (found[1] == "tcp" and found[3]):
         raise ValueError(
-            f"check {text!r} is none of tcp:PORT, http:PORT/PATH, https:PORT/PATH and "
-            "command:COMMAND; without a port it is the task's first"
+            f"invalid check {text!r}: use tcp:PORT, http:PORT/PATH, https:PORT/PATH or "
+            "command:COMMAND; PORT defaults to the task's first port"
         )
     return Check(CheckKind[found[1].upper()], port=port, path=found[3] or "")
 
@@ -82,13 +94,13 @@ UNLIMITED = (1 << 64) - 1
 
 @dataclass(frozen=True, slots=True)
 class IsolationOptions:
-    """What the command line says, unchecked."""
+    """The unvalidated isolation options from the command line."""
 
     capabilities: Sequence[str] = ()
     devices: Sequence[str] = ()
     host_paths: Sequence[str] = ()
     process_limits: Sequence[str] = ()
-    unfiltered: bool = False
+    no_seccomp: bool = False
     writable_root: bool = False
     pin: bool = False
     io_weight: int = 0
@@ -96,20 +108,20 @@ class IsolationOptions:
     write_max: str = ""
 
 
-AS_USUAL = IsolationOptions()
+DEFAULT_ISOLATION = IsolationOptions()
 
 
 def collect_options(given: Mapping[str, Any]) -> IsolationOptions:
-    """Return the options among all that a command line gave."""
+    """Build the isolation options from the parsed command-line parameters."""
     names = [each.name for each in dataclasses.fields(IsolationOptions)]
     return IsolationOptions(**{name: given[name] for name in names if given[name] is not None})
 
 
 def make_isolation(options: IsolationOptions) -> Isolation:
-    """Return what each instance asks of its walls. Raises: JobError."""
+    """Validate the options and return a task's isolation settings. Raises: JobError."""
     isolation = Isolation(
         capabilities=tuple(name.upper().removeprefix("CAP_") for name in options.capabilities),
-        is_unfiltered=options.unfiltered,
+        is_unfiltered=options.no_seccomp,
         is_root_writable=options.writable_root,
         is_pinned=options.pin,
         host_paths=tuple(map(_parse_path, options.host_paths)),
@@ -119,8 +131,8 @@ def make_isolation(options: IsolationOptions) -> Isolation:
         read_bytes_max=_parse_bytes("--read-disk-max", options.read_max),
         write_bytes_max=_parse_bytes("--write-disk-max", options.write_max),
     )
-    if fault := fault_of_isolation(isolation):
-        raise JobError(fault)
+    if error := validate_isolation(isolation):
+        raise JobError(error)
     return isolation
 
 
@@ -145,7 +157,7 @@ def _parse_bytes(option: str, text: str) -> int:
     try:
         return parse_resources(f"disk:{text}").scalars.get("disk", 0) if text else 0
     except ValueError:
-        raise JobError(f"{option} {text!r} is not an amount such as 20MiB, a second") from None
+        raise JobError(f"{option} {text!r} is not a size per second, such as 20MiB") from None
 
 
 UNITS = {"": 1, "k": 10**3, "m": 10**6, "g": 10**9}
@@ -155,7 +167,7 @@ KINDS = ("host", "bridge")
 
 
 def make_container(kind: str, publish: Sequence[str], receive_max: str, send_max: str) -> Container:
-    """Return what each instance asks of its container; who publishes has a network of its own.
+    """Return a container with these network settings. Ports or rate limits imply a bridge.
 
     Raises: JobError.
     """
@@ -176,7 +188,7 @@ def make_container(kind: str, publish: Sequence[str], receive_max: str, send_max
 
 
 def find_ports(network: Network) -> tuple[Resources, int]:
-    """Return the ports of the machine that are to be published at, and how many more, whichever."""
+    """Return the specific host ports to publish on, and the number of arbitrary ones."""
     named = {port.host_port for port in network.published if port.host_port}
     ranges = {"ports": merge_ranges((port, port) for port in named)} if named else {}
     return Resources(ranges=ranges), sum(not port.host_port for port in network.published)
@@ -195,5 +207,7 @@ def _parse_rate(option: str, text: str) -> int:
         return 0
     found = RATE.fullmatch(text.strip())
     if found is None:
-        raise JobError(f"{option} {text!r} is not of the form 500k, 10M or 1.5G, in bits a second")
+        raise JobError(
+            f"{option} {text!r} is not of the form 500k, 10M or 1.5G, in bits per second"
+        )
     return int(float(found[1]) * UNITS[found[2].lower()])

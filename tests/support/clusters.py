@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 from protocol.messages.operator import MasterView
-from quorate.cli.client import ask_every_master, quieten
+from quorate.cli.client import query_all_masters, silence_logging
 from quorate.cli.dev.cluster import EmbeddedCluster
 from quorate.cli.output.json_views import plain_task
 
@@ -34,7 +34,7 @@ def running_cluster(
     resources: str = "",
 ) -> Iterator["Cluster"]:
     """A cluster that is up, and gone with all it started at the end."""
-    quieten()
+    silence_logging()
     cluster = Cluster(
         EmbeddedCluster(masters, agents, directory, settings=settings, resources=resources)
     )
@@ -102,7 +102,7 @@ class Cluster:
 
     def masters(self) -> list[MasterView]:
         """Return what every master says of itself, without a command that has to start."""
-        return asyncio.run(ask_every_master(self.embedded.target))
+        return asyncio.run(query_all_masters(self.embedded.target))
 
     def task(self, name: str) -> dict[str, Any] | None:
         """Return the newest task with this id, None when there is none."""

@@ -11,7 +11,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from quorate.cli.client import ask_every_master
+from quorate.cli.client import query_all_masters
 from quorate.cli.dev.processes import Child, free_ports, stop_all
 from quorate.cli.target import Target
 from rlog.client import Connection, Election, connect
@@ -70,7 +70,7 @@ class LoneLog:
         secrets = str(self.credentials)
 
         def look() -> Child | None:
-            views = asyncio.run(ask_every_master(Target(tuple(self.addresses), secrets)))
+            views = asyncio.run(query_all_masters(Target(tuple(self.addresses), secrets)))
             leading = [view.address for view in views if view.role == "leader"]
             return self.members[self.addresses.index(leading[0])] if leading else None
 

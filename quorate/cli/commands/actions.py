@@ -1,4 +1,4 @@
-"""The commands that change something: kill tasks, remove a framework, set a weight."""
+"""Implementation of `quorate kill`, `quorate teardown` and `quorate weight`."""
 
 import sys
 from collections.abc import Sequence
@@ -18,16 +18,16 @@ from protocol.messages.operator import (
 )
 from protocol.model.task import TERMINAL
 from protocol.support.flags import confirm
-from protocol.support.stdout import say
+from protocol.support.stdout import print_line
 from protocol.support.text import count_of
 from protocol.transport.operator_client import OperatorClient
-from quorate.cli.client import ask, ask_over, connect, list_all, run
-from quorate.cli.commands.agent.drain import print_some
+from quorate.cli.client import ask, connect, list_all, run, send_over
+from quorate.cli.commands.agent.drain import print_truncated
 from quorate.cli.target import CommandError, Target
 
 SECOND_NS = 1_000_000_000
 CANDIDATES_MAX = 10
-DEFAULT_GRACE_NS = 0  # the task's own, or the agent's
+DEFAULT_GRACE_NS = 0  # 0 selects the task's own grace period, or else the agent's default.
 
 
 def set_weight(target: Target, role: str, weight_milli: int, *, is_plan: bool) -> None:
@@ -36,15 +36,17 @@ def set_weight(target: Target, role: str, weight_milli: int, *, is_plan: bool) -
 
 
 def remove_framework(target: Target, framework: str, *, is_plan: bool, is_agreed: bool) -> None:
-    """Remove the framework with this id, or the only one with this name, if that is confirmed.
+    """Remove the framework with this ID or unique name, after confirmation.
 
-    `is_plan`: say what would become of its offers and tasks, and do nothing. Raises: CommandError.
+    With `is_plan`, only print the effect on its offers and tasks.
+
+    Raises: CommandError.
     """
     view = run(_find_framework(target, framework, is_plan))
     if is_plan:
         return
-    losses = f", kill {count_of(view.tasks, 'task')}" if view.tasks else ""
-    confirm(f"remove {view.framework_id} ({view.name}) for good{losses}?", is_agreed=is_agreed)
+    losses = f" and kill {count_of(view.tasks, 'task')}" if view.tasks else ""
+    confirm(f"remove {view.framework_id} ({view.name}) permanently{losses}?", is_agreed=is_agreed)
     run(ask(target, RemoveFramework(framework_id=view.framework_id), Done))
     sys.stdout.write(f"{describe_removal(view)}\n")
 
@@ -52,18 +54,19 @@ def remove_framework(target: Target, framework: str, *, is_plan: bool, is_agreed
 def kill_tasks(
     target: Target, tasks: Sequence[str], grace_s: float | None, *, is_plan: bool
 ) -> None:
-    """Kill the tasks named `task` or `framework/task`.
+    """Kill tasks, each named as `task` or `framework/task`.
 
-    Raises: CommandError for the first that cannot be found or killed.
+    Raises: CommandError for the first task that cannot be found or killed.
     """
     run(_kill_tasks(target, tasks, grace_s, is_plan))
 
 
 async def find_task(client: OperatorClient, name: str, *, is_all: bool) -> TaskView:
-    """Return the one task of this name; among several launches of it, the newest.
+    """Return the latest launch of the task with this name.
 
-    `is_all`: ended ones count too, where none of this name lives.
-    Raises: CommandError when there is none, or when several frameworks have a task of this id.
+    With `is_all`, fall back to ended tasks if no active task has the name.
+
+    Raises: CommandError if there is no such task, or if several frameworks have one.
     """
     views = await list_all(client, ListTasks(task=name))
     living = [view for view in views if view.status.state not in TERMINAL]
@@ -84,8 +87,8 @@ async def find_task(client: OperatorClient, name: str, *, is_all: bool) -> TaskV
 async def _set_weight(target: Target, role: str, weight_milli: int, is_plan: bool) -> None:
     client = await connect(target)
     try:
-        question = SetWeight(role=role, weight_milli=weight_milli, plan=is_plan)
-        done = await ask_over(client, question, Done)
+        request = SetWeight(role=role, weight_milli=weight_milli, plan=is_plan)
+        done = await send_over(client, request, Done)
         planned = describe_plan(done) if is_plan else ""
         sys.stdout.write(f"{role}: weight {weight_milli / 1000:g}{planned}\n")
         views = await list_all(client, ListRoles())
@@ -95,8 +98,8 @@ async def _set_weight(target: Target, role: str, weight_milli: int, is_plan: boo
         sys.stderr.write(f"quorate: role {role} has no framework yet\n")
 
 
-async def find_contained(client: OperatorClient, name: str, *, is_all: bool) -> TaskView:
-    """Return the task whose container a task is in: itself, or its executor.
+async def find_container_task(client: OperatorClient, name: str, *, is_all: bool) -> TaskView:
+    """Return the task that owns the named task's container: the task itself or its executor.
 
     Raises: CommandError.
     """
@@ -107,12 +110,12 @@ async def find_contained(client: OperatorClient, name: str, *, is_all: bool) -> 
 
 
 def describe_plan(done: Done) -> str:
-    """Return what the masters say that a change would do, after the change itself."""
+    """Return the masters' description of a dry run, as a suffix for the output line."""
     return f"; would be {done.text}; nothing was done"
 
 
 def describe_removal(view: FrameworkView) -> str:
-    """Return what the removal of a framework does to its tasks."""
+    """Describe a framework's removal and its effect on the framework's tasks."""
     ends = "it has no tasks"
     if view.tasks:
         ends = "its task is killed" if view.tasks == 1 else f"its {view.tasks} tasks are killed"
@@ -133,17 +136,17 @@ async def _kill_tasks(
                 text = f"{status.framework_id}/{status.task_id}: {where}, would be killed"
                 sys.stdout.write(f"{text}; nothing was done\n")
                 continue
-            question = KillTaskByOperator(
+            request = KillTaskByOperator(
                 framework_id=status.framework_id, task_id=status.task_id, grace_ns=grace_ns
             )
-            await ask_over(client, question, Done)
-            say(f"{status.framework_id}/{status.task_id}: kill requested")
+            await send_over(client, request, Done)
+            print_line(f"{status.framework_id}/{status.task_id}: kill requested")
     finally:
         await client.close()
 
 
-async def _find_framework(target: Target, name: str, is_told: bool) -> FrameworkView:
-    """Return the framework of this id or name; `is_told`: say what its removal would do."""
+async def _find_framework(target: Target, name: str, show_plan: bool) -> FrameworkView:
+    """Return the framework with this ID or name. With `show_plan`, print a removal's effects."""
     client = await connect(target)
     try:
         views: list[FrameworkView] = await list_all(client, ListFrameworks())
@@ -157,20 +160,20 @@ async def _find_framework(target: Target, name: str, is_told: bool) -> Framework
             raise CommandError(
                 f"{name} is the name of {len(found)} frameworks; name one of\n{listed}"
             )
-        if is_told:
-            await _tell_removal(client, found[0])
+        if show_plan:
+            await _print_removal_plan(client, found[0])
         return found[0]
     finally:
         await client.close()
 
 
-async def _tell_removal(client: OperatorClient, view: FrameworkView) -> None:
-    """Print what would become of a framework's offers and tasks."""
+async def _print_removal_plan(client: OperatorClient, view: FrameworkView) -> None:
+    """Print the offers and tasks that a framework's removal would affect."""
     tasks: list[TaskView] = await list_all(client, ListTasks(framework_id=view.framework_id))
     offers: list[OfferView] = await list_all(client, ListOffers())
     offers = [each for each in offers if each.framework_id == view.framework_id]
     sys.stdout.write(f"{view.framework_id} ({view.name}) would be removed; nothing was done\n")
-    sys.stdout.write(f"{count_of(len(offers), 'offer')} would be taken back\n")
-    print_some([f"{each.offer_id} of {each.hostname}" for each in offers])
+    sys.stdout.write(f"{count_of(len(offers), 'offer')} would be rescinded\n")
+    print_truncated([f"{each.offer_id} of {each.hostname}" for each in offers])
     sys.stdout.write(f"{count_of(len(tasks), 'task')} would be killed\n")
-    print_some([f"{each.status.task_id} {each.status.state.name}" for each in tasks])
+    print_truncated([f"{each.status.task_id} {each.status.state.name}" for each in tasks])

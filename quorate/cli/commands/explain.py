@@ -1,4 +1,4 @@
-"""`quorate explain`: why a framework or a role is, or is not, offered anything; a task's case."""
+"""Implementation of `quorate explain`, which prints the masters' allocation findings."""
 
 import json
 import sys
@@ -13,13 +13,13 @@ from protocol.messages.operator import (
     ListTasks,
 )
 from protocol.transport.operator_client import OperatorClient
-from quorate.cli.client import ask_over, connect, list_all, run
+from quorate.cli.client import connect, list_all, run, send_over
 from quorate.cli.commands.actions import find_task
 from quorate.cli.target import CommandError, Target
 
 
 def explain(target: Target, name: str, form: str) -> None:
-    """Explain the framework of this id or name, else the role, else the task.
+    """Explain the framework, role or task with this name, looked up in that order.
 
     Raises: CommandError.
     """
@@ -36,15 +36,15 @@ def explain(target: Target, name: str, form: str) -> None:
 
 
 async def _ask(target: Target, name: str) -> tuple[Finding, ...]:
-    client = await connect(target, is_old_welcome=True)
+    client = await connect(target, allow_stale=True)
     try:
-        answer = await ask_over(client, await _question(client, name), Explanation)
+        answer = await send_over(client, await _resolve_request(client, name), Explanation)
     finally:
         await client.close()
     return answer.findings
 
 
-async def _question(client: OperatorClient, name: str) -> Explain:
+async def _resolve_request(client: OperatorClient, name: str) -> Explain:
     frameworks: list[FrameworkView] = await list_all(client, ListFrameworks(all=True))
     ids = [view.framework_id for view in frameworks if view.framework_id == name] or [
         view.framework_id
@@ -59,7 +59,7 @@ async def _question(client: OperatorClient, name: str) -> Explain:
         return Explain(role=name)
     if not await list_all(client, ListTasks(task=name)):
         raise CommandError(
-            f"no framework, no role and no task {name}; see `quorate frameworks`, "
+            f"no framework, role or task is named {name}; see `quorate frameworks`, "
             "`quorate roles` and `quorate ps -a`"
         )
     status = (await find_task(client, name, is_all=True)).status
@@ -70,7 +70,7 @@ def _line(finding: Finding) -> str:
     examples = ", ".join(finding.examples)
     more = ", …" if finding.count > len(finding.examples) > 0 else ""
     if finding.reason in ("TURN", "RANK"):
-        return finding.text + (f"; before it {examples}{more}" if examples else "")
+        return finding.text + (f"; ahead of it: {examples}{more}" if examples else "")
     if finding.reason == "FRAMEWORKS" or not finding.count:
         return finding.text + (f": {examples}{more}" if examples else "")
     agents = "agent" if finding.count == 1 else "agents"

@@ -1,4 +1,4 @@
-"""The commands that list what the cluster knows."""
+"""Implementation of the commands that list cluster objects, such as `quorate ps`."""
 
 import re
 import sys
@@ -35,19 +35,20 @@ from protocol.messages.operator import (
 )
 from protocol.support.tables import open_console
 from quorate.cli.client import (
-    ask_every_master,
-    ask_for_list,
+    fetch_list,
     now_ns,
+    print_master_errors,
+    query_all_masters,
     require_leader,
     run,
-    tell_troubles,
 )
 from quorate.cli.output.tables import show
 from quorate.cli.target import Target
 from rlog.raft.cluster_id import is_other
 
-KEYS = ("offer_id", "framework_id", "agent_id", "role", "name")  # the first of these names it
-QUESTIONS: dict[str, tuple[type, Any]] = {
+# A view is sorted by the first of these fields that it has.
+KEYS = ("offer_id", "framework_id", "agent_id", "role", "name")
+REQUESTS: dict[str, tuple[type, Any]] = {
     "tasks": (TaskView, ListTasks()),
     "agents": (AgentView, ListAgents()),
     "frameworks": (FrameworkView, ListFrameworks()),
@@ -65,24 +66,24 @@ EMPTY = {
     TaskView: "no tasks; start one with: quorate run -- echo hello",
     AgentView: "no agents; start one with: quorate agent",
     FrameworkView: "no frameworks; start one with: quorate run -- echo hello",
-    OfferView: "no offers: nothing is free, or no framework wants more",
-    PolicyView: "no policies; set one with: quorate policy set ROLE --least cpus:1",
+    OfferView: "no offers: no resources are free, or no framework needs any",
+    PolicyView: "no policies; set one with: quorate policy set ROLE --min-offer cpus:1",
     QuotaView: "no quotas; set one with: quorate quota set ROLE --limit cpus:4",
-    BookingView: "no bookings; make one with: quorate booking set NAME ROLE --share 20",
-    VolumeView: "no volumes; make one with: quorate volume create AGENT RESERVATION 20GiB",
-    ReservationView: "no reservations; make one with: quorate reserve AGENT ROLE cpus:2",
-    OperationView: "no operations: all have ended, and their frameworks know how",
-    WindowView: "no windows; announce one: quorate maintenance schedule NAME AGENT… --start +2h",
+    BookingView: "no bookings; create one with: quorate booking set NAME ROLE --share 20",
+    VolumeView: "no volumes; create one with: quorate volume create AGENT RESERVATION 20GiB",
+    ReservationView: "no reservations; create one with: quorate reserve AGENT ROLE cpus:2",
+    OperationView: "no operations: all have finished and been acknowledged",
+    WindowView: "no windows; add one with: quorate maintenance schedule NAME AGENT… --start +2h",
     RoleView: "no roles: no framework has subscribed yet",
 }
 
 
-def show_list(what: str, target: Target, form: str, is_all: bool = False) -> None:
-    """Print one kind of thing.
+def show_list(subject: str, target: Target, form: str, is_all: bool = False) -> None:
+    """Print all objects of one kind.
 
-    Raises: CommandError when no master answers.
+    Raises: CommandError if no master responds.
     """
-    kind, views = run(fetch(what, target, is_all))
+    kind, views = run(fetch(subject, target, is_all))
     console = open_console()
     if not views and form == "table":
         sys.stderr.write(f"{EMPTY[kind]}\n")
@@ -95,35 +96,36 @@ def show_list(what: str, target: Target, form: str, is_all: bool = False) -> Non
 
 
 def _show_below(views: Sequence[MasterView]) -> None:
-    """Print the cluster's id and who takes no part.
+    """Print the cluster ID and the masters' errors below the table of masters.
 
-    Several ids are two clusters that know each other's addresses.
+    Different IDs mean that the addresses belong to more than one cluster.
     """
     ids = {view.cluster_id: view.address for view in views if view.cluster_id}
-    ours = max(ids, key=len, default="")  # of members that have not heard all of it, a part
+    # A member that has not received the whole ID reports only part of it.
+    ours = max(ids, key=len, default="")
     is_one = not any(is_other(cluster_id, ours) for cluster_id in ids)
     if ids and is_one:
         sys.stdout.write(f"cluster id {ours}\n")
     for cluster_id, address in () if is_one else ids.items():
         sys.stderr.write(f"{address} is in another cluster: id {cluster_id}\n")
-    tell_troubles(views)
+    print_master_errors(views)
 
 
-async def fetch(what: str, target: Target, is_all: bool = False) -> tuple[type, Sequence[Any]]:
-    """Return the kind and the views of what a list command names."""
-    if what == "masters":
-        return MasterView, await ask_every_master(target)
-    kind, question = QUESTIONS[what]
+async def fetch(subject: str, target: Target, is_all: bool = False) -> tuple[type, Sequence[Any]]:
+    """Return the view type and the views for a kind of object."""
+    if subject == "masters":
+        return MasterView, await query_all_masters(target)
+    kind, request = REQUESTS[subject]
     if is_all:
-        question = replace(question, all=True)
-    views = await ask_for_list(target, question, is_old_welcome=True)
-    if kind is not TaskView:  # those come in the order of their launches
+        request = replace(request, all=True)
+    views = await fetch_list(target, request, allow_stale=True)
+    if kind is not TaskView:  # Tasks already arrive in launch order.
         views.sort(key=_natural_key)
     return kind, views
 
 
 def _natural_key(view: Any) -> list[tuple[int, str]]:
-    """Order fw-2 before fw-10."""
+    """Return a key that sorts fw-2 before fw-10."""
     if isinstance(view, BookingView):
         view = view.booking
     elif isinstance(view, OperationView):

@@ -1,4 +1,4 @@
-"""`quorate masters`: who leads and who belongs, and how that is changed while they work."""
+"""Definitions of the `quorate masters` subcommands for status, membership and leadership."""
 
 from typing import Annotated
 
@@ -7,16 +7,25 @@ import typer
 from quorate.cli.options import Plan, group_of, on_cluster
 from quorate.cli.target import Target
 
-WAIT_S = 600.0  # of a replacement: a new master is sent the whole log
+# The default wait of `replace` is long because the new master receives the whole log.
+WAIT_S = 600.0
 
 app = group_of(
     "masters",
-    "Ask every master how it is; or change who belongs and who leads.",
+    "Show the status of the masters, change membership or transfer leadership.",
 )
 
-Address = Annotated[str, typer.Argument(metavar="ADDRESS", help="host:port of the master.")]
+Address = Annotated[
+    str, typer.Argument(metavar="ADDRESS", help="Address (host:port) of the master.")
+]
 Wait = Annotated[
-    float, typer.Option(metavar="SECONDS", help="For it to catch up.", min=0, max=86_400)
+    float,
+    typer.Option(
+        metavar="SECONDS",
+        help="Wait up to this long for the new master to catch up.",
+        min=0,
+        max=86_400,
+    ),
 ]
 
 
@@ -26,9 +35,9 @@ def add_master(
     target: Target,
     address: Address,
 ) -> None:
-    """Send a new master everything; it counts for nothing until it is promoted.
+    """Add a master as a learner, which receives the log but does not vote.
 
-    Start it with `quorate master --join LIST` first.
+    First start the new master with `quorate master --join LIST`.
     """
     from quorate.cli.commands.masters_ops import add_master
 
@@ -42,7 +51,7 @@ def promote_master(
     address: Address,
     wait: Wait = 0,
 ) -> None:
-    """Make a master that was added and has caught up a voter."""
+    """Promote a learner that has caught up to a voter."""
     from quorate.cli.commands.masters_ops import promote_master
 
     promote_master(target, address, wait)
@@ -55,7 +64,7 @@ def remove_master(
     address: Address,
     plan: Plan = False,
 ) -> None:
-    """Let a master belong no more; a leading one hands leadership over."""
+    """Remove a master from the cluster. A leader first transfers its leadership."""
     from quorate.cli.commands.masters_ops import plan_removal, remove_master
 
     (plan_removal if plan else remove_master)(target, address)
@@ -65,8 +74,12 @@ def remove_master(
 @on_cluster
 def replace_master(
     target: Target,
-    old: Annotated[str, typer.Argument(metavar="OLD", help="host:port of the one that goes.")],
-    new: Annotated[str, typer.Argument(metavar="NEW", help="host:port of the one that comes.")],
+    old: Annotated[
+        str, typer.Argument(metavar="OLD", help="Address (host:port) of the master to remove.")
+    ],
+    new: Annotated[
+        str, typer.Argument(metavar="NEW", help="Address (host:port) of the master to add.")
+    ],
     wait: Wait = WAIT_S,
 ) -> None:
     """Add NEW, wait until it has caught up, promote it, then remove OLD."""
@@ -81,7 +94,7 @@ def transfer_leadership(
     target: Target,
     address: Address,
 ) -> None:
-    """Let this voter lead."""
+    """Transfer leadership to another voter."""
     from quorate.cli.commands.masters_ops import transfer_leadership
 
     transfer_leadership(target, address)

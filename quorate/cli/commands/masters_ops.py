@@ -1,4 +1,4 @@
-"""The commands that change who belongs to the masters, and who of them leads."""
+"""Implementation of the membership and leadership commands, which is imported lazily."""
 
 import asyncio
 import sys
@@ -22,17 +22,17 @@ from protocol.messages.operator import (
     RemoveMaster,
     TransferLeadership,
 )
-from protocol.support.stdout import say
+from protocol.support.stdout import print_line
 from protocol.support.text import count_of
 from protocol.transport.operator_client import OperatorClient
-from quorate.cli.client import ask_over, connect, run
+from quorate.cli.client import connect, run, send_over
 from quorate.cli.target import CommandError, Target
 
 POLL_S = 0.2
-CHANGE_S_MAX = 20.0  # a change may wait for an election, and for the change before it
-LINK_S_MAX = 5.0  # the leader calls a new member at once, and again soon when that is refused
-HANDING_OVER = ", and hand leadership over before"
-PASSING = ("LAGGING", "SILENT")  # reasons that time may cure
+CHANGE_S_MAX = 20.0  # A change may have to wait for an election and for the previous change.
+CONNECT_S_MAX = 5.0  # The leader connects to a new member immediately and retries within this time.
+TRANSFER_NOTE = " after transferring leadership"
+TRANSIENT_REASONS = ("LAGGING", "SILENT")  # These refusals may succeed on a retry.
 
 
 def add_master(target: Target, address: str) -> None:
@@ -42,8 +42,10 @@ def add_master(target: Target, address: str) -> None:
         client = await connect(target)
         try:
             await _add(client, address)
-            say(f"{address}: added; when it has caught up: quorate masters promote {address}")
-            await _look_for(client, address)
+            print_line(
+                f"{address}: added; when it has caught up, run: quorate masters promote {address}"
+            )
+            await _warn_if_unreachable(client, address)
         finally:
             await client.close()
 
@@ -51,7 +53,7 @@ def add_master(target: Target, address: str) -> None:
 
 
 def promote_master(target: Target, address: str, wait_s: float) -> None:
-    """Make a learner a voter once it has caught up. Raises: CommandError."""
+    """Promote a learner to a voter once it has caught up. Raises: CommandError."""
 
     async def work() -> None:
         client = await connect(target)
@@ -59,7 +61,7 @@ def promote_master(target: Target, address: str, wait_s: float) -> None:
             await _promote(client, address, wait_s)
         finally:
             await client.close()
-        say(f"{address}: promoted; it votes")
+        print_line(f"{address}: promoted to voter")
 
     run(work())
 
@@ -73,56 +75,56 @@ def remove_master(target: Target, address: str) -> None:
             await _remove(client, address)
         finally:
             await client.close()
-        say(f"{address}: removed; stop it now, and start it never again with its old --peers")
+        print_line(f"{address}: removed; stop it now, and never restart it with its old --peers")
 
     run(work())
 
 
 def plan_removal(target: Target, address: str) -> None:
-    """Say what the cluster would be without a master. Raises: CommandError if it would not go."""
+    """Print the effect of removing a master. Raises: CommandError if it would be refused."""
 
     async def work() -> None:
         client = await connect(target)
         try:
             view = await _find(client, address)
             await _ask(client, RemoveMaster(address=address, plan=True))
-            views = (await ask_over(client, ListMasters(), Masters)).masters
+            views = (await send_over(client, ListMasters(), Masters)).masters
         finally:
             await client.close()
         left = [each for each in views if each.member == "voter" and each.address != address]
-        silent = sum(not each.is_reachable for each in left)
-        fatal = (len(left) + 1) // 2  # so many silent ones leave no majority
-        now = f" ({silent} is already)" if silent else ""
-        say(
-            f"{address}: would be removed{HANDING_OVER if view.role == 'leader' else ''}; "
-            f"{count_of(len(left), 'voter')} would be left, who decide nothing once {fatal} of "
-            f"them {'is' if fatal == 1 else 'are'} silent{now}"
+        unresponsive = sum(not each.is_reachable for each in left)
+        fatal = (len(left) + 1) // 2  # This many failed voters leave no quorum.
+        now = f" ({unresponsive} already unreachable)" if unresponsive else ""
+        print_line(
+            f"{address}: would be removed{TRANSFER_NOTE if view.role == 'leader' else ''}; "
+            f"{count_of(len(left), 'voter')} would remain, and quorum would be lost if {fatal} of "
+            f"them {'fails' if fatal == 1 else 'fail'}{now}"
         )
 
     run(work())
 
 
 def replace_master(target: Target, old: str, new: str, wait_s: float) -> None:
-    """Let one master take the place of another, step by step. Raises: CommandError."""
+    """Add and promote a new master, then remove the old one. Raises: CommandError."""
 
     async def work() -> None:
         client = await connect(target)
         try:
             await _find(client, old)
             await _add(client, new)
-            say(f"{new}: added")
+            print_line(f"{new}: added")
             await _promote(client, new, wait_s)
-            say(f"{new}: promoted; it votes")
+            print_line(f"{new}: promoted to voter")
             await _remove(client, old)
         finally:
             await client.close()
-        say(f"{old}: removed; stop it if it still runs")
+        print_line(f"{old}: removed; stop it if it still runs")
 
     run(work())
 
 
 def transfer_leadership(target: Target, address: str) -> None:
-    """Let a voter lead. Raises: CommandError."""
+    """Transfer leadership to a voter. Raises: CommandError."""
 
     async def work() -> None:
         client = await connect(target)
@@ -130,42 +132,42 @@ def transfer_leadership(target: Target, address: str) -> None:
             await _ask(client, TransferLeadership(address=address))
         finally:
             await client.close()
-        say(f"{address}: leads")
+        print_line(f"{address}: is now the leader")
 
     run(work())
 
 
-# Steps, each of which may be taken again: what is done already is no error.
+# The following steps may be repeated: a change that is already made is not an error.
 
 
 async def _add(client: OperatorClient, address: str) -> None:
     await _ask(client, AddMaster(address=address))
 
 
-async def _look_for(client: OperatorClient, address: str) -> None:
-    """Warn of a new member to which the leader finds no link within a moment, and say why."""
-    until_s = time.monotonic() + LINK_S_MAX
-    with suppress(Unavailable):  # it is added, whatever comes of the one that said so
+async def _warn_if_unreachable(client: OperatorClient, address: str) -> None:
+    """Warn, with the reason, if the leader cannot connect to a new member within a few seconds."""
+    until_s = time.monotonic() + CONNECT_S_MAX
+    with suppress(Unavailable):  # The member has been added even if the leader has since failed.
         while not (view := await _find(client, address)).is_reachable:
             if time.monotonic() >= until_s:
-                trouble = view.trouble or "no answer"
-                say(f"{address}: does not answer the leader yet: {trouble}", sys.stderr)
+                trouble = view.trouble or "no response"
+                print_line(f"{address}: not yet reachable from the leader: {trouble}", sys.stderr)
                 return
             await asyncio.sleep(POLL_S)
 
 
 async def _promote(client: OperatorClient, address: str, wait_s: float) -> None:
-    """Promote, as soon as that is not refused for what time may cure."""
+    """Promote a learner, retrying transient refusals for up to `wait_s`."""
     until_s = time.monotonic() + wait_s
-    with _progress(address) as tell:
+    with _progress(address) as report_lag:
         while True:
             answer = await client.ask(PromoteMaster(address=address), CHANGE_S_MAX)
             if not isinstance(answer, Failed):
                 return
-            if answer.reason not in PASSING or time.monotonic() >= until_s:
+            if answer.reason not in TRANSIENT_REASONS or time.monotonic() >= until_s:
                 raise CommandError(answer.text or answer.reason)
             view = await _find(client, address)
-            tell(view.lag, answer.text)
+            report_lag(view.lag, answer.text)
             await asyncio.sleep(POLL_S)
 
 
@@ -175,8 +177,8 @@ async def _remove(client: OperatorClient, address: str) -> None:
 
 
 async def _find(client: OperatorClient, address: str) -> MasterView:
-    """Return a member as the leader sees it. Raises: CommandError when it is none."""
-    views = (await ask_over(client, ListMasters(), Masters)).masters
+    """Return the leader's view of a member. Raises: CommandError if there is no such member."""
+    views = (await send_over(client, ListMasters(), Masters)).masters
     for view in views:
         if view.address == address and view.member:
             return view
@@ -184,19 +186,16 @@ async def _find(client: OperatorClient, address: str) -> MasterView:
     raise CommandError(f"no master {address}; the masters are {names}")
 
 
-async def _ask(client: OperatorClient, question: OperatorMessage) -> None:
-    answer = await client.ask(question, CHANGE_S_MAX)
+async def _ask(client: OperatorClient, request: OperatorMessage) -> None:
+    answer = await client.ask(request, CHANGE_S_MAX)
     if isinstance(answer, Failed):
         raise CommandError(answer.text or answer.reason)
     if not isinstance(answer, Done):
-        raise CommandError(f"unexpected answer {type(answer).__name__}")
-
-
-# What is printed
+        raise CommandError(f"unexpected response {type(answer).__name__}")
 
 
 class _Lag:
-    """Shows how a master catches up: a bar on a terminal, a line at a time elsewhere."""
+    """Shows a master's catch-up progress: a bar on a terminal, and plain lines otherwise."""
 
     def __init__(self, address: str, progress: Progress) -> None:
         self._progress = progress
@@ -210,7 +209,7 @@ class _Lag:
         self._progress.update(self._task, total=self._first, completed=done, lag=f"{lag} behind")
         if not self._progress.console.is_terminal and text != self._said:
             self._said = text
-            say(f"waiting: {text}", sys.stderr)
+            print_line(f"waiting: {text}", sys.stderr)
 
 
 @contextmanager

@@ -1,0 +1,1 @@
+"""A local cluster for `quorate dev`, `quorate demo` and tests."""

@@ -1,4 +1,4 @@
-"""`quorate demo`: what a cluster does when its leading master dies, told while it happens."""
+"""`quorate demo`: a narrated run in which a cluster survives the loss of its leader."""
 
 import asyncio
 import contextlib
@@ -20,11 +20,11 @@ from protocol.errors import QuorateError, Unavailable
 from protocol.messages.operator import ListTasks, MasterView, TaskView
 from protocol.support.text import count_of
 from protocol.transport.operator_client import OperatorClient
-from quorate.cli.client import ask_every_master, identify, list_all, now_ns, quieten
+from quorate.cli.client import identify, list_all, now_ns, query_all_masters, silence_logging
 from quorate.cli.commands.lists import fetch
 from quorate.cli.commands.task.logs import read_log
 from quorate.cli.dev.cluster import EmbeddedCluster
-from quorate.cli.dev.demo_framework import Onlooker
+from quorate.cli.dev.demo_framework import OfferHolder
 from quorate.cli.dev.demo_workloads import Workload
 from quorate.cli.dev.processes import Child, remove_tree
 from quorate.cli.output.tables import exit_of, show
@@ -34,39 +34,42 @@ POLL_S = 0.1
 RUNNING_S_MAX = 10.0
 FAILOVER_S_MAX = 10.0
 FINISH_S_MAX = 10.0
-LEFT_RUNNING_S = 1.5  # long enough for tasks to count on after the failover
-AGENT_CPUS = {1: 4}  # one agent takes all tasks; of several none does, so that they spread
+LEFT_RUNNING_S = 1.5  # Long enough for the tasks' counters to advance after the failover.
+# A single agent must fit all tasks. With several agents, smaller ones spread the tasks.
+AGENT_CPUS = {1: 4}
 AGENT_CPUS_DEFAULT = 2
 
 
 def run_demo(masters: int, agents: int) -> int:
-    """Play the demo and return the exit status: 0 when everything was as promised.
+    """Run the demo and return the exit status, which is 0 if all its checks passed.
 
-    Raises: MisuseError for a cluster that must stop when its leader dies.
+    Raises: MisuseError for two masters, which lose their quorum when one fails.
     """
     if masters == 2:
-        raise MisuseError("--masters 2: two do not survive the loss of one; take 1, or 3 and more")
-    quieten()
-    return uvloop.run(_play(masters, agents))
+        raise MisuseError(
+            "--masters 2: two masters lose their quorum if one fails; use 1, or 3 or more"
+        )
+    silence_logging()
+    return uvloop.run(_run(masters, agents))
 
 
-async def _play(masters: int, agents: int) -> int:
-    console = Paper(width=shutil.get_terminal_size((80, 25)).columns, highlight=False)
+async def _run(masters: int, agents: int) -> int:
+    console = DemoConsole(width=shutil.get_terminal_size((80, 25)).columns, highlight=False)
     directory = Path(tempfile.mkdtemp(prefix="quorate-demo-"))
     cpus = AGENT_CPUS.get(agents, AGENT_CPUS_DEFAULT)
     cluster = EmbeddedCluster(masters, agents, directory, resources=f"cpus:{cpus};mem:1GiB")
     demo = Demo(cluster, console)
-    playing = asyncio.get_running_loop().create_task(demo.play())
-    console.on_left = playing.cancel
+    playing = asyncio.get_running_loop().create_task(demo.run())
+    console.on_closed = playing.cancel
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         asyncio.get_running_loop().add_signal_handler(number, playing.cancel)
     try:
         await playing
     except asyncio.CancelledError:
-        console.print("\n[bold]interrupted[/]: ending everything")
+        console.print("\n[bold]interrupted[/]: stopping the cluster")
         return 1 if console.quiet else 130
     except (CommandError, QuorateError, TimeoutError) as error:
-        console.print(f"\n[bold red]This is not as it should be:[/] {escape(str(error))}")
+        console.print(f"\n[bold red]The demo failed:[/] {escape(str(error))}")
         console.print(escape(cluster.tails()), highlight=False)
         return 1
     finally:
@@ -76,20 +79,20 @@ async def _play(masters: int, agents: int) -> int:
     return 0
 
 
-class Paper(Console):
-    """A console whose reader may leave; its parent would end the process, and clean nothing up."""
+class DemoConsole(Console):
+    """A console that reports a closed pipe. Rich's default would exit without cleaning up."""
 
-    on_left: Callable[[], object]
+    on_closed: Callable[[], object]
 
     def on_broken_pipe(self) -> None:
-        """Say no more, and let the demo know."""
+        """Discard further output and notify the demo."""
         self.quiet = True
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
-        self.on_left()
+        self.on_closed()
 
 
 class Demo:
-    """The steps, in order, and what they learn for the summary."""
+    """The steps of the demo."""
 
     def __init__(self, cluster: EmbeddedCluster, console: Console) -> None:
         self._cluster = cluster
@@ -98,8 +101,8 @@ class Demo:
         self._workloads: list[Workload] = []
         self._began_s = time.monotonic()
 
-    async def play(self) -> None:
-        """Raises: CommandError, Fault when something is off."""
+    async def run(self) -> None:
+        """Run all steps. Raises: CommandError or QuorateError if a check fails."""
         await self._start_cluster()
         self._explain_isolation()
         await self._show_offers()
@@ -111,7 +114,7 @@ class Demo:
         self._summarise(failover_s, len(before))
 
     def stop(self) -> None:
-        """End the schedulers that still run."""
+        """Kill the schedulers that are still running."""
         for workload in self._workloads:
             workload.stop()
 
@@ -121,13 +124,13 @@ class Demo:
         began_s = time.monotonic()
         await self._cluster.start()
         self._say(
-            f"Up after {time.monotonic() - began_s:.1f} s; files in {self._cluster.directory}"
+            f"Ready after {time.monotonic() - began_s:.1f} s; files in {self._cluster.directory}"
         )
         await self._show("masters")
         await self._show("agents")
 
     def _explain_isolation(self) -> None:
-        self._say_step("What keeps tasks apart on this machine")
+        self._say_step("Task isolation on this host")
         log = self._cluster.agents[0].log.read_text(errors="replace")
         enforced = re.search(r"isolation=(\S+)", log)
         self._say(f"Enforced: {enforced[1] if enforced else 'nothing'}")
@@ -137,19 +140,19 @@ class Demo:
             self._say("As root (or with delegated cgroups) agents enforce more.")
 
     async def _show_offers(self) -> None:
-        self._say_step("A framework is offered what is free, and takes its time")
-        onlooker = Onlooker(self._cluster.target, "window-shopping")
+        self._say_step("A framework receives offers of the free resources")
+        holder = OfferHolder(self._cluster.target, "idle")
         try:
-            await onlooker.look()
+            await holder.await_offer()
             await self._show("offers")
         finally:
-            await onlooker.leave()
-        self._say("It leaves without an answer; its offers are free again.")
+            await holder.leave()
+        self._say("The framework exits without answering, which releases its offers.")
 
     async def _run_tasks(self) -> Sequence[TaskView]:
-        self._say_step("Two frameworks launch tasks on what is offered to them")
-        self._say("Each task counts in a file of its sandbox until it is told to end.")
-        self._say("The report then fails on purpose, with exit code 3.")
+        self._say_step("Two frameworks accept offers and launch tasks")
+        self._say("Each task writes a counter to a file in its sandbox until it is stopped.")
+        self._say("The report task then fails on purpose, with exit code 3.")
         counting = (
             'echo "counting as pid $$ in $QUORATE_SANDBOX"; i=0; '
             "until [ -e enough ] || [ $i -ge 300 ]; "
@@ -167,28 +170,28 @@ class Demo:
             while sum(view.status.state.name == "RUNNING" for view in views) < wanted:
                 await asyncio.sleep(POLL_S)
                 views = await self._cluster.list_tasks()
-        for what in ("agents", "tasks", "roles"):
-            await self._show(what)
+        for subject in ("agents", "tasks", "roles"):
+            await self._show(subject)
         return views
 
     async def _kill_leader(self) -> float:
-        """Kill the leader without warning and return how long nobody served."""
+        """Kill the leader with SIGKILL and return the duration of the outage."""
         leader = await self._cluster.leader()
         if leader is None:
-            raise CommandError("no master leads")
+            raise CommandError("no leader")
         child = self._cluster.masters[leader]
         is_alone = len(self._cluster.masters) == 1
-        again = "; start it again" if is_alone else ""
+        again = ", and restart it" if is_alone else ""
         self._say_step(f"kill -9 the leading master, {child.name} (pid {child.pid}){again}")
         served_s = await (self._restart(child) if is_alone else self._await_successor(child))
-        masters = await ask_every_master(self._cluster.target)
+        masters = await query_all_masters(self._cluster.target)
         self._show_views(MasterView, masters)
         now = next((view.address for view in masters if view.role == "leader"), "")
-        self._say(f"{now} leads and answered {served_s:.2f} s after the kill.")
+        self._say(f"{now} is the leader and responded {served_s:.2f} s after the kill.")
         return served_s
 
     async def _await_successor(self, leader: Child) -> float:
-        """Kill the leader and return how long it took until another master answered."""
+        """Kill the leader and return the time until another master responds."""
         addresses, identity = self._cluster.addresses, identify(self._cluster.target)
         client = await OperatorClient.connect(addresses, identity, FAILOVER_S_MAX)
         try:
@@ -200,7 +203,7 @@ class Demo:
             await client.close()
 
     async def _restart(self, leader: Child) -> float:
-        """Kill and start the only master, and return how long it took until it answered."""
+        """Kill and restart the only master, and return the time until it responds."""
         leader.kill()
         began_s = time.monotonic()
         leader.start()
@@ -211,7 +214,7 @@ class Demo:
                     return time.monotonic() - began_s
 
     async def _check_tasks(self, before: Sequence[TaskView]) -> Sequence[TaskView]:
-        self._say_step("The new leader knows every task, and none of them noticed")
+        self._say_step("The new leader knows every task, and no task was interrupted")
         ticks = [await self._count_ticks(view) for view in before]
         started = [_start_ticks(view.status.pid) for view in before]
         await self._cluster.settle()
@@ -225,7 +228,7 @@ class Demo:
         for view, counted in zip(before, ticks, strict=True):
             now = await self._count_ticks(view)
             if now <= counted:
-                raise CommandError(f"{_key(view)} stands still at {now} ticks")
+                raise CommandError(f"{_key(view)} is stuck at {now} ticks")
             self._say(f"{_key(view)}: pid {view.status.pid} as before, counted {counted} to {now}")
         return after
 
@@ -237,9 +240,9 @@ class Demo:
         await workload.finish(FINISH_S_MAX)
 
     async def _finish(self, views: Sequence[TaskView]) -> None:
-        self._say_step("Let the tasks end, and look at how they did")
+        self._say_step("Stop the tasks and check their exit statuses")
         for ticks in self._cluster.directory.glob("a*/sandboxes/*/*/ticks"):
-            (ticks.parent / "enough").touch()  # which each of them waits for
+            (ticks.parent / "enough").touch()  # Each task exits when this file appears.
         for workload in self._workloads:
             await workload.finish(FINISH_S_MAX)
         ended = await self._cluster.list_tasks(is_all=True)
@@ -249,14 +252,14 @@ class Demo:
             found = known.get(_key(view))
             wanted = "3" if view.role == "batch" else "0"
             if found is None or exit_of(found) != wanted:
-                status = exit_of(found) if found else "not known"
+                status = exit_of(found) if found else "unknown"
                 raise CommandError(f"the exit status of {_key(view)} is {status}, not {wanted}")
 
     def _summarise(self, failover_s: float, tasks: int) -> None:
         self._console.rule("[bold]Summary[/]", align="left")
         verb = "was back" if len(self._cluster.masters) == 1 else "had a new leader"
         self._say(f"The cluster {verb} {failover_s:.2f} s after its leading master was killed.")
-        self._say(f"All {tasks} tasks ran on with the same pids; every exit status is known.")
+        self._say(f"All {tasks} tasks kept running with the same pids; every exit status is known.")
         self._say(
             f"The demo took {time.monotonic() - self._began_s:.0f} s. Next: {sys.argv[0]} dev"
         )
@@ -264,9 +267,9 @@ class Demo:
     async def _count_ticks(self, view: TaskView) -> int:
         return (await read_log(self._cluster.target, view, "ticks")).count(b"\n")
 
-    async def _show(self, what: str) -> None:
-        kind, views = await fetch(what, self._cluster.target)
-        self._say(f"$ quorate {'ps' if what == 'tasks' else what}", "bold")
+    async def _show(self, subject: str) -> None:
+        kind, views = await fetch(subject, self._cluster.target)
+        self._say(f"$ quorate {'ps' if subject == 'tasks' else subject}", "bold")
         self._show_views(kind, views)
 
     def _show_views(self, kind: type, views: Sequence[object]) -> None:
@@ -293,7 +296,7 @@ def _key(view: TaskView) -> str:
 
 
 def _start_ticks(pid: int) -> int | None:
-    """Return when a process began, which with its pid names it; None when there is none."""
+    """Return a process's start time, which detects PID reuse, or None if it does not exist."""
     try:
         stat = Path(f"/proc/{pid}/stat").read_text()
     except OSError:

@@ -1,4 +1,4 @@
-"""A `quorate run` as a child process whose output is shown while it comes."""
+"""Run `quorate run` as a child process of the demo and stream its output."""
 
 import asyncio
 import contextlib
@@ -9,11 +9,11 @@ from rich.text import Text
 
 from quorate.cli.target import CommandError, Target
 
-LINES_KEPT = 20  # of output, for the text of a failure
+LINES_KEPT = 20  # The number of output lines kept for an error message.
 
 
 class Workload:
-    """One framework: so many instances of a shell command, and the status it should end with."""
+    """One job: `count` instances of a shell command and their expected exit status."""
 
     def __init__(self, name: str, role: str, count: int, command: str, status: int) -> None:
         self.name = name
@@ -26,7 +26,7 @@ class Workload:
         self._reading: asyncio.Task[None] | None = None
 
     async def start(self, target: Target, console: Console) -> None:
-        """Start it; what it says goes to the console, marked with its name."""
+        """Start the job, and print its output prefixed with its name."""
         arguments = [
             *("--name", self.name, "--role", self._role, "--instances", str(self.count)),
             *("--cpus", "0.9"),
@@ -45,9 +45,9 @@ class Workload:
         self._reading = asyncio.get_running_loop().create_task(self._show(console))
 
     async def finish(self, seconds_max: float) -> None:
-        """Wait for its end.
+        """Wait for the job to exit.
 
-        Raises: CommandError when it does not come, or comes with another status than expected.
+        Raises: CommandError on a timeout or an unexpected exit status.
         """
         assert self._process is not None
         assert self._reading is not None
@@ -64,7 +64,7 @@ class Workload:
             )
 
     def stop(self) -> None:
-        """End it now if it runs."""
+        """Kill the process if it is running."""
         if self._process is not None and self._process.returncode is None:
             with contextlib.suppress(ProcessLookupError):
                 self._process.kill()

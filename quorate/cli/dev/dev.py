@@ -1,4 +1,4 @@
-"""`quorate dev`: a whole cluster in the foreground."""
+"""`quorate dev`: run a local development cluster in the foreground."""
 
 import asyncio
 import os
@@ -9,9 +9,9 @@ from pathlib import Path
 
 import uvloop
 
-from protocol.support.stdout import say
+from protocol.support.stdout import print_line
 from protocol.support.text import count_of
-from quorate.cli.client import quieten
+from quorate.cli.client import silence_logging
 from quorate.cli.dev.cluster import EmbeddedCluster
 from quorate.cli.target import CommandError, read_dev_file, remove_dev_file, write_dev_file
 
@@ -19,15 +19,15 @@ PORT_FIRST = 7000
 
 
 def run_dev(masters: int, agents: int, directory: str) -> None:
-    """Run a cluster until SIGINT or SIGTERM, then end it with all its tasks.
+    """Run a cluster until SIGINT, SIGTERM or SIGHUP, then stop it and all its tasks.
 
     Raises: CommandError.
     """
     running = read_dev_file()
     if running is not None:
-        raise CommandError(f"a dev cluster runs already, at {','.join(running.masters)}")
+        raise CommandError(f"a dev cluster is already running at {','.join(running.masters)}")
     path = Path(directory or tempfile.mkdtemp(prefix="quorate-dev-")).absolute()
-    quieten()
+    silence_logging()
     uvloop.run(_run(EmbeddedCluster(masters, agents, path, PORT_FIRST)))
 
 
@@ -50,18 +50,18 @@ async def _run(cluster: EmbeddedCluster) -> None:
         starting.cancel()
         stopping.cancel()
         remove_dev_file(os.getpid())
-        say("stopping: ending tasks, agents and masters")
+        print_line("stopping tasks, agents and masters")
         await cluster.stop()
-        say(f"files and logs are left in {cluster.directory}")
+        print_line(f"files and logs are left in {cluster.directory}")
 
 
 async def _watch(cluster: EmbeddedCluster, stopped: asyncio.Event) -> None:
-    """Say so when a daemon ends; restart nothing, so that failures can be tried by hand."""
+    """Report each daemon that exits. Daemons are not restarted, so users can test failures."""
     running = [child for child in cluster.children if child.is_running]
     while not stopped.is_set():
         for child in [child for child in running if not child.is_running]:
             running.remove(child)
-            _say(f"{child.name} (pid {child.pid}) has ended; its log: {child.log}\n")
+            _say(f"{child.name} (pid {child.pid}) exited; see {child.log}\n")
         try:
             async with asyncio.timeout(0.5):
                 await stopped.wait()
@@ -76,7 +76,7 @@ def _print_usage(cluster: EmbeddedCluster) -> None:
         f"""running; files and logs in {cluster.directory}
 pids: {pids}
 
-In other terminals of yours `quorate` finds this cluster by itself:
+In your other terminals, `quorate` finds this cluster automatically:
   quorate run -- echo hello
   quorate ps -a
   quorate masters
@@ -84,7 +84,7 @@ For other programs:
   export QUORATE_MASTERS={",".join(target.masters)}
   export QUORATE_CREDENTIALS={target.credentials}
 
-ctrl-C ends everything.
+Press ctrl-C to stop the cluster.
 """
     )
 

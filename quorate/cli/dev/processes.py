@@ -1,4 +1,4 @@
-"""Child processes of an embedded cluster: started with a log file each, never outliving it."""
+"""Start, stop and clean up after the child processes of an embedded cluster."""
 
 import contextlib
 import ctypes
@@ -16,27 +16,27 @@ from pathlib import Path
 
 PR_SET_PDEATHSIG = 1
 POLL_S = 0.02
-TAKEN_DOWN_S_MAX = 5.0
+EXIT_WAIT_S_MAX = 5.0
 SANDBOX_MARK = "QUORATE_SANDBOX="
 LAUNCHER = b"containerizer/launcher.py"
-PORTS = range(10_000, 30_000)  # below those that outgoing connections take
+PORTS = range(10_000, 30_000)  # Below the ephemeral port range.
 
 _libc = ctypes.CDLL(None)
 
 
 class Child:
-    """One daemon: its arguments, its log, and its process while it runs."""
+    """One daemon with its arguments, its log file and its process."""
 
     def __init__(self, name: str, module: str, arguments: Sequence[str], log: Path) -> None:
         self.name = name
         self.log = log
         self._command = [sys.executable, "-P", "-m", module, *arguments]
         self._process: subprocess.Popen[bytes] | None = None
-        self._is_asked = False  # to end
+        self._is_stopping = False  # Whether the process was stopped on purpose.
 
     @property
     def pid(self) -> int:
-        """The process that runs, or ran last; 0 before the first start."""
+        """The PID of the current or last process, or 0 before the first start."""
         return self._process.pid if self._process else 0
 
     @property
@@ -45,18 +45,18 @@ class Child:
 
     @property
     def exit_code(self) -> int | None:
-        """How it ended; None while it runs or before it started."""
+        """The exit code, or None if the process is running or has not started."""
         return self._process.poll() if self._process else None
 
     @property
     def has_failed(self) -> bool:
-        """Whether it ended without being asked to."""
-        return self.exit_code is not None and not self._is_asked
+        """Whether the process exited unexpectedly."""
+        return self.exit_code is not None and not self._is_stopping
 
     def start(self) -> None:
-        """Start the process; its output is added to the log."""
+        """Start the process and append its output to the log file."""
         assert not self.is_running
-        self._is_asked = False
+        self._is_stopping = False
         with self.log.open("ab") as log:
             self._process = subprocess.Popen(
                 self._command,
@@ -64,19 +64,19 @@ class Child:
                 stdout=log,
                 stderr=log,
                 start_new_session=True,
-                preexec_fn=end_with_parent,  # noqa: PLW1509 – no threads run here
+                preexec_fn=end_with_parent,  # noqa: PLW1509 - This process has no threads.
             )
 
     def kill(self) -> None:
-        """End the process without a chance to say anything, as a power cut would."""
-        self._is_asked = True
+        """Kill the process with SIGKILL and wait for it."""
+        self._is_stopping = True
         if self._process is not None:
             self._process.kill()
             self._process.wait()
 
     def terminate(self) -> None:
-        """Ask the process to end; it may take a while."""
-        self._is_asked = True
+        """Send SIGTERM without waiting for the process to exit."""
+        self._is_stopping = True
         if self.is_running and self._process is not None:
             self._process.terminate()
 
@@ -89,12 +89,12 @@ class Child:
         return "\n".join(text.splitlines()[-lines:])
 
 
-def stop_all(children: Iterable[Child], patience_s: float = 5.0) -> None:
-    """End all: orderly where a process answers within `patience_s`, with force otherwise."""
+def stop_all(children: Iterable[Child], timeout_s: float = 5.0) -> None:
+    """Send SIGTERM to all children, and SIGKILL to those that outlast `timeout_s`."""
     running = [child for child in children if child.is_running]
     for child in running:
         child.terminate()
-    deadline_s = time.monotonic() + patience_s
+    deadline_s = time.monotonic() + timeout_s
     while time.monotonic() < deadline_s and any(child.is_running for child in running):
         time.sleep(POLL_S)
     for child in running:
@@ -103,9 +103,9 @@ def stop_all(children: Iterable[Child], patience_s: float = 5.0) -> None:
 
 
 def free_ports(count: int, start: int = 0) -> list[int]:
-    """Return loopback ports nobody listens on, the first ones from `start`; 0: from anywhere.
+    """Return unused loopback ports, counting up from `start`, or from a random port if it is 0.
 
-    They are not kept: who asks at the same time should start elsewhere.
+    The ports are not reserved, so concurrent callers should use different starting points.
     """
     found: list[int] = []
     anywhere = PORTS[secrets.randbelow(len(PORTS) * 3 // 4) :]
@@ -121,9 +121,9 @@ def free_ports(count: int, start: int = 0) -> list[int]:
 
 
 def kill_leftovers(directory: Path) -> int:
-    """Kill the tasks and launchers of agents below `directory`; return how many there were.
+    """Kill the tasks and launchers of the agents under `directory`, and return their number.
 
-    Both outlive their agent on purpose, to be found again by its next start.
+    Both outlive their agent by design, so that a restarted agent can recover them.
     """
     sandbox = f"{SANDBOX_MARK}{directory}/".encode()
     work_dir = f"{directory}/".encode()
@@ -141,14 +141,14 @@ def kill_leftovers(directory: Path) -> int:
                 os.kill(int(entry), signal.SIGKILL)
                 killed.append(Path(f"/proc/{entry}/cmdline"))
         except OSError:
-            continue  # it ended meanwhile, or is not ours to see
+            continue  # The process has exited or belongs to another user.
     _await_ends(killed)
     return len(killed)
 
 
 def _await_ends(command_lines: Sequence[Path]) -> None:
-    """Return when the kernel has taken down what was killed, or will not in time."""
-    deadline_s = time.monotonic() + TAKEN_DOWN_S_MAX
+    """Wait until the killed processes have exited, up to a timeout."""
+    deadline_s = time.monotonic() + EXIT_WAIT_S_MAX
     for path in command_lines:
         with contextlib.suppress(OSError):
             while path.read_bytes() and time.monotonic() < deadline_s:
@@ -157,21 +157,24 @@ def _await_ends(command_lines: Sequence[Path]) -> None:
 
 def remove_cgroups(work_dir: Path) -> None:
     """Remove the cgroups of the agent with this work directory, innermost first."""
-    tree = hashlib.sha256(str(work_dir).encode()).hexdigest()[:12]  # as agents name theirs
+    # The agent derives its cgroup's name in the same way.
+    tree = hashlib.sha256(str(work_dir).encode()).hexdigest()[:12]
     mounts = Path("/sys/fs/cgroup")
     for mount in (mounts, *mounts.glob("*")):
         ours = mount / "quorate"
-        groups = [Path(place) for place, _, _ in os.walk(ours / tree)]  # others remove some, too
-        with contextlib.suppress(PermissionError):  # made by an agent of root's
+        # os.walk tolerates cgroups that other processes remove.
+        groups = [Path(path) for path, _, _ in os.walk(ours / tree)]
+        with contextlib.suppress(PermissionError):  # An agent that ran as root created them.
             _remove_groups((*sorted(groups, reverse=True), ours), ours / tree)
 
 
 def _remove_groups(paths: Sequence[Path], last: Path) -> None:
-    """Remove groups, again while `last` is there: who was killed may still be on the way out."""
-    deadline_s = time.monotonic() + TAKEN_DOWN_S_MAX
+    """Remove cgroups, retrying until `last` is gone, because killed processes exit slowly."""
+    deadline_s = time.monotonic() + EXIT_WAIT_S_MAX
     while True:
         for path in paths:
-            with contextlib.suppress(OSError):  # absent, or another agent's are in it
+            # The cgroup is absent or holds another agent's cgroups.
+            with contextlib.suppress(OSError):
                 path.rmdir()
         if not last.exists() or time.monotonic() > deadline_s:
             return
@@ -179,7 +182,7 @@ def _remove_groups(paths: Sequence[Path], last: Path) -> None:
 
 
 def remove_network(work_dir: Path) -> None:
-    """Remove the network that the agent with this work directory made for containers, if any."""
+    """Remove the container network of the agent with this work directory, if it has one."""
     if (work_dir / "network").is_dir():
         command = [sys.executable, "-P", "-m", "agent.containerizer.network", str(work_dir)]
         subprocess.run(command, capture_output=True, check=False)

@@ -1,0 +1,1 @@
+"""Tables, JSON, times and progress bars for the command line."""

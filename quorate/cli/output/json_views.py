@@ -1,4 +1,4 @@
-"""Views as plain objects for `-o json`: stable snake_case keys, integers with their unit's name."""
+"""Convert views to the objects of `-o json`. Keys are stable, and name the unit of an integer."""
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import asdict
@@ -25,13 +25,13 @@ from protocol.resources import Resources
 from rlog.kv.reads import SpaceView
 
 BYTES = ("mem", "disk")
-PORTS_MAX = 100  # shown of one task
+PORTS_MAX = 100  # The most ports listed for one task.
 
 Plain = dict[str, object]
 
 
 def plain_resources(resources: Resources) -> Plain:
-    """Return amounts as integers named by unit, ranges as pairs, sets as lists."""
+    """Return scalars as integers with the unit in the key, ranges as pairs, and sets as lists."""
     found: Plain = {}
     for name, amount in sorted(resources.scalars.items()):
         found[f"{name}_bytes" if name in BYTES else f"{name}_milli"] = amount
@@ -144,7 +144,7 @@ def plain_task(view: TaskView) -> Plain:
 
 
 def _plain_ports(view: TaskView) -> list[Plain]:
-    """Where others reach it: an address of its machine, and which of its own ports is behind it."""
+    """Return each host address of a task together with the container port that it maps to."""
     host = view.agent_address.rpartition(":")[0]
     description = view.description
     ports = find_published(description.container.network, description.resources, PORTS_MAX)
@@ -196,27 +196,27 @@ def plain_role(view: RoleView) -> Plain:
 
 
 def plain_reservation(view: ReservationView) -> Plain:
-    told = view.reservation
+    record = view.reservation
     return {
         "agent_id": view.agent_id,
         "hostname": view.hostname,
-        "reservation": told.id,
-        "role": told.role,
+        "reservation": record.id,
+        "role": record.role,
         "state": view.state,
-        "parent": told.parent or None,
-        "principal": told.principal,
-        "framework_id": told.framework_id or None,
-        "labels": {each.name: each.value for each in told.labels},
-        "resources": plain_resources(told.resources),
+        "parent": record.parent or None,
+        "principal": record.principal,
+        "framework_id": record.framework_id or None,
+        "labels": {each.name: each.value for each in record.labels},
+        "resources": plain_resources(record.resources),
         "allocated": plain_resources(view.allocated),
         "offered": plain_resources(view.offered),
-        "expires_ns": told.expires_ns or None,
+        "expires_ns": record.expires_ns or None,
         "made_ns": view.made_ns,
     }
 
 
 def plain_operation(view: OperationView) -> Plain:
-    """Return how an operation goes."""
+    """Return the status of an operation."""
     status = view.status
     return asdict(status) | {
         "state": status.state.name,
@@ -226,43 +226,43 @@ def plain_operation(view: OperationView) -> Plain:
 
 
 def plain_volume(view: VolumeView) -> Plain:
-    told = view.volume
+    record = view.volume
     return {
         "agent_id": view.agent_id,
         "hostname": view.hostname,
-        "volume": told.id,
-        "number": told.number,
-        "state": told.state.name,
+        "volume": record.id,
+        "number": record.number,
+        "state": record.state.name,
         "fault": view.fault or None,
-        "size_bytes": told.size_bytes,
-        "is_shared": told.is_shared,
-        "disk": told.disk or "disk",
-        "reservation": told.reservation,
-        "role": told.role,
-        "principal": told.principal,
-        "framework_id": told.framework_id or None,
+        "size_bytes": record.size_bytes,
+        "is_shared": record.is_shared,
+        "disk": record.disk or "disk",
+        "reservation": record.reservation,
+        "role": record.role,
+        "principal": record.principal,
+        "framework_id": record.framework_id or None,
         "tasks": list(view.tasks),
         "made_ns": view.made_ns,
     }
 
 
 def plain_booking(view: BookingView) -> Plain:
-    told = view.booking
+    record = view.booking
     return {
-        "booking": told.id,
-        "role": told.role,
+        "booking": record.id,
+        "role": record.role,
         "state": view.state,
-        "share_millionths": told.share_millionths or None,
-        "resources": plain_resources(told.resources),
-        "attributes": {each.name: each.value for each in told.attributes},
-        "cron": told.cron or None,
-        "duration_ns": told.duration_ns or None,
-        "lead_ns": told.lead_ns,
-        "is_killing": told.is_killing,
-        "begin_ns": told.begin_ns,
-        "end_ns": told.end_ns or None,
-        "labels": {each.name: each.value for each in told.labels},
-        "principal": told.principal,
+        "share_millionths": record.share_millionths or None,
+        "resources": plain_resources(record.resources),
+        "attributes": {each.name: each.value for each in record.attributes},
+        "cron": record.cron or None,
+        "duration_ns": record.duration_ns or None,
+        "lead_ns": record.lead_ns,
+        "is_killing": record.is_killing,
+        "begin_ns": record.begin_ns,
+        "end_ns": record.end_ns or None,
+        "labels": {each.name: each.value for each in record.labels},
+        "principal": record.principal,
         "agents": view.agents,
         "wanted": plain_resources(view.wanted),
         "reserved": plain_resources(view.reserved),
@@ -290,7 +290,7 @@ def _plain_quantities(quantities: Iterable[Quantity]) -> Plain:
 
 
 def is_exited(view: TaskView) -> bool:
-    """Whether the task ran and its first process ended, so that an exit status is known."""
+    """Return whether the task's main process ran and exited, so that its exit status is known."""
     return view.status.reason.name == "COMMAND_EXITED" or view.status.signal != 0
 
 

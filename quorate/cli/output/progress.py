@@ -1,4 +1,4 @@
-"""Progress of long work, on stderr, where a person looks on."""
+"""A progress bar on stderr for long operations, shown only on a terminal."""
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -7,20 +7,21 @@ from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeRemainingColumn
 
 Advance = Callable[[int], None]
-UPDATES = 200  # drawn in all; more would cost more than the work
+# The total number of redraws is limited, because drawing can cost more than the work.
+UPDATES = 200
 
 
 @contextmanager
-def progress(what: str, first: int, last: int) -> Iterator[Advance]:
-    """Show how far work on `first` to `last` has come, as the given function is told."""
+def progress(subject: str, first: int, last: int) -> Iterator[Advance]:
+    """Show a bar for items `first` to `last`. Yield a function that takes the current item."""
     console = Console(stderr=True)
-    columns = (TextColumn(what), BarColumn(), MofNCompleteColumn(), TimeRemainingColumn())
+    columns = (TextColumn(subject), BarColumn(), MofNCompleteColumn(), TimeRemainingColumn())
     total = max(0, last - first + 1)
     step = max(1, total // UPDATES)
     with Progress(
         *columns, console=console, transient=True, disable=not console.is_terminal
     ) as bar:
-        task = bar.add_task(what, total=total)
+        task = bar.add_task(subject, total=total)
 
         def advance(done: int) -> None:
             if (done - first + 1) % step == 0:

@@ -1,4 +1,4 @@
-"""Views as tables: which columns they have, and what is in them."""
+"""Define the table columns of each view and format their cells."""
 
 import json
 from collections.abc import Sequence
@@ -45,7 +45,7 @@ STYLES = {
     "UNREACHABLE": "red",
     "leader": "green",
     "learner": "yellow",
-    "no member": "red",
+    "non-member": "red",
     "removed": "red",
     "connected": "green",
     "unreachable": "red",
@@ -63,7 +63,7 @@ STYLES = {
     "DESTROYING": "yellow",
 }
 
-# Of tasks that ended without an exit code; short, for a column among others.
+# Short labels for the EXIT column of tasks that ended without an exit code.
 REASONS = {
     TaskReason.KILLED_BY_FRAMEWORK: "killed",
     TaskReason.KILLED_BY_OPERATOR: "killed",
@@ -80,13 +80,13 @@ REASONS = {
     TaskReason.AGENT_GONE: "gone",
     TaskReason.COMPLETION_TIME: "time",
     TaskReason.PREEMPTED: "preempt",
-    TaskReason.UNHEALTHY: "unwell",
+    TaskReason.UNHEALTHY: "unhealthy",
     TaskReason.REVOKED: "revoked",
     TaskReason.GROUP_ENDED: "group",
     TaskReason.DISK_LIMIT: "disk",
 }
 
-SAID_ANYWAY = (
+REASONS_BEFORE_EXIT_CODE = (
     TaskReason.PREEMPTED,
     TaskReason.UNHEALTHY,
     TaskReason.REVOKED,
@@ -104,18 +104,18 @@ def format_age(age_ns: int) -> str:
 
 
 def format_when(from_now_ns: int) -> str:
-    """Return a time as people think of it: in 3h, 17m ago."""
+    """Format a relative time, such as `in 3h` or `17m ago`."""
     age = format_age(abs(from_now_ns))
     return f"in {age}" if from_now_ns > 0 else f"{age} ago"
 
 
 def size(size_bytes: int) -> str:
-    """Return a number of bytes as people write it."""
+    """Format a number of bytes with a binary unit."""
     return amount(Resources({"disk": size_bytes}), "disk")
 
 
 def amount(resources: Resources, name: str) -> str:
-    """Return a scalar as people write it; sizes that are odd numbers of bytes are rounded."""
+    """Format a scalar resource. A size that would be too long is rounded."""
     found = resources.scalars.get(name, 0)
     if not found:
         return "-"
@@ -128,29 +128,29 @@ def amount(resources: Resources, name: str) -> str:
     return exact
 
 
-def lent(resources: Resources, *, is_lent: bool) -> str:
-    """Return the cpus, and whether they may be taken back at any time."""
-    return amount(resources, "cpus") + (" lent" if is_lent else "")
+def format_cpus(resources: Resources, *, is_revocable: bool) -> str:
+    """Format the CPUs, and mark them if they are revocable."""
+    return amount(resources, "cpus") + (" revocable" if is_revocable else "")
 
 
 def quantities(listed: Sequence[Quantity]) -> str:
-    """Return amounts one below the other."""
+    """Format quantities, one per line."""
     parts = (f"{each.name}:{format_amount(each.name, each.amount)}" for each in listed)
     return "\n".join(parts) or "-"
 
 
 def items(resources: Resources) -> str:
-    """Return resources one below the other."""
+    """Format resources, one per line."""
     return format_resources(resources).replace(";", "\n") or "-"
 
 
 def ends(at_ns: int, now_ns: int) -> str:
-    """Return in how long something ends."""
+    """Format the time until `at_ns`, where 0 means never."""
     return format_age(at_ns - now_ns) if at_ns else "never"
 
 
-def turns(view: BookingView, now_ns: int) -> str:
-    """Return in how long a booking's window opens or closes."""
+def next_change(view: BookingView, now_ns: int) -> str:
+    """Format the time until a booking next starts or ends."""
     booking = view.booking
     return ends(booking.end_ns if booking.begin_ns <= now_ns else booking.begin_ns, now_ns)
 
@@ -161,7 +161,7 @@ def used(part: Resources, total: Resources, name: str) -> str:
 
 
 def progress_of(view: TaskView) -> str:
-    """Return a task's state, and of one that runs what its checks say, in one word."""
+    """Return a task's state, followed by its readiness or health if it is running."""
     status = view.status
     if status.state != TaskState.RUNNING:
         return status.state.name
@@ -170,11 +170,11 @@ def progress_of(view: TaskView) -> str:
 
 
 def exit_of(view: TaskView) -> str:
-    """Return how the task ended: the command's exit code or signal, else one word why."""
+    """Return a task's exit code or signal, or else a one-word reason for its end."""
     status = view.status
     if status.reason == TaskReason.MEMORY_LIMIT:
         return "memory"
-    if status.reason in SAID_ANYWAY:
+    if status.reason in REASONS_BEFORE_EXIT_CODE:
         return REASONS[status.reason]
     if status.signal:
         return f"sig {status.signal}"
@@ -184,24 +184,24 @@ def exit_of(view: TaskView) -> str:
 
 
 def state_of(view: AgentView) -> str:
-    """Return whether an agent is there, and if so what operators made of it."""
+    """Return an agent's connection state, or its drain state if it is connected but not active."""
     is_special = view.state == "connected" and view.duty not in ("", "active")
     return view.duty if is_special else view.state
 
 
 def isolation_of(view: AgentView) -> str:
-    """Return the names of what the agent enforces, without their particulars."""
+    """Return the names of an agent's isolation features, without their details."""
     parts = [part.partition(":")[0] for part in view.isolation]
     return " ".join(dict.fromkeys(parts)) or "none"
 
 
 def role_of(view: MasterView) -> str:
-    """Return what a master is now, and whether it belongs at all."""
+    """Return a master's Raft role, or its membership if it is a follower that does not vote."""
     if not view.is_reachable:
         return "unreachable"
     if view.role == "follower" and view.member != "voter":
-        return view.member or "no member"
-    return view.role or "aside"
+        return view.member or "non-member"
+    return view.role or "suspended"
 
 
 def weight(milli: int) -> str:
@@ -222,7 +222,9 @@ COLUMNS: dict[type, tuple[Column, ...]] = {
         Column("PID", lambda v, _: str(v.status.pid or "-"), is_number=True),
         Column(
             "CPUS",
-            lambda v, _: lent(v.description.resources, is_lent=v.description.is_revocable),
+            lambda v, _: format_cpus(
+                v.description.resources, is_revocable=v.description.is_revocable
+            ),
             is_number=True,
         ),
         Column("MEM", lambda v, _: amount(v.description.resources, "mem"), is_number=True),
@@ -234,7 +236,7 @@ COLUMNS: dict[type, tuple[Column, ...]] = {
         Column("TASKS", lambda v, _: str(v.tasks), is_number=True),
         Column("CPUS", lambda v, _: used(v.allocated, v.total, "cpus"), is_number=True),
         Column("MEM", lambda v, _: used(v.allocated, v.total, "mem"), is_number=True),
-        Column("LENT", lambda v, _: amount(v.borrowed, "cpus"), is_number=True),
+        Column("REVOCABLE", lambda v, _: amount(v.borrowed, "cpus"), is_number=True),
         Column("ISOLATION", lambda v, _: isolation_of(v), shrinks=True),
     ),
     FrameworkView: (
@@ -252,7 +254,11 @@ COLUMNS: dict[type, tuple[Column, ...]] = {
         Column("FRAMEWORK", lambda v, _: v.framework_id, shrinks=True),
         Column("ROLE", lambda v, _: v.role, shrinks=True),
         Column("AGENT", lambda v, _: v.agent_id, shrinks=True),
-        Column("CPUS", lambda v, _: lent(v.resources, is_lent=v.is_revocable), is_number=True),
+        Column(
+            "CPUS",
+            lambda v, _: format_cpus(v.resources, is_revocable=v.is_revocable),
+            is_number=True,
+        ),
         Column("MEM", lambda v, _: amount(v.resources, "mem"), is_number=True),
         Column("AGE", lambda v, now: format_age(now - v.made_ns), is_number=True),
     ),
@@ -282,8 +288,8 @@ COLUMNS: dict[type, tuple[Column, ...]] = {
     ),
     PolicyView: (
         Column("ROLE", lambda v, _: v.role, shrinks=True),
-        Column("LEAST", lambda v, _: quantities(v.least)),
-        Column("RECLAIMS", lambda v, _: "yes" if v.reclaims else "-"),
+        Column("MIN OFFER", lambda v, _: quantities(v.least)),
+        Column("PREEMPTS", lambda v, _: "yes" if v.reclaims else "-"),
         Column("SHARERS", lambda v, _: "open" if v.is_open else str(v.sharers), is_number=True),
     ),
     BookingView: (
@@ -293,7 +299,7 @@ COLUMNS: dict[type, tuple[Column, ...]] = {
         Column("AGENTS", lambda v, _: str(v.agents), is_number=True),
         Column("CPUS", lambda v, _: used(v.reserved, v.wanted, "cpus"), is_number=True),
         Column("MEM", lambda v, _: used(v.reserved, v.wanted, "mem"), is_number=True),
-        Column("TURNS IN", turns, is_number=True),
+        Column("CHANGES IN", next_change, is_number=True),
     ),
     VolumeView: (
         Column("AGENT", lambda v, _: v.agent_id, shrinks=True),
@@ -310,8 +316,8 @@ COLUMNS: dict[type, tuple[Column, ...]] = {
         Column("STATE", lambda v, _: v.status.state.name),
         Column("AGENT", lambda v, _: v.status.agent_id, shrinks=True),
         Column("WAITS FOR", lambda v, _: f"volume {v.volume}" if v.volume else "its framework"),
-        Column("FOR", lambda v, now: format_age(now - v.status.stamp_ns), is_number=True),
-        Column("FAULT", lambda v, _: v.status.message or "-", shrinks=True),
+        Column("AGE", lambda v, now: format_age(now - v.status.stamp_ns), is_number=True),
+        Column("ERROR", lambda v, _: v.status.message or "-", shrinks=True),
     ),
     WindowView: (
         Column("WINDOW", lambda v, _: v.name, shrinks=True),

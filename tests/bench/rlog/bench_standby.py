@@ -10,7 +10,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
-from quorate.cli.client import quieten
+from quorate.cli.client import silence_logging
 from quorate.cli.dev.processes import Child
 from rlog.client import Connection
 from tests.bench.measure import describe_place, median
@@ -82,7 +82,7 @@ def main() -> int:
     parser.add_argument("--quick", action="store_true", help="two rounds")
     chosen = parser.parse_args()
     rounds = 2 if chosen.quick else chosen.rounds
-    quieten()
+    silence_logging()
     print(f"{'seconds, ' + str(rounds) + ' rounds':<40}{'median':>8}{'max':>8}")
     with bench_directory() as place:
         numbers = itertools.count()

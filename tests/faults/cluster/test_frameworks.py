@@ -9,7 +9,7 @@ import pytest
 from protocol.errors import Denied
 from protocol.messages.operator import FrameworkView, ListFrameworks, TaskView
 from protocol.messages.values import TaskState
-from quorate.cli.client import ask_for_list
+from quorate.cli.client import fetch_list
 from quorate.cli.dev.cluster import EmbeddedCluster
 from quorate.cli.dev.processes import Child
 from schedulers import is_ended
@@ -146,7 +146,7 @@ async def tasks_of(cluster: EmbeddedCluster, framework_id: str) -> dict[str, Tas
 
 
 async def framework_of(cluster: EmbeddedCluster, framework_id: str) -> FrameworkView:
-    views = await ask_for_list(cluster.target, ListFrameworks(all=True))
+    views = await fetch_list(cluster.target, ListFrameworks(all=True))
     (found,) = [view for view in views if view.framework_id == framework_id]
     assert isinstance(found, FrameworkView)
     return found

@@ -20,8 +20,8 @@ from protocol.messages.values import TaskState, TaskStatus
 from protocol.security.handshake import LinkIdentity
 from protocol.transport.connection import Peer
 from protocol.transport.frames import Frame, Payload, Ping, encode_frame
-from protocol.transport.reconnecting_client import Link
-from quorate.cli.client import ask_for_list
+from protocol.transport.reconnecting_client import ReconnectingClient
+from quorate.cli.client import fetch_list
 from quorate.cli.dev.cluster import EmbeddedCluster
 from tests.faults.harness.cluster import play, staged, until
 from tests.faults.harness.stray_processes import count_lines
@@ -74,7 +74,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EmbeddedCluste
 @contextlib.asynccontextmanager
 async def unharmed(cluster: EmbeddedCluster) -> AsyncIterator[list[str]]:
     before = [child.pid for child in cluster.children]
-    agents = await ask_for_list(cluster.target, ListAgents())
+    agents = await fetch_list(cluster.target, ListAgents())
     yield [*cluster.addresses, agents[0].address]
     await run_canary(cluster)
     assert [child.pid for child in cluster.children if child.is_running] == before
@@ -180,7 +180,7 @@ class Ear:
 async def say(address: str, identity: LinkIdentity, payloads: Sequence[bytes]) -> bool:
     """Say something after a right greeting; return whether the link was ended for it."""
     ear = Ear()
-    link = Link(address, identity, ear, random.Random())
+    link = ReconnectingClient(address, identity, ear, random.Random())
     link.start()
     try:
         await until(lambda: ear.peer is not None, f"a link to {address}: {link.failure}")

@@ -44,7 +44,9 @@ def kill_agents(cluster: Cluster) -> None:
 def await_held(cluster: Cluster) -> None:
     def look() -> bool:
         said = cluster.quorate("agents").stderr
-        return f"{SILENT} of {AGENTS} agents fell silent at once: none is given up" in said
+        return (
+            f"{SILENT} of {AGENTS} agents disconnected at once: none is marked unreachable" in said
+        )
 
     wait_for(look, "the guard to hold them")
 
@@ -81,7 +83,7 @@ def test_operator_who_knows_better_has_them_given_up(cluster: Cluster) -> None:
     told = cluster.task("given-up-0")
     assert told is not None
     assert (told["state"], told["reason"]) == ("UNREACHABLE", "AGENT_UNREACHABLE")
-    assert "however many they are" in cluster.quorate("agents").stderr
+    assert "the mass-failure guard is suspended" in cluster.quorate("agents").stderr
     cluster.settle()
     assert cluster.running("given-up-0")["pid"] == task["pid"]
     assert is_alive([int(str(task["pid"]))])

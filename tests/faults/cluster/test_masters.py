@@ -17,7 +17,7 @@ from protocol.messages.operator import ListRoles, SetWeight
 from protocol.messages.values import TaskDescription
 from protocol.resources import parse_resources
 from protocol.transport.operator_client import OperatorClient
-from quorate.cli.client import ask_for_list, identify
+from quorate.cli.client import fetch_list, identify
 from quorate.cli.dev.cluster import EmbeddedCluster
 from schedulers import Driver
 from tests.bench.cluster.hosts import hosts
@@ -139,7 +139,7 @@ def test_stopped_leader_decides_nothing_when_it_wakes(
             views = await see_masters(cluster)
             assert views[cluster.addresses[place]].role == "follower"
             assert await newest_term(cluster) > term
-            roles = await ask_for_list(cluster.target, ListRoles())
+            roles = await fetch_list(cluster.target, ListRoles())
             assert "never" not in [role.role for role in roles]
             await stream.next_accept(time.monotonic())
             await stream.dry_up()

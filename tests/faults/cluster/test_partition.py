@@ -10,7 +10,7 @@ import pytest
 
 from protocol.messages.operator import AddMaster, Done, RemoveMaster
 from protocol.transport.operator_client import OperatorClient
-from quorate.cli.client import ask_every_master, identify
+from quorate.cli.client import identify, query_all_masters
 from quorate.cli.dev.processes import Child, stop_all
 from quorate.cli.target import Target
 from rlog.raft.membership import CONFIGURATION, kind_of, members_of
@@ -48,7 +48,7 @@ class Apart:
         await until(self._are_whole, "all masters count")
 
         async def is_led() -> bool:
-            views = await ask_every_master(Target(self.addresses, is_insecure=True))
+            views = await query_all_masters(Target(self.addresses, is_insecure=True))
             led = [self.addresses.index(view.address) for view in views if view.role == "leader"]
             found.extend(led if all(view.is_reachable for view in views) else ())
             return bool(found)

@@ -11,7 +11,7 @@ from typing import Any
 from agent.containerizer.linux.processes import read_stat
 from protocol.errors import QuorateError
 from protocol.messages.operator import MasterView
-from quorate.cli.client import ask_every_master
+from quorate.cli.client import query_all_masters
 from quorate.cli.dev.cluster import EmbeddedCluster
 from tests.support.containers import find_groups, find_processes
 
@@ -20,7 +20,7 @@ POLL_S = 0.01
 RESOURCES = "cpus:4;mem:4GiB"  # of each agent; tasks here need next to nothing
 
 
-IS_WHOLE = "this master counts: its log is whole"  # in the log of one that may lead
+IS_WHOLE = "this master is a full member: its log is complete"  # in the log of one that may lead
 
 
 @contextlib.contextmanager
@@ -101,7 +101,7 @@ async def find_leader(cluster: EmbeddedCluster) -> int:
 
 async def see_masters(cluster: EmbeddedCluster) -> dict[str, MasterView]:
     """Return what each master says of itself, by address."""
-    return {view.address: view for view in await ask_every_master(cluster.target)}
+    return {view.address: view for view in await query_all_masters(cluster.target)}
 
 
 async def until_whole(cluster: EmbeddedCluster) -> None:

@@ -16,7 +16,7 @@ from pathlib import Path
 
 from protocol.messages.operator import CompactLog, Failed, LogCompacted, MasterView
 from protocol.transport.operator_client import OperatorClient
-from quorate.cli.client import ask_every_master, identify, quieten
+from quorate.cli.client import identify, query_all_masters, silence_logging
 from quorate.cli.dev.processes import Child, free_ports
 from quorate.cli.target import Target
 from tests.bench.rlog.history import write_history
@@ -70,7 +70,7 @@ class LongLog:
     async def look(self) -> MasterView | None:
         """Return what it says of itself, None while it does not listen."""
         self.peak_bytes = max(self.peak_bytes, own_bytes(self.child.pid))
-        [view] = await ask_every_master(self.target)
+        [view] = await query_all_masters(self.target)
         return view if view.is_reachable else None
 
     async def is_listening(self) -> bool:
@@ -112,7 +112,7 @@ async def replay(directory: Path, events: int) -> Replayed:
         compacted = sum(await asyncio.gather(*compacting))
         peak = long.peak_bytes
         long.child.kill()
-        said = long.child.log.read_text().count("folding the log")
+        said = long.child.log.read_text().count("replaying the log")
         began_s = time.monotonic()
         long.child.start()
         await long.until_leading()
@@ -129,7 +129,7 @@ def main() -> int:
     parser.add_argument("--events", type=int, default=EVENTS)
     parser.add_argument("--directory", default=os.curdir, help="on the disk to be measured")
     chosen = parser.parse_args()
-    quieten()
+    silence_logging()
     with tempfile.TemporaryDirectory(prefix="quorate-replay-", dir=chosen.directory) as name:
         found = asyncio.run(replay(Path(os.path.abspath(name)), chosen.events))
     print(

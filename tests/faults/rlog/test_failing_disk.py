@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.cli.client import quieten
+from quorate.cli.client import silence_logging
 from quorate.cli.dev.processes import stop_all
 from rlog.client import StateClient
 from tests.faults.harness.cluster import until
@@ -37,7 +37,7 @@ class Frail:
 
 @pytest.fixture
 def frail(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Frail]:
-    quieten()
+    silence_logging()
     made = Frail(LoneLog(MEMBERS, tmp_path / "log"))
     try:
         made.start(monkeypatch, failing_disk(tmp_path))

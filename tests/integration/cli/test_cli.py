@@ -141,7 +141,7 @@ def test_explain_says_why_nothing_is_offered(cluster: Cluster) -> None:
     ran = cluster.quorate("explain", "taker-0")
     assert ran.stdout.startswith(f"{task['framework_id']}/taker-0\n  RUNNING on "), ran.stderr
     ran = cluster.quorate("explain", "nobody-at-all")
-    assert (ran.returncode, "no role and no task nobody-at-all" in ran.stderr) == (1, True)
+    assert (ran.returncode, "role or task is named nobody-at-all" in ran.stderr) == (1, True)
 
 
 def test_weight_is_remembered(cluster: Cluster) -> None:
@@ -154,12 +154,13 @@ def test_weight_is_remembered(cluster: Cluster) -> None:
 
 def test_policy_is_remembered_until_it_is_removed(cluster: Cluster) -> None:
     ran = cluster.quorate("policy", "set", "heavy", "--least", "cpus:2;mem:1GiB")
-    assert (ran.returncode, ran.stdout) == (0, "heavy: least cpus:2;mem:1GiB\n")
+    assert (ran.returncode, ran.stdout) == (0, "heavy: minimum offer cpus:2;mem:1GiB\n")
     shown = cluster.quorate("policy").stdout.split()
     assert shown == [
         "ROLE",
-        "LEAST",
-        "RECLAIMS",
+        "MIN",
+        "OFFER",
+        "PREEMPTS",
         "SHARERS",
         "heavy",
         "cpus:2",
@@ -169,9 +170,11 @@ def test_policy_is_remembered_until_it_is_removed(cluster: Cluster) -> None:
     ]
     planned = cluster.quorate("policy", "set", "heavy", "--reclaim", "--plan").stdout
     told = "would be changed; no offer rescinded; nothing was done"
-    assert planned == f"heavy: least cpus:2;mem:1GiB, reclaims its share; {told}\n"
+    assert (
+        planned == f"heavy: minimum offer cpus:2;mem:1GiB, preempts up to its fair share; {told}\n"
+    )
     ran = cluster.quorate("policy", "set", "heavy", "--reclaim")
-    assert ran.stdout == "heavy: least cpus:2;mem:1GiB, reclaims its share\n"
+    assert ran.stdout == "heavy: minimum offer cpus:2;mem:1GiB, preempts up to its fair share\n"
     ran = cluster.quorate("policy", "remove", "heavy")
     assert (ran.returncode, ran.stdout) == (0, "heavy: no policy\n")
     assert "no policies" in cluster.quorate("policy").stderr
@@ -238,7 +241,7 @@ def test_teardown_of_an_idle_framework_says_so(cluster: Cluster) -> None:
     assert planned[-1] == "0 tasks would be killed"
     assert look() == [framework]
     unasked = cluster.quorate("teardown", "idle")
-    assert (unasked.returncode, "give --yes" in unasked.stderr) == (2, True)
+    assert (unasked.returncode, "pass --yes" in unasked.stderr) == (2, True)
     assert look() == [framework]
     ended = cluster.quorate("teardown", "idle", "--yes")
     assert ended.stdout == f"{framework}: removed; it has no tasks\n"
@@ -344,7 +347,7 @@ def test_master_at_a_port_in_use_says_so(cluster: Cluster, tmp_path: Path) -> No
     ran = master("--listen", address, "--insecure", "--data-dir", str(tmp_path / "m"))
     assert ran.returncode == 1
     assert ran.stderr.splitlines()[-1] == (
-        f"quorate master: cannot listen on {address}: another process does; choose another port"
+        f"quorate master: cannot listen on {address}: the address is in use; choose another port"
     )
 
 
@@ -367,5 +370,5 @@ def test_master_without_secrets_asks_for_them() -> None:
     ran = master("--listen", "127.0.0.1:7999")
     assert (ran.returncode, ran.stderr) == (
         2,
-        "quorate master: credentials: give either --credentials FILE, or --insecure for a trial\n",
+        "quorate master: credentials: pass either --credentials FILE or, for local testing, --insecure\n",
     )

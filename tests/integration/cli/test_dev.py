@@ -17,7 +17,7 @@ def dev(tmp_path: Path) -> Iterator[Command]:
     home = tmp_path / "home"
     home.mkdir()
     with running_quorate(home, "dev", "--masters", "1", "--agents", "1") as dev:
-        dev.wait_for_text("ctrl-C ends everything.")
+        dev.wait_for_text("Press ctrl-C to stop the cluster.")
         yield dev
 
 
@@ -36,7 +36,7 @@ def test_dev_cluster_is_found_and_ends_with_all_its_tasks(dev: Command, tmp_path
     (pid,) = wait_for(look, f"{name} to run")
     second = run_quorate(home, "dev")
     assert second.returncode == 1
-    assert second.stderr.startswith("quorate: a dev cluster runs already, at 127.0.0.1:")
+    assert second.stderr.startswith("quorate: a dev cluster is already running at 127.0.0.1:")
 
     assert dev.interrupt(signal.SIGINT) == 0
     assert dev.said.splitlines()[-1].startswith("files and logs are left in ")
@@ -45,7 +45,7 @@ def test_dev_cluster_is_found_and_ends_with_all_its_tasks(dev: Command, tmp_path
     assert not (home / ".quorate" / "dev.json").exists()
     lost = run_quorate(home, "ps")
     assert lost.returncode == 2
-    assert lost.stderr.startswith("quorate: no secret for 127.0.0.1:7000: ")
+    assert lost.stderr.startswith("quorate: no credentials for 127.0.0.1:7000: ")
 
 
 def test_dev_cluster_ends_whole_though_nobody_reads_what_it_says(tmp_path: Path) -> None:

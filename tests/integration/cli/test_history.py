@@ -43,7 +43,7 @@ def test_events_of_a_task_are_told_in_order_and_by_words(cluster: Cluster) -> No
     assert events(cluster, "--about", f"{owner}/one-0") == found
     nothing = cluster.quorate("events", "--about", "three-0")
     assert (nothing.returncode, nothing.stdout) == (0, "")
-    assert nothing.stderr.startswith("quorate: no such event in entries 1 to ")
+    assert nothing.stderr.startswith("quorate: no matching event in entries 1 to ")
     indexes = [line["index"] for line in found]
     assert indexes == sorted(indexes)
     words = cluster.quorate("events", "--only", "task launched", "--about", "two-0").stdout
@@ -117,7 +117,7 @@ def test_events_that_a_snapshot_covers_are_gone_but_for_their_outcome(cluster: C
     run_to_its_end(cluster, "new")
     refused = cluster.quorate("events", "--from", "1")
     assert (refused.returncode, len(refused.stderr.splitlines())) == (1, 1)
-    assert "covered by a snapshot; begin --from" in refused.stderr
+    assert "covered by a snapshot; pass --from" in refused.stderr
     found = events(cluster, "--from", "1", "--snapshot")
     assert found[0]["kind"] == "snapshot"
     assert {"frameworks", "agents"} <= found[0]["state"].keys()
@@ -129,10 +129,10 @@ def test_events_that_a_snapshot_covers_are_gone_but_for_their_outcome(cluster: C
 
 def test_misuse_is_said_in_one_line(cluster: Cluster) -> None:
     for arguments, text in (
-        (("events", "--from", "yesterday"), "no time such as 2026"),
-        (("events", "-f", "--to", "9"), "give it no --to"),
+        (("events", "--from", "yesterday"), "not a valid time; use a form such as 2026"),
+        (("events", "-f", "--to", "9"), "--follow cannot be combined with --to"),
         (("replay", "--until", "999999"), "the log ends at entry"),
-        (("replay", "--data-dir", "/a", "--backup", "/b"), "give one of both"),
+        (("replay", "--data-dir", "/a", "--backup", "/b"), "cannot be combined with --backup"),
     ):
         ran = cluster.quorate(*arguments)
         assert (ran.returncode, len(ran.stderr.splitlines())) == (2, 1), ran.stderr

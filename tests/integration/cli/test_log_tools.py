@@ -149,9 +149,9 @@ def test_what_cannot_be_restored_is_said_in_one_line(cluster: Cluster, tmp_path:
     backup.write_bytes(sound[:-3])
     address = cluster.embedded.addresses[0]
     target = str(tmp_path / "new")
-    assert_refused(cluster, "it was cut short", str(backup), "--data-dir", target, address)
+    assert_refused(cluster, "it is truncated", str(backup), "--data-dir", target, address)
     backup.write_bytes(b"something else")
-    assert_refused(cluster, "no backup of a log", str(backup), "--data-dir", target, address)
+    assert_refused(cluster, "not a log backup", str(backup), "--data-dir", target, address)
     backup.write_bytes(sound)
     used = str(directories(cluster)[0])
     assert_refused(cluster, "is not empty", str(backup), "--data-dir", used, address)

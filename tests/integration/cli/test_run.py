@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 
 from protocol.credentials import load_credentials
-from quorate.cli.dev.demo_framework import Onlooker
+from quorate.cli.dev.demo_framework import OfferHolder
 from schedulers import Framework
 from schedulers.keeper import StateClient
 from tests.support.clusters import SLEEPER, Cluster, is_alive, running_cluster, wait_for
@@ -184,26 +184,26 @@ def find_leader(cluster: Cluster) -> int:
     secrets = load_credentials(target.credentials)
     framework = Framework("looker", ",".join(target.masters), credentials=secrets)
 
-    async def look() -> dict[str, int]:
+    async def await_offer() -> dict[str, int]:
         async with StateClient(framework, "run/kept") as keeper:
             leases = (await keeper.describe()).leases
             return {each.name: int(re.findall(r" pid (\d+)", each.holder)[0]) for each in leases}
 
-    pids = asyncio.run(look())
+    pids = asyncio.run(await_offer())
     leader = pids.pop("leader", 0)
     return leader if any(pid != leader for pid in pids.values()) else 0
 
 
 def test_offers_shows_what_a_framework_has_not_answered(cluster: Cluster) -> None:
-    async def look() -> list[dict[str, Any]]:
-        onlooker = Onlooker(cluster.embedded.target, "lookers")
+    async def await_offer() -> list[dict[str, Any]]:
+        holder = OfferHolder(cluster.embedded.target, "lookers")
         try:
-            await onlooker.look()
+            await holder.await_offer()
             return await asyncio.to_thread(cluster.ask, "offers")
         finally:
-            await onlooker.leave()
+            await holder.leave()
 
-    (offer,) = asyncio.run(look())
+    (offer,) = asyncio.run(await_offer())
     (agent,) = cluster.ask("agents")
     assert (offer["role"], offer["agent_id"]) == ("lookers", agent["agent_id"])
     assert offer["resources"]["cpus_milli"] == agent["total"]["cpus_milli"]

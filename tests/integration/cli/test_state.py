@@ -51,15 +51,15 @@ def test_value_is_put_got_listed_and_deleted(cluster: Cluster) -> None:
 
 def test_refusals_are_one_line_that_names_the_thing(cluster: Cluster) -> None:
     state(cluster, "put", "other", "k", "v")
-    assert "there is no key nothing in space other" in refused(cluster, "get", "other", "nothing")
+    assert "no key nothing in space other" in refused(cluster, "get", "other", "nothing")
     told = refused(cluster, "put", "other", "k", "w", "--if-version", "0")
     assert "CONFLICT: k has version" in told
     told = refused(cluster, "put", "other", "k", "v" * BYTES_MAX)
-    assert re.search(rf"in all spaces would have \d+ bytes, at most {BYTES_MAX}: ", told)
+    assert re.search(rf"in all spaces would have \d+ bytes; the limit is {BYTES_MAX}: ", told)
     assert "there is no space 'none'" in refused(cluster, "remove", "none", "--yes")
     read = cluster.quorate("journal", "read", "other", "nothing")
     assert (read.returncode, read.stdout) == (1, "")
-    assert read.stderr == "quorate: there is no journal nothing in space other\n"
+    assert read.stderr == "quorate: no journal nothing in space other\n"
     principal = refused(cluster, "list", "other", "--principal", "operator")
     assert "may not act as framework" in principal
 

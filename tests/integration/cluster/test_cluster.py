@@ -91,7 +91,7 @@ def test_minority_of_masters_says_what_is_missing(cluster: Cluster) -> None:
     assert ran.returncode == 1
     assert "majority" in ran.stderr
     known = cluster.quorate("ps")
-    assert "nobody leads" in known.stderr
+    assert "no leader: showing the possibly stale state" in known.stderr
     assert "left-0" in known.stdout
     assert (
         "offers and launches resume after an election" in cluster.quorate("explain", "left").stdout

@@ -84,7 +84,7 @@ def test_last_agent_stays_unless_the_operator_insists(cluster: Cluster) -> None:
             assert ran.returncode == 1
             assert "needed-0" in ran.stdout
             assert f"no active agent would remain: {agent_id(cluster, host)}" in ran.stderr
-    assert "do it all the same?" in answer(cluster, "n", *commands[1])
+    assert "proceed anyway?" in answer(cluster, "n", *commands[1])
     assert agent_of(cluster, host)["duty"] == "active"
     answer(cluster, "y", *commands[1])
     assert agent_of(cluster, host)["duty"] == "deactivated"
@@ -131,7 +131,7 @@ def test_undrain_calls_a_drain_off_before_its_deadline(cluster: Cluster) -> None
     assert "is draining already" in again.stderr
     waited = cluster.quorate("agent", "drain", host, "--wait", "0.1")
     assert waited.returncode == 1
-    assert "1 task left; 0 of 1 frameworks said they leave, killed in" in waited.stdout
+    assert "1 task left; 0 of 1 frameworks agreed to leave, killed in" in waited.stdout
     assert cluster.quorate("agent", "undrain", host).returncode == 0
     assert cluster.running("spared-0")["pid"] == task["pid"]
 
@@ -146,20 +146,20 @@ def test_dead_agent_is_given_up_and_ends_its_tasks_if_it_returns(cluster: Cluste
     assert cluster.quorate("reserve", host, "db", "disk:64MiB", "--name", "r1").returncode == 0
     assert cluster.quorate("volume", "create", host, "r1", "16MiB", "--name", "d").returncode == 0
     planned = cluster.quorate("agent", "drain", host, "--mark-gone", "--plan")
-    assert "1 volume would be lost, with what is in them\n  d for db disk:16MiB" in planned.stdout
+    assert "1 volume would be lost, with all data\n  d for db disk:16MiB" in planned.stdout
     assert "1 reservation would end\n  r1 for db disk:64MiB" in planned.stdout
     assert "refused without --force" in planned.stderr
     child = next(each for each in cluster.embedded.agents if each.name == host)
     child.kill()
     wait_for(lambda: agent_of(cluster, host)["state"] != "connected", "the link to be lost")
     released = cluster.quorate("agent", "release", "--plan").stdout.splitlines()
-    assert released[0] == "1 agent would be given up, with 1 task; nothing was done"
+    assert released[0] == "1 agent would be marked unreachable, with 1 task; nothing was done"
     assert (
         "1 volume would be lost with agent"
         in cluster.quorate("agent", "gone", host, "--yes").stderr
     )
     asked = answer(cluster, "n", "agent", "gone", host)
-    assert "for good, with 1 task and the data of 1 volume? [y/N]" in asked
+    assert "as permanently gone, losing 1 task and the data of 1 volume? [y/N]" in asked
     assert agent_of(cluster, host)["duty"] == "active"
     answer(cluster, "y", "agent", "gone", host)
     gone = cluster.task("ghost-0")

@@ -25,7 +25,7 @@ def test_borrower_gives_way_to_whom_it_is_in_the_way_of(cluster: Cluster) -> Non
     [agent] = cluster.ask("agents")
     assert agent["borrowed"]["cpus_milli"] == 800
     assert agent["allocated"] == {}
-    assert "0.8 lent" in cluster.quorate("ps").stdout
+    assert "0.8 revocable" in cluster.quorate("ps").stdout
     assert Path(f"/proc/{borrower['pid']}/oom_score_adj").read_text().strip() == "1000"
 
     cluster.run("owner", SLEEPER, "--cpus", "0.8")
@@ -37,4 +37,4 @@ def test_borrower_gives_way_to_whom_it_is_in_the_way_of(cluster: Cluster) -> Non
 
     assert wait_for(find_end, "the borrower to be killed")["reason"] == "REVOKED"
     told, _ = run.communicate()
-    assert "what it ran on was lent, and is wanted back" in told
+    assert "its revocable resources were revoked" in told

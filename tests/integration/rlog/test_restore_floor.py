@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.cli.client import quieten
+from quorate.cli.client import silence_logging
 from rlog.client.requests import Refusal
 from rlog.kv.messages import Change
 from tests.support.clusters import Cluster, running_cluster, wait_for
@@ -18,14 +18,14 @@ STARTS = 3  # of the first life, each an election more than the second one has
 
 @pytest.fixture
 def three(tmp_path: Path) -> Iterator[LoneLog]:
-    quieten()
+    silence_logging()
     with running_log(3, tmp_path / "log") as lone:
         yield lone
 
 
 @pytest.fixture
 def one(tmp_path: Path) -> Iterator[LoneLog]:
-    quieten()
+    silence_logging()
     with running_log(1, tmp_path / "log") as lone:
         yield lone
 

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.cli.client import quieten
+from quorate.cli.client import silence_logging
 from quorate.cli.dev.processes import free_ports
 from rlog.client import Journal, StateClient
 from rlog.client.requests import Refusal
@@ -25,7 +25,7 @@ DEADLINE_S = 60.0  # nothing here is about speed
 
 @pytest.fixture
 def one(tmp_path: Path) -> Iterator[LoneLog]:
-    quieten()
+    silence_logging()
     with running_log(1, tmp_path / "log") as lone:
         yield lone
 
@@ -38,7 +38,7 @@ def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LoneLog]:
 
 @pytest.fixture
 def three(shared: LoneLog) -> Iterator[LoneLog]:
-    quieten()
+    silence_logging()
     yield shared
     for child in shared.members:
         if not child.is_running:
@@ -250,7 +250,7 @@ def test_log_of_one_grows_to_two_and_back_to_one_that_recovers_alone(one: LoneLo
     child = one.member(new, "--join", old, "--metrics", page)
     one.members.append(child)
     child.start()
-    wait_for(lambda: "waits until it is added" in child.tail(10_000), "the newcomer")
+    wait_for(lambda: "is not part of a log yet" in child.tail(10_000), "the newcomer")
     one.do("masters", "add", new)
     one.do("masters", "promote", new, "--wait", "30")
     with urllib.request.urlopen(f"http://{page}/metrics") as metrics:

@@ -19,9 +19,9 @@ def parse_run(*words):
 @pytest.mark.parametrize(
     ("flags", "values", "parameter", "expected"),
     [
-        (("--durable", "--keep"), ["nightly"], "keep", "nightly"),
-        (("--disconnect-timeout", "--cut-off"), ["30"], "cut_off", 30),
-        (("--no-seccomp", "--unfiltered"), [], "unfiltered", True),
+        (("--durable", "--keep"), ["nightly"], "durable", "nightly"),
+        (("--disconnect-timeout", "--cut-off"), ["30"], "disconnect_timeout", 30),
+        (("--no-seccomp", "--unfiltered"), [], "no_seccomp", True),
         (("--health-check", "--check"), ["tcp:80"], "checks", ("tcp:80",)),
         (("--readiness-check", "--ready"), ["tcp:80"], "ready_checks", ("tcp:80",)),
     ],

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.cli.dispatch import _own_words
+from quorate.cli.dispatch import _own_arguments
 
 COMMANDS = (
     "ps", "agents", "frameworks", "offers", "masters", "roles", "weight", "quota", "explain",
@@ -59,7 +59,7 @@ def test_misuse_ends_with_status_2() -> None:
 def test_missing_secret_is_one_line_with_status_2(tmp_path: Path) -> None:
     ran = quorate("ps", home=tmp_path)
     assert (ran.returncode, ran.stdout) == (2, "")
-    assert ran.stderr.startswith("quorate: no secret for 127.0.0.1:7000: give --credentials")
+    assert ran.stderr.startswith("quorate: no credentials for 127.0.0.1:7000: pass --credentials")
     assert ran.stderr.count("\n") == 1
 
 
@@ -73,13 +73,13 @@ def test_address_that_is_none_is_named_with_status_2(tmp_path: Path) -> None:
 def test_masters_that_do_not_answer_are_named(tmp_path: Path) -> None:
     ran = quorate("ps", "--insecure", "--masters", "127.0.0.1:9", home=tmp_path)
     assert ran.returncode == 1
-    assert ran.stderr.startswith("quorate: no master answered at 127.0.0.1:9")
+    assert ran.stderr.startswith("quorate: no master responded at 127.0.0.1:9")
 
 
 def test_silent_masters_are_listed_as_unreachable(tmp_path: Path) -> None:
     ran = quorate("masters", "--insecure", "--masters", "127.0.0.1:9", home=tmp_path)
     assert "127.0.0.1:9  unreachable" in ran.stdout
-    assert ran.stderr.startswith("quorate: no master leads")
+    assert ran.stderr.startswith("quorate: no leader")
     assert ran.returncode == 1
 
 
@@ -106,4 +106,4 @@ os.execvp("sh", ["sh", "-c", "found=$(readlink /proc/$$/fd/0 /proc/$$/fd/1); ech
     ],
 )
 def test_options_of_the_users_command_are_not_ours(words: list[str], own: list[str]) -> None:
-    assert _own_words(words) == own
+    assert _own_arguments(words) == own

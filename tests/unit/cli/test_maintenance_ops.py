@@ -30,7 +30,7 @@ def test_time_that_is_none_is_refused_with_an_example(text: str) -> None:
 
 
 def test_duration_that_is_none_names_its_flag() -> None:
-    with pytest.raises(MisuseError, match="--for: '2 weeks' is no duration"):
+    with pytest.raises(MisuseError, match="--for: '2 weeks' is not a valid duration"):
         parse_duration("--for", "2 weeks")
 
 

@@ -44,7 +44,7 @@ def test_child_ends_when_asked(module: str, tmp_path: Path) -> None:
 
 def test_child_that_does_not_listen_is_killed(module: str, tmp_path: Path) -> None:
     child = started(Child("c", module, ["deaf"], tmp_path / "c.log"))
-    stop_all([child], patience_s=0.05)
+    stop_all([child], timeout_s=0.05)
     assert child.exit_code == -9
 
 

@@ -21,8 +21,8 @@ def test_role_has_what_its_table_says(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("content", "fault"),
     [
-        ("[eng", "is no TOML"),
-        ("", "names no role"),
+        ("[eng", "is not valid TOML"),
+        ("", "has no roles"),
         ("eng = 4", "eng: expected only guarantee"),
         ('[eng]\nlimits = "cpus:4"', "eng: expected only guarantee"),
         ("[eng]\nlimit = 4", "eng: expected only guarantee"),

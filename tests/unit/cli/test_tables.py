@@ -140,8 +140,8 @@ def test_agents_fit_in_80_columns() -> None:
     assert (
         render(AgentView, [agent])
         == """\
-AGENT             STATE      TASKS    CPUS          MEM  LENT  ISOLATION
-build-ma…-a1b2c3  connected      3  1.5/64  1GiB/256GiB   2.5  cgroups-…mespaces"""
+AGENT           STATE      TASKS    CPUS          MEM  REVOCABLE  ISOLATION
+build-m…a1b2c3  connected      3  1.5/64  1GiB/256GiB        2.5  cgroups…spaces"""
     )
 
 
@@ -202,7 +202,7 @@ MASTER          ROLE         TERM  COMMITTED  APPLIED  LAG  VERSION
 127.0.0.1:7000  leader          3        120      119    0  0.1.0
 127.0.0.1:7001  unreachable     -          -        -  120  -
 127.0.0.1:7002  learner         3         90       90   30  0.1.0
-127.0.0.1:7003  no member       0          0        0    -  0.1.0"""
+127.0.0.1:7003  non-member      0          0        0    -  0.1.0"""
     )
 
 
@@ -278,7 +278,7 @@ def test_operations_say_what_they_wait_for() -> None:
     assert (
         render(OperationView, views)
         == """\
-OPERATION  FRAMEWORK  STATE    AGENT  WAITS FOR      FOR  FAULT
+OPERATION  FRAMEWORK  STATE    AGENT  WAITS FOR      AGE  ERROR
 op-1       fw-1       PENDING  a1     volume data    90s  -
 op-2       fw-1       FAILED   a1     its framework  90s  disk is full"""
     )

@@ -47,7 +47,7 @@ def test_target_of_a_dev_master_takes_its_credentials() -> None:
 
 
 def test_target_without_a_secret_says_how_to_give_one() -> None:
-    with pytest.raises(CommandError, match="give --credentials FILE"):
+    with pytest.raises(CommandError, match="pass --credentials FILE"):
         find_target("a:1", "", False)
 
 

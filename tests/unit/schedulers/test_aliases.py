@@ -19,8 +19,8 @@ from protocol.messages.framework import (
 )
 from protocol.messages.values import OperationState, OperationStatus
 from schedulers import Driver, Framework, Scheduler, executor, framework
+from tests.unit.schedulers.driver_harness import play
 from tests.unit.schedulers.fake_master import FakeMaster
-from tests.unit.schedulers.stage import play
 
 INVERSE = InverseOffer("i1", "a1")
 RECALL = Recall("a1", "default", ("t1",))

@@ -28,8 +28,8 @@ from protocol.messages.framework import (
 )
 from protocol.messages.values import TaskState, TaskStatus
 from schedulers import Framework
+from tests.unit.schedulers.driver_harness import TASK, Stage, play
 from tests.unit.schedulers.fake_master import FakeMaster
-from tests.unit.schedulers.stage import TASK, Stage, play
 
 
 def test_driver_subscribes_with_what_the_framework_says() -> None:

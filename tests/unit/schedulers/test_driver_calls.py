@@ -24,7 +24,7 @@ from protocol.messages.framework import (
     Want,
 )
 from protocol.resources import parse_resources
-from tests.unit.schedulers.stage import TASK, Stage, play
+from tests.unit.schedulers.driver_harness import TASK, Stage, play
 
 
 def test_driver_passes_on_that_an_agent_shall_be_left_and_says_what_is_answered() -> None:

@@ -10,7 +10,7 @@ from protocol.messages.framework import (
 )
 from protocol.messages.values import OperationState, OperationStatus
 from protocol.resources import parse_resources
-from tests.unit.schedulers.stage import TASK, Stage, play
+from tests.unit.schedulers.driver_harness import TASK, Stage, play
 
 MINE = Reserve(reservation="mine", role="default", resources=parse_resources("cpus:1"))
 

@@ -1,0 +1,1 @@
+"""Commands that drain agents and schedule their maintenance."""

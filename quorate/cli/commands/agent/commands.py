@@ -1,4 +1,4 @@
-"""`quorate agent VERB`: what operators do with agents; without a verb it starts one here."""
+"""The `quorate agent` subcommands. Without a subcommand, `quorate agent` starts an agent."""
 
 from typing import Annotated, Any
 
@@ -6,26 +6,26 @@ import typer
 from typer.core import TyperGroup
 
 from protocol.support.flags import Yes
-from quorate.cli.dispatch import become
+from quorate.cli.dispatch import exec_program
 from quorate.cli.options import Force, Plan, on_cluster
 from quorate.cli.target import Target
 
-Agent = Annotated[str, typer.Argument(metavar="AGENT", help="Its id, or the name of its machine.")]
+Agent = Annotated[str, typer.Argument(metavar="AGENT", help="ID or hostname of the agent.")]
 
 
 class AgentGroup(TyperGroup):
-    """Hands everything that does not begin with a verb on to the agent's own command line."""
+    """Passes the arguments to the agent daemon unless they start with a subcommand."""
 
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
         if not args or args[0] not in self.commands:
-            become("agent", args)
+            exec_program("agent", args)
         return super().parse_args(ctx, args)
 
 
 app = typer.Typer(
     cls=AgentGroup,
-    help="Start an agent here (`quorate agent --help`); or drain, undrain, deactivate or "
-    "activate one, declare it gone, release those that are held (`quorate agent drain --help`).",
+    help="Start an agent on this host (`quorate agent --help`), or manage agents with drain, "
+    "undrain, deactivate, activate, gone and release (`quorate agent drain --help`).",
 )
 
 
@@ -39,7 +39,8 @@ def drain(
         float | None,
         typer.Option(
             metavar="SECONDS",
-            help="From SIGTERM to SIGKILL, at most; as each task wants it unless given.",
+            help="Maximum time between a task's kill signal and SIGKILL.",
+            show_default="each task's own",
             min=0,
             max=86_400,
         ),
@@ -48,38 +49,45 @@ def drain(
         float | None,
         typer.Option(
             metavar="SECONDS",
-            help="For tasks to end or be moved before they are killed; 0 unless given.",
+            help="Time for tasks to finish or move before they are killed.",
+            show_default="0",
             min=0,
             max=30 * 86_400,
         ),
     ] = None,
     mark_gone: Annotated[
-        bool, typer.Option("--mark-gone", help="Declare it gone for good once it is empty.")
+        bool,
+        typer.Option("--mark-gone", help="Mark the agent as permanently gone once it is empty."),
     ] = False,
     wait: Annotated[
         float,
-        typer.Option(metavar="SECONDS", help="Until it is empty.", min=0, max=30 * 86_400),
+        typer.Option(
+            metavar="SECONDS",
+            help="Wait up to this long for the agent to become empty.",
+            min=0,
+            max=30 * 86_400,
+        ),
     ] = 0,
     force: Force = False,
     plan: Plan = False,
 ) -> None:
-    """Offer nothing of an agent any more, and kill its tasks.
+    """Stop offering an agent's resources and kill its tasks.
 
-    With --wait alone, look on at a drain that goes on already.
+    To watch a drain that is already in progress, pass only --wait.
     """
-    from quorate.cli.commands.agent import drain as duty
+    from quorate.cli.commands.agent import drain as drain_ops
 
-    terms = duty.DrainTerms(grace, deadline, mark_gone, force)
-    duty.drain(target, agent, terms, wait, is_plan=plan)
+    options = drain_ops.DrainOptions(grace, deadline, mark_gone, force)
+    drain_ops.drain(target, agent, options, wait, is_plan=plan)
 
 
 @app.command("undrain")
 @on_cluster
 def undrain(target: Target, agent: Agent) -> None:
-    """End a drain: offer the agent again; what was killed stays so."""
-    from quorate.cli.commands.agent import drain as duty
+    """End a drain and offer the agent's resources again. Killed tasks are not restarted."""
+    from quorate.cli.commands.agent import drain as drain_ops
 
-    duty.undrain(target, agent)
+    drain_ops.undrain(target, agent)
 
 
 @app.command("deactivate")
@@ -90,19 +98,19 @@ def deactivate(
     force: Force = False,
     plan: Plan = False,
 ) -> None:
-    """Offer nothing of an agent any more; its tasks run on."""
-    from quorate.cli.commands.agent import drain as duty
+    """Stop offering an agent's resources. Its tasks keep running."""
+    from quorate.cli.commands.agent import drain as drain_ops
 
-    duty.deactivate(target, agent, is_plan=plan, is_forced=force)
+    drain_ops.deactivate(target, agent, is_plan=plan, is_forced=force)
 
 
 @app.command("activate")
 @on_cluster
 def activate(target: Target, agent: Agent) -> None:
-    """Offer an agent again that was deactivated or drained."""
-    from quorate.cli.commands.agent import drain as duty
+    """Resume offers for an agent that was deactivated or drained."""
+    from quorate.cli.commands.agent import drain as drain_ops
 
-    duty.activate(target, agent)
+    drain_ops.activate(target, agent)
 
 
 @app.command("release")
@@ -112,18 +120,22 @@ def release(
     seconds: Annotated[
         float,
         typer.Option(
-            "--for", metavar="SECONDS", help="After that, many are held again.", min=0, max=86_400
+            "--for",
+            metavar="SECONDS",
+            help="Time after which the guard applies again. 0 restores it now.",
+            min=0,
+            max=86_400,
         ),
     ] = 600,
     plan: Plan = False,
 ) -> None:
-    """Let silent agents be given up, however many fell silent at once."""
+    """Suspend the mass-failure guard, so that disconnected agents are marked unreachable."""
     from quorate.cli.commands.agent import failure_guard
 
     if plan:
-        failure_guard.tell_silent(target)
+        failure_guard.print_release_plan(target)
     else:
-        failure_guard.lift(target, seconds)
+        failure_guard.suspend_guard(target, seconds)
 
 
 @app.command("gone")
@@ -135,11 +147,12 @@ def declare_gone(
     force: Force = False,
     plan: Plan = False,
 ) -> None:
-    """Say that an agent that is away never comes back, and that its tasks are dead.
+    """Mark a disconnected agent and its tasks as permanently gone.
 
-    Frameworks replace them at once. Should it return, it ends its tasks and is refused. Its volumes
-    are lost, which takes --force where nobody is asked.
+    Frameworks can replace the tasks immediately. If the agent reconnects, it is
+    rejected and kills its tasks. Its volumes are lost, so an agent with volumes
+    needs an interactive confirmation or --force.
     """
-    from quorate.cli.commands.agent import drain as duty
+    from quorate.cli.commands.agent import drain as drain_ops
 
-    duty.declare_gone(target, agent, is_plan=plan, is_agreed=yes, is_forced=force)
+    drain_ops.declare_gone(target, agent, is_plan=plan, is_agreed=yes, is_forced=force)

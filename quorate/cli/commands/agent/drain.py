@@ -1,4 +1,4 @@
-"""`quorate agent drain` and its like: take agents out of service, empty them, give them up."""
+"""Implementation of `quorate agent drain`, `undrain`, `deactivate`, `activate` and `gone`."""
 
 import asyncio
 import sys
@@ -33,130 +33,136 @@ from protocol.resources import format_resources
 from protocol.support.flags import confirm
 from protocol.support.text import count_of
 from protocol.transport.operator_client import OperatorClient
-from quorate.cli.client import ask, ask_for_list, ask_over, connect, list_all, now_ns, run
+from quorate.cli.client import ask, connect, fetch_list, list_all, now_ns, run, send_over
 from quorate.cli.output.tables import format_age
 from quorate.cli.target import CommandError, RefusedError, Target
 
-COSTLY = "AGENTS_NEEDED", "VOLUMES_LOST"
+FORCEABLE_REASONS = "AGENTS_NEEDED", "VOLUMES_LOST"
 
 
-def insist(act: Callable[[bool], Coroutine[Any, Any, None]], *, is_forced: bool) -> None:
-    """Act, by force or not; if masters refuse what costs too much, ask who sits there.
+def run_or_offer_force(
+    act: Callable[[bool], Coroutine[Any, Any, None]], *, is_forced: bool
+) -> None:
+    """Run an action. If the masters refuse it as unsafe, offer to retry it with force.
 
-    Raises: CommandError, also for such a refusal when nobody can be asked; Abort for a no.
+    Raises: CommandError, also for such a refusal if stdin is not a terminal; Abort if the user
+    declines.
     """
     try:
         run(act(is_forced))
     except RefusedError as error:
-        if error.reason not in COSTLY or not sys.stdin.isatty():
+        if error.reason not in FORCEABLE_REASONS or not sys.stdin.isatty():
             raise
         sys.stderr.write(f"{error}\n")
-        typer.confirm("do it all the same?", abort=True, err=True)
+        typer.confirm("proceed anyway?", abort=True, err=True)
         run(act(True))
 
 
 async def change(
-    client: OperatorClient, question: OperatorMessage, tell_plan: Callable[[], Awaitable[None]]
+    client: OperatorClient, request: OperatorMessage, print_plan: Callable[[], Awaitable[None]]
 ) -> None:
-    """Ask for a change; where it is refused since it costs too much, tell all that it would do.
+    """Request a change. If the masters refuse it as unsafe, print its plan before raising.
 
     Raises: CommandError.
     """
     try:
-        await ask_over(client, question, Done)
+        await send_over(client, request, Done)
     except RefusedError as error:
-        if error.reason in COSTLY:
-            await tell_plan()
+        if error.reason in FORCEABLE_REASONS:
+            await print_plan()
         raise
 
 
-async def check_need(
+async def check_agents_dispensable(
     client: OperatorClient, agents: Iterable[str], start_ns: int = 0, end_ns: int = 0
 ) -> None:
-    """Raises: CommandError if these agents would not be given up without force."""
-    question = ShowNeed(agents=tuple(agents), start_ns=start_ns, end_ns=end_ns)
-    done = await ask_over(client, question, Done)
+    """Raises: CommandError if taking these agents out of service would require --force."""
+    request = ShowNeed(agents=tuple(agents), start_ns=start_ns, end_ns=end_ns)
+    done = await send_over(client, request, Done)
     if done.text:
         raise CommandError(f"{done.text}; it would be refused without --force")
 
 
 SECOND_NS = 1_000_000_000
 POLL_S = 0.5
-LISTED_MAX = 20  # of a plan; who wants all of them asks `quorate ps`
+LISTED_MAX = 20  # The number of items listed in a plan. `quorate ps` shows all tasks.
 
 
 @dataclass(frozen=True, slots=True)
-class DrainTerms:
-    """How an agent is emptied: `deadline_s` until the kills, `grace_s` within each.
+class DrainOptions:
+    """The options of a drain. None and False mean that the option was not passed.
 
-    None and False: not said.
+    Tasks are killed after `deadline_s`, and `grace_s` caps each task's grace period.
     """
 
     grace_s: float | None
     deadline_s: float | None
     marks_gone: bool
-    is_forced: bool = False  # though the agent is needed
+    is_forced: bool = False  # Drain even if the cluster needs the agent.
 
     @property
-    def are_said(self) -> bool:
+    def has_explicit_values(self) -> bool:
         return self.marks_gone or not (self.grace_s is None and self.deadline_s is None)
 
 
 def deactivate(target: Target, agent: str, *, is_plan: bool, is_forced: bool) -> None:
-    """Offer nothing of the agent any more. Raises: CommandError."""
-    insist(
+    """Stop offering the agent's resources. Raises: CommandError."""
+    run_or_offer_force(
         lambda is_forced: _deactivate(target, agent, is_plan=is_plan, is_forced=is_forced),
         is_forced=is_forced,
     )
 
 
 def activate(target: Target, agent: str) -> None:
-    """Offer the agent again, whether it was deactivated or drained. Raises: CommandError."""
+    """Resume offers for a deactivated or drained agent. Raises: CommandError."""
     run(_activate(target, agent, is_drain=False))
 
 
 def undrain(target: Target, agent: str) -> None:
-    """End the drain of an agent. Raises: CommandError, also when it is not being drained."""
+    """End an agent's drain. Raises: CommandError, also if the agent is not being drained."""
     run(_activate(target, agent, is_drain=True))
 
 
-def drain(target: Target, agent: str, terms: DrainTerms, wait_s: float, *, is_plan: bool) -> None:
-    """Empty the agent, and wait for it so long.
+def drain(
+    target: Target, agent: str, options: DrainOptions, wait_s: float, *, is_plan: bool
+) -> None:
+    """Drain the agent, and wait up to `wait_s` for it to become empty.
 
-    Raises: CommandError, also when it is not empty in time.
+    Raises: CommandError, also if the wait times out.
     """
-    insist(
+    run_or_offer_force(
         lambda is_forced: _drain(
-            target, agent, replace(terms, is_forced=is_forced), wait_s, is_plan=is_plan
+            target, agent, replace(options, is_forced=is_forced), wait_s, is_plan=is_plan
         ),
-        is_forced=terms.is_forced,
+        is_forced=options.is_forced,
     )
 
 
 def declare_gone(
     target: Target, agent: str, *, is_plan: bool, is_agreed: bool, is_forced: bool
 ) -> None:
-    """Give an agent that is away up for good, if that is confirmed. Raises: CommandError."""
-    view, volumes = run(_find_away(target, agent, is_told=is_plan, is_forced=is_forced))
+    """Mark a disconnected agent as gone, after confirmation. Raises: CommandError."""
+    view, volumes = run(_find_disconnected(target, agent, show_plan=is_plan, is_forced=is_forced))
     if is_plan:
         return
     lost = count_of(view.tasks, "task")
     if volumes:
         lost += f" and the data of {count_of(volumes, 'volume')}"
     is_agreed = is_agreed or is_forced
-    confirm(f"give {view.agent_id} up for good, with {lost}?", is_agreed=is_agreed)
-    is_forced = is_forced or not is_agreed  # who was asked was told of the volumes
+    confirm(f"mark {view.agent_id} as permanently gone, losing {lost}?", is_agreed=is_agreed)
+    # The prompt mentioned the volumes, so a confirmation counts as --force.
+    is_forced = is_forced or not is_agreed
     run(ask(target, DeclareGone(agent_id=view.agent_id, force=is_forced), Done))
     sys.stdout.write(f"{view.agent_id}: gone, with {lost}\n")
 
 
-def describe_duty(view: AgentView, now_ns: int) -> str:
-    """Return in a few words how far a drain is."""
+def describe_drain(view: AgentView, now_ns: int) -> str:
+    """Describe the progress of a drain in a few words."""
     left = f"{count_of(view.tasks, 'task')} left"
     if view.duty != "draining":
         return view.duty
     if view.kill_ns > now_ns:
-        said = f"; {view.accepted} of {view.asked} frameworks said they leave" if view.asked else ""
+        said = f"; {view.accepted} of {view.asked} frameworks agreed to leave" if view.asked else ""
         return f"draining, {left}{said}, killed in {format_age(view.kill_ns - now_ns)}"
     return f"draining, {left}" + ("" if view.state == "connected" else f", {view.state}")
 
@@ -166,12 +172,12 @@ async def _deactivate(target: Target, name: str, *, is_plan: bool, is_forced: bo
     try:
         view = await find_agent(client, name)
         if is_plan:
-            await _tell_plan(client, view, "run on")
+            await _print_plan(client, view, "keep running")
             if not is_forced:
-                await check_need(client, (view.agent_id,))
+                await check_agents_dispensable(client, (view.agent_id,))
             return
-        question = DeactivateAgent(agent_id=view.agent_id, force=is_forced)
-        await change(client, question, lambda: _tell_plan(client, view, "run on"))
+        request = DeactivateAgent(agent_id=view.agent_id, force=is_forced)
+        await change(client, request, lambda: _print_plan(client, view, "keep running"))
     finally:
         await client.close()
     sys.stdout.write(f"{view.agent_id}: deactivated\n")
@@ -183,69 +189,71 @@ async def _activate(target: Target, name: str, *, is_drain: bool) -> None:
         view = await find_agent(client, name)
         if is_drain and view.duty not in ("draining", "drained"):
             raise CommandError(f"{view.agent_id} is not being drained: it is {view.duty}")
-        await ask_over(client, ActivateAgent(agent_id=view.agent_id), Done)
+        await send_over(client, ActivateAgent(agent_id=view.agent_id), Done)
     finally:
         await client.close()
     sys.stdout.write(f"{view.agent_id}: active\n")
 
 
 async def _drain(
-    target: Target, name: str, terms: DrainTerms, wait_s: float, *, is_plan: bool
+    target: Target, name: str, options: DrainOptions, wait_s: float, *, is_plan: bool
 ) -> None:
-    grace_ns = 0 if terms.grace_s is None else max(1, int(terms.grace_s * SECOND_NS))
+    grace_ns = 0 if options.grace_s is None else max(1, int(options.grace_s * SECOND_NS))
     client = await connect(target)
     try:
         view = await find_agent(client, name)
-        fate = f"killed in {terms.deadline_s:g} s" if terms.deadline_s else "killed"
+        fate = f"killed in {options.deadline_s:g} s" if options.deadline_s else "killed"
 
-        async def tell_all() -> None:
-            await _tell_plan(client, view, fate)
-            if terms.marks_gone:
-                await _tell_lost(client, view.agent_id)
+        async def print_full_plan() -> None:
+            await _print_plan(client, view, fate)
+            if options.marks_gone:
+                await _print_losses(client, view.agent_id)
 
         if is_plan:
-            await tell_all()
-            if not terms.is_forced:
-                await check_need(client, (view.agent_id,))
-                if terms.marks_gone:
+            await print_full_plan()
+            if not options.is_forced:
+                await check_agents_dispensable(client, (view.agent_id,))
+                if options.marks_gone:
                     await _check_volumes(client, view.agent_id)
             return
         is_new = view.duty not in ("draining", "drained")
-        if is_new or terms.are_said:
-            question = DrainAgent(
+        if is_new or options.has_explicit_values:
+            request = DrainAgent(
                 agent_id=view.agent_id,
                 grace_ns=grace_ns,
-                deadline_ns=int((terms.deadline_s or 0) * SECOND_NS),
-                marks_gone=terms.marks_gone,
-                force=terms.is_forced,
+                deadline_ns=int((options.deadline_s or 0) * SECOND_NS),
+                marks_gone=options.marks_gone,
+                force=options.is_forced,
             )
-            await change(client, question, tell_all)
-        elif not wait_s:  # nobody shall kill by asking how far it is
+            await change(client, request, print_full_plan)
+        elif not wait_s:  # Repeating the command must not reset the deadline and kill the tasks.
             raise CommandError(
-                f"{view.agent_id} is {view.duty} already: give --wait to look on, "
-                "--deadline or --grace to change the terms"
+                f"{view.agent_id} is already {view.duty}: pass --wait to watch the drain, or "
+                "--deadline or --grace to change it"
             )
     finally:
         await client.close()
     if wait_s:
         await _await_empty(target, view.agent_id, wait_s)
     else:
-        sys.stdout.write(f"{view.agent_id}: drain begun\n")
+        sys.stdout.write(f"{view.agent_id}: drain started\n")
 
 
-async def _find_away(
-    target: Target, name: str, *, is_told: bool, is_forced: bool
+async def _find_disconnected(
+    target: Target, name: str, *, show_plan: bool, is_forced: bool
 ) -> tuple[AgentView, int]:
-    """Return an agent that may be given up, and how many volumes it has.
+    """Return a disconnected agent and the number of its volumes.
 
-    `is_told`: say what that would do. Raises: CommandError for one that is connected.
+    With `show_plan`, print the effects of marking it as gone.
+
+    Raises: CommandError if the agent is connected.
     """
     client = await connect(target)
     try:
         view = await find_agent(client, name)
-        if is_told:
-            await _tell_plan(client, view, "gone")
-            await _tell_lost(client, view.agent_id)
+        if show_plan:
+            await _print_plan(client, view, "gone")
+            await _print_losses(client, view.agent_id)
             if not is_forced:
                 await _check_volumes(client, view.agent_id)
         volumes = await _list_volumes(client, view.agent_id)
@@ -253,30 +261,31 @@ async def _find_away(
         await client.close()
     if view.state == "connected":
         raise CommandError(
-            f"{view.agent_id} is connected, and not given up; see `quorate agent drain --mark-gone`"
+            f"{view.agent_id} is connected and cannot be marked as gone; use `quorate agent drain "
+            "--mark-gone`"
         )
     return view, len(volumes)
 
 
 async def _await_empty(target: Target, agent_id: str, wait_s: float) -> None:
-    """Return once the agent has no task, saying how far it is; a change of leader is no matter."""
+    """Print progress until the agent has no tasks. The wait survives a change of leader."""
     deadline_s = monotonic() + wait_s
     said = ""
     while True:
-        views = await ask_for_list(target, ListAgents())
+        views = await fetch_list(target, ListAgents())
         found = [view for view in views if view.agent_id == agent_id]
-        said = _say(agent_id, describe_duty(found[0], now_ns()) if found else "gone", said)
+        said = _say(agent_id, describe_drain(found[0], now_ns()) if found else "gone", said)
         if not found or (found[0].duty == "drained" and not found[0].marks_gone):
             return
         if found[0].duty not in ("draining", "drained"):
-            raise CommandError(f"{agent_id} is not being drained any more: it is {found[0].duty}")
+            raise CommandError(f"{agent_id} is no longer being drained: it is {found[0].duty}")
         if monotonic() > deadline_s:
-            raise CommandError(f"{agent_id} is not empty after {wait_s:g} s; the drain goes on")
+            raise CommandError(f"{agent_id} is not empty after {wait_s:g} s; the drain continues")
         await asyncio.sleep(POLL_S)
 
 
 def _say(agent_id: str, text: str, before: str) -> str:
-    """Print the text unless only its time is another than before."""
+    """Print the text, unless it differs from the previous one only in the remaining time."""
     if text.partition(", killed in")[0] != before.partition(", killed in")[0]:
         sys.stdout.write(f"{agent_id}: {text}\n")
         sys.stdout.flush()
@@ -284,7 +293,7 @@ def _say(agent_id: str, text: str, before: str) -> str:
 
 
 async def find_agent(client: OperatorClient, name: str) -> AgentView:
-    """Return the agent with this id, or the only one on the machine of this name.
+    """Return the agent with this ID, or the only agent with this hostname.
 
     Raises: CommandError.
     """
@@ -296,21 +305,21 @@ async def find_agent(client: OperatorClient, name: str) -> AgentView:
         raise CommandError(f"no agent {name}; see `quorate agents`")
     if len(found) > 1:
         listed = "\n".join(f"  {view.agent_id}" for view in found[:LISTED_MAX])
-        raise CommandError(f"{name} is the machine of {len(found)} agents; name one of\n{listed}")
+        raise CommandError(f"{name} is the hostname of {len(found)} agents; name one of\n{listed}")
     return found[0]
 
 
-async def _tell_plan(client: OperatorClient, view: AgentView, fate: str) -> None:
-    """Print what would become of the agent's offers and tasks."""
+async def _print_plan(client: OperatorClient, view: AgentView, fate: str) -> None:
+    """Print the offers and tasks that a change to the agent would affect."""
     agent_id = view.agent_id
     tasks: list[TaskView] = await list_all(client, ListTasks(agent_id=agent_id))
     offers: list[OfferView] = await list_all(client, ListOffers())
     offers = [each for each in offers if each.agent_id == agent_id]
     sys.stdout.write(f"{agent_id} is {view.state}, {view.duty}; nothing was done\n")
-    sys.stdout.write(f"{count_of(len(offers), 'offer')} would be taken back\n")
-    print_some([f"{each.offer_id} of {each.framework_id}" for each in offers])
+    sys.stdout.write(f"{count_of(len(offers), 'offer')} would be rescinded\n")
+    print_truncated([f"{each.offer_id} of {each.framework_id}" for each in offers])
     sys.stdout.write(f"{count_of(len(tasks), 'task')} would {_verb(fate)}\n")
-    print_some(
+    print_truncated(
         [
             f"{each.status.framework_id}/{each.status.task_id} {each.status.state.name}"
             for each in tasks
@@ -318,13 +327,13 @@ async def _tell_plan(client: OperatorClient, view: AgentView, fate: str) -> None
     )
 
 
-async def _tell_lost(client: OperatorClient, agent_id: str) -> None:
-    """Print which volumes and reservations go with an agent that never comes back."""
+async def _print_losses(client: OperatorClient, agent_id: str) -> None:
+    """Print the volumes and reservations that would be lost with the agent."""
     volumes = await _list_volumes(client, agent_id)
     listed: list[ReservationView] = await list_all(client, ListReservations())
     reserved = [each.reservation for each in listed if each.agent_id == agent_id]
-    sys.stdout.write(f"{count_of(len(volumes), 'volume')} would be lost, with what is in them\n")
-    print_some(
+    sys.stdout.write(f"{count_of(len(volumes), 'volume')} would be lost, with all data\n")
+    print_truncated(
         [
             f"{each.volume.id} for {each.volume.role} "
             f"{format_quantities({'disk': each.volume.size_bytes})}"
@@ -332,13 +341,13 @@ async def _tell_lost(client: OperatorClient, agent_id: str) -> None:
         ]
     )
     sys.stdout.write(f"{count_of(len(reserved), 'reservation')} would end\n")
-    print_some(
+    print_truncated(
         [f"{each.id} for {each.role} {format_resources(each.resources)}" for each in reserved]
     )
 
 
 async def _check_volumes(client: OperatorClient, agent_id: str) -> None:
-    """Raises: CommandError if data would be lost with the agent, which takes force."""
+    """Raises: CommandError if the agent has volumes, whose loss requires --force."""
     if await _list_volumes(client, agent_id):
         raise CommandError("data would be lost; it would be refused without --force")
 
@@ -349,11 +358,11 @@ async def _list_volumes(client: OperatorClient, agent_id: str) -> list[VolumeVie
 
 
 def _verb(fate: str) -> str:
-    return fate if fate == "run on" else f"be {fate}"
+    return fate if fate == "keep running" else f"be {fate}"
 
 
-def print_some(lines: list[str]) -> None:
-    """Print the first lines, and how many there are more."""
+def print_truncated(lines: list[str]) -> None:
+    """Print up to `LISTED_MAX` lines, followed by the number of omitted lines."""
     for line in lines[:LISTED_MAX]:
         sys.stdout.write(f"  {line}\n")
     if len(lines) > LISTED_MAX:

@@ -1,4 +1,4 @@
-"""`quorate maintenance`: windows of time in which agents are to be empty, announced before."""
+"""`quorate maintenance`: schedule windows during which agents are drained."""
 
 import sys
 from typing import Annotated
@@ -8,13 +8,14 @@ import typer
 from quorate.cli.options import Force, Plan, group_of, on_cluster
 from quorate.cli.target import Target
 
-TIME = "A time (2026-01-31T22:00+00:00), or from now: +90s, +30m, +2h, +3d."
-
-app = group_of(
-    "windows", "List maintenance windows and how far they are; or schedule and end them."
+TIME = (
+    "Start of the window: a time such as 2026-01-31T22:00+00:00, or an offset from now such as "
+    "+90s, +30m, +2h or +3d."
 )
 
-Name = Annotated[str, typer.Argument(metavar="NAME", help="Of the window.")]
+app = group_of("windows", "List, schedule and cancel maintenance windows.")
+
+Name = Annotated[str, typer.Argument(metavar="NAME", help="Name of the maintenance window.")]
 
 
 @app.command("schedule")
@@ -23,19 +24,25 @@ def schedule(
     target: Target,
     name: Name,
     agents: Annotated[
-        list[str], typer.Argument(metavar="AGENT…", help="Their ids, or names of their machines.")
+        list[str], typer.Argument(metavar="AGENT…", help="IDs or hostnames of the agents.")
     ],
     *,
     start: Annotated[str, typer.Option(metavar="TIME", help=TIME)],
     length: Annotated[
         str,
-        typer.Option("--for", metavar="DURATION", help="90s, 30m, 2h; open unless given."),
+        typer.Option(
+            "--for",
+            metavar="DURATION",
+            help="Length of the window, such as 90s, 30m or 2h.",
+            show_default="until cancelled",
+        ),
     ] = "",
     grace: Annotated[
         float,
         typer.Option(
             metavar="SECONDS",
-            help="From SIGTERM to SIGKILL, at most; 0: as each task wants it.",
+            help="Maximum time between a task's kill signal and SIGKILL.",
+            show_default="each task's own",
             min=0,
             max=86_400,
         ),
@@ -43,13 +50,14 @@ def schedule(
     force: Force = False,
     plan: Plan = False,
 ) -> None:
-    """Announce that agents will be emptied, and ask frameworks to leave them before.
+    """Schedule a maintenance window and send inverse offers to the affected frameworks.
 
-    At the start they drain: what is still there is killed. At the end they are active again.
+    When the window starts, the agents are drained and their remaining tasks are
+    killed. When it ends, they become active again.
     """
     from quorate.cli.commands.agent import maintenance_ops
 
-    wanted = maintenance_ops.WindowTerms(name, tuple(agents), start, length, grace, force)
+    wanted = maintenance_ops.WindowOptions(name, tuple(agents), start, length, grace, force)
     maintenance_ops.schedule(target, wanted, is_plan=plan)
 
 
@@ -59,7 +67,7 @@ def cancel(
     target: Target,
     name: Name,
 ) -> None:
-    """Call a window off, or end it: its agents are active again."""
+    """Cancel a scheduled or running window and reactivate its agents."""
     from protocol.messages.operator import Done, EndWindow
     from quorate.cli.client import ask, run
 

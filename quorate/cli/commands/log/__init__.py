@@ -1,0 +1,1 @@
+"""Commands that inspect, replay, back up and restore the replicated log."""

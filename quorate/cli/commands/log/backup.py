@@ -9,7 +9,7 @@ from protocol.errors import Malformed
 from protocol.messages.operator import MasterView, SnapshotPart
 from protocol.transport.operator_client import OperatorClient
 from protocol.transport.reconnecting_client import parse_address
-from quorate.cli.client import ask_every_master, identify, now_ns, run
+from quorate.cli.client import identify, now_ns, query_all_masters, run
 from quorate.cli.commands.log.remote_reader import Compacted, EntryReader
 from quorate.cli.commands.log.replay import open_masters_log
 from quorate.cli.output.durations import format_time
@@ -22,7 +22,7 @@ from rlog.storage.rows import Snapshot
 
 TRIES_MAX = 5  # The copy restarts if the snapshot is replaced while it is being read.
 TRY_S = 1.0
-ANSWER_S_MAX = 10.0
+RESPONSE_TIMEOUT_S = 10.0
 
 
 def back_up(target: Target, path: str) -> None:
@@ -129,8 +129,10 @@ def _copy(archive: ReadOnlyLog, header: Header, writer: BackupWriter) -> None:
 
 async def _back_up(target: Target, path: str) -> Header:
     for _ in range(TRIES_MAX):
-        source = _choose(await ask_every_master(target))
-        client = await OperatorClient.connect_agent(source.address, identify(target), ANSWER_S_MAX)
+        source = _choose(await query_all_masters(target))
+        client = await OperatorClient.connect_agent(
+            source.address, identify(target), RESPONSE_TIMEOUT_S
+        )
         try:
             return await _copy_over(client, source, path)
         except Compacted:

@@ -1,22 +1,22 @@
-"""`quorate log`: the masters' log from outside, for operators."""
+"""Definitions of the `quorate log` subcommands, `quorate events` and `quorate replay`."""
 
 from typing import Annotated
 
 import typer
 
 from quorate.cli.commands.log.recover import recover_log
-from quorate.cli.options import FindTarget, Output, may_ask_cluster, on_cluster
+from quorate.cli.options import FindTarget, Output, on_cluster, on_optional_cluster
 from quorate.cli.target import Target
 
 app = typer.Typer(
-    help="Look at the masters' log, prove it, copy it, bring it back.",
+    help="Inspect, verify, back up and restore the replicated log.",
     no_args_is_help=True,
     context_settings={"help_option_names": ["-h", "--help"]},
 )
 app.command("recover")(recover_log)
 
 DataDir = Annotated[
-    str, typer.Option("--data-dir", metavar="DIR", help="A master's data directory.")
+    str, typer.Option("--data-dir", metavar="DIR", help="Data directory of a master.")
 ]
 
 
@@ -26,7 +26,7 @@ def show_status(
     target: Target,
     output: Output = "table",
 ) -> None:
-    """Show how each replica is: role, term, entries, lag, disk."""
+    """Show each replica's role, term, last entry, lag and disk usage."""
     from quorate.cli.commands.log.status import show_status
 
     show_status(target, output)
@@ -34,7 +34,7 @@ def show_status(
 
 @app.command("verify")
 def verify(data_dir: DataDir) -> None:
-    """Read all of a data directory and say what is damaged; its master may run meanwhile."""
+    """Check a data directory for corruption. The master may keep running."""
     from quorate.cli.commands.log.verify_export import verify
 
     verify(data_dir)
@@ -43,16 +43,28 @@ def verify(data_dir: DataDir) -> None:
 @app.command("export")
 def export(
     data_dir: DataDir,
-    first: Annotated[int, typer.Option("--from", metavar="INDEX", help="First entry.", min=1)] = 1,
-    last: Annotated[int, typer.Option("--to", metavar="INDEX", help="Last entry.", min=0)] = 0,
+    first: Annotated[
+        int,
+        typer.Option("--from", metavar="INDEX", help="Index of the first entry to export.", min=1),
+    ] = 1,
+    last: Annotated[
+        int,
+        typer.Option(
+            "--to",
+            metavar="INDEX",
+            help="Index of the last entry to export.",
+            show_default="end of the log",
+            min=0,
+        ),
+    ] = 0,
     output: Annotated[
-        str, typer.Option("-o", "--output", metavar="FILE", help="Instead of stdout.")
+        str, typer.Option("-o", "--output", metavar="FILE", help="File to write, or - for stdout.")
     ] = "-",
     state: Annotated[
-        bool, typer.Option("--state", help="With the state that the snapshot holds.")
+        bool, typer.Option("--state", help="Include the state stored in the snapshot.")
     ] = False,
 ) -> None:
-    """Print every event as a line of JSON."""
+    """Export the events in a data directory as lines of JSON."""
     from quorate.cli.commands.log.verify_export import export
 
     export(data_dir, first, last, output, is_with_state=state)
@@ -62,33 +74,52 @@ def export(
 def replay(
     data_dir: DataDir,
     until: Annotated[
-        str, typer.Option(metavar="INDEX|TIME", help="Stop after this entry, or this time.")
+        str,
+        typer.Option(
+            metavar="INDEX|TIME",
+            help="Stop after this entry index or at this time.",
+            show_default="last committed entry",
+        ),
     ] = "",
     digest_every: Annotated[
-        int, typer.Option(metavar="EVENTS", help="Print a digest of the state so often.", min=0)
+        int,
+        typer.Option(
+            metavar="EVENTS",
+            help="Print a state digest after every EVENTS events. 0 prints only the final one.",
+            min=0,
+        ),
     ] = 0,
     output: Output = "table",
 ) -> None:
-    """Fold the log and show the cluster as it was at a point of it."""
+    """Replay the log in a data directory and show the cluster's state at a given point."""
     from quorate.cli.commands.log.replay import open_masters_log, replay
-    from quorate.cli.commands.log.sources import past_of_archive
+    from quorate.cli.commands.log.sources import load_archive
 
     with open_masters_log(data_dir) as archive:
-        replay(past_of_archive(archive), until, digest_every, output)
+        replay(load_archive(archive), until, digest_every, output)
 
 
 @app.command("compact")
-@may_ask_cluster
+@on_optional_cluster
 def compact(
     find: FindTarget,
     address: Annotated[
-        str, typer.Argument(metavar="[ADDRESS]", help="host:port of one master; all unless given.")
+        str,
+        typer.Argument(
+            metavar="[ADDRESS]",
+            help="Address (host:port) of the master to compact.",
+            show_default="all masters",
+        ),
     ] = "",
     data_dir: Annotated[
-        str, typer.Option(metavar="DIR", help="Of a stopped master, whose file is made small.")
+        str,
+        typer.Option(
+            metavar="DIR",
+            help="Compact this data directory of a stopped master and shrink its file.",
+        ),
     ] = "",
 ) -> None:
-    """Take a snapshot now and drop the entries it covers; give a stopped master's disk back."""
+    """Take a snapshot and drop the entries that it covers, or shrink a stopped master's file."""
     from quorate.cli.commands.log import compact
 
     if data_dir:
@@ -98,19 +129,27 @@ def compact(
 
 
 @app.command("backup")
-@may_ask_cluster
+@on_optional_cluster
 def back_up(
     find: FindTarget,
-    output: Annotated[str, typer.Option("-o", "--output", metavar="FILE", help="The new file.")],
+    output: Annotated[
+        str, typer.Option("-o", "--output", metavar="FILE", help="Backup file to create.")
+    ],
     data_dir: Annotated[
-        str, typer.Option(metavar="DIR", help="Copy this master's directory, masters up or down.")
+        str,
+        typer.Option(
+            metavar="DIR",
+            help="Read this data directory instead of the cluster. Its master may be running.",
+        ),
     ] = "",
     is_all: Annotated[
         bool,
-        typer.Option("--all", help="Of a directory: with what is not known to be committed."),
+        typer.Option(
+            "--all", help="With --data-dir, include entries that are not known to be committed."
+        ),
     ] = False,
 ) -> None:
-    """Copy the log of a running cluster into a file."""
+    """Back up the log of a running cluster or of a data directory to a file."""
     from quorate.cli.commands.log import backup
 
     if data_dir:
@@ -121,25 +160,36 @@ def back_up(
 
 @app.command("restore")
 def restore(
-    file: Annotated[str, typer.Argument(metavar="FILE", help="Made by `quorate log backup`.")],
+    file: Annotated[
+        str, typer.Argument(metavar="FILE", help="Backup file from `quorate log backup`.")
+    ],
     data_dir: Annotated[
         str,
-        typer.Option(metavar="DIR", help="The master's new data directory; empty or not there."),
+        typer.Option(metavar="DIR", help="Data directory to create. It must be empty or absent."),
     ],
     listen: Annotated[
-        str, typer.Option(metavar="ADDRESS", help="host:port of the master, as the others know it.")
+        str,
+        typer.Option(
+            metavar="ADDRESS",
+            help="Address (host:port) by which the other masters reach this master.",
+        ),
     ],
     peers: Annotated[
-        str, typer.Option(metavar="LIST", help="host:port,… of all masters; none: it is alone.")
+        str,
+        typer.Option(
+            metavar="LIST",
+            help="Comma-separated host:port addresses of all masters.",
+            show_default="this master only",
+        ),
     ] = "",
 ) -> None:
-    """Make a master's data directory from a backup; do so for every master, then start them."""
+    """Create a master's data directory from a backup. Restore every master before starting them."""
     from quorate.cli.commands.log.backup import restore
 
     restore(file, data_dir, listen, peers)
 
 
-top_level = typer.Typer()  # commands that stand directly below `quorate`
+top_level = typer.Typer()  # These commands appear directly under `quorate`.
 
 
 @top_level.command("events")
@@ -147,61 +197,93 @@ top_level = typer.Typer()  # commands that stand directly below `quorate`
 def show_events(
     target: Target,
     *,
-    first: Annotated[str, typer.Option("--from", metavar="INDEX|TIME", help="Begin there.")] = "",
-    last: Annotated[str, typer.Option("--to", metavar="INDEX|TIME", help="End there.")] = "",
+    first: Annotated[
+        str, typer.Option("--from", metavar="INDEX|TIME", help="Start at this entry index or time.")
+    ] = "",
+    last: Annotated[
+        str, typer.Option("--to", metavar="INDEX|TIME", help="Stop at this entry index or time.")
+    ] = "",
     count: Annotated[
         int,
-        typer.Option("-n", "--last", metavar="N", help="The last so many, without --from.", min=1),
+        typer.Option(
+            "-n",
+            "--last",
+            metavar="N",
+            help="Number of latest events to print if --from is not passed.",
+            min=1,
+        ),
     ] = 50,
-    follow: Annotated[bool, typer.Option("-f", "--follow", help="And those to come.")] = False,
+    follow: Annotated[
+        bool, typer.Option("-f", "--follow", help="Keep printing new events.")
+    ] = False,
     only: Annotated[
         list[str] | None,
-        typer.Option(metavar="EVENT", help="Those whose names begin so: task, agent, …."),
+        typer.Option(
+            metavar="EVENT",
+            help="Print only events whose name starts with this word, such as task or agent. "
+            "Repeatable.",
+        ),
     ] = None,
     about: Annotated[
         list[str] | None,
-        typer.Option(metavar="ID", help="Those with this task, framework, agent, role, …"),
+        typer.Option(
+            metavar="ID",
+            help="Print only events that mention this task, framework, agent or role. Repeatable.",
+        ),
     ] = None,
     snapshot: Annotated[
-        bool, typer.Option("--snapshot", help="Begin with the state where events are gone.")
+        bool,
+        typer.Option(
+            "--snapshot",
+            help="Start with the snapshot if the requested events have been compacted.",
+        ),
     ] = False,
     output: Output = "table",
 ) -> None:
-    """Print what was decided, event by event, from the masters' log."""
-    from quorate.cli.commands.log.events import Choice, show_events
+    """Print the events in the masters' log."""
+    from quorate.cli.commands.log.events import EventQuery, show_events
 
-    choice = Choice(
+    query = EventQuery(
         first, last, count, tuple(only or ()), tuple(about or ()), follow, snapshot, output
     )
-    show_events(target, choice)
+    show_events(target, query)
 
 
 @top_level.command("replay")
-@may_ask_cluster
+@on_optional_cluster
 def replay_cluster(
     find: FindTarget,
     until: Annotated[
-        str, typer.Option(metavar="INDEX|TIME", help="Stop after this entry, or this time.")
+        str,
+        typer.Option(
+            metavar="INDEX|TIME",
+            help="Stop after this entry index or at this time.",
+            show_default="last committed entry",
+        ),
     ] = "",
     data_dir: Annotated[
-        str, typer.Option(metavar="DIR", help="Of a master, up or down, instead of asking one.")
+        str,
+        typer.Option(
+            metavar="DIR",
+            help="Read this data directory instead of the cluster. Its master may be running.",
+        ),
     ] = "",
     backup: Annotated[
-        str, typer.Option(metavar="FILE", help="Made by `quorate log backup`, likewise.")
+        str, typer.Option(metavar="FILE", help="Read this backup file instead of the cluster.")
     ] = "",
     output: Output = "table",
 ) -> None:
-    """Rebuild the cluster's state as it was at a point of the log, and show it."""
+    """Rebuild and show the cluster's state at a given point in the log."""
     from quorate.cli.commands.log import sources
     from quorate.cli.commands.log.replay import open_masters_log, replay
     from quorate.cli.target import MisuseError
 
     if data_dir and backup:
-        raise MisuseError("--data-dir and --backup: give one of both")
+        raise MisuseError("--data-dir cannot be combined with --backup")
     if data_dir:
         with open_masters_log(data_dir) as archive:
-            replay(sources.past_of_archive(archive), until, 0, output)
+            replay(sources.load_archive(archive), until, 0, output)
     elif backup:
-        replay(sources.past_of_backup(backup), until, 0, output)
+        replay(sources.load_backup(backup), until, 0, output)
     else:
-        replay(sources.past_of_cluster(find()), until, 0, output)
+        replay(sources.load_cluster(find()), until, 0, output)

@@ -5,7 +5,7 @@ import sys
 
 from protocol.messages.operator import CompactLog, Failed, LogCompacted, MasterView
 from protocol.transport.operator_client import OperatorClient
-from quorate.cli.client import ask_every_master, identify, run
+from quorate.cli.client import identify, query_all_masters, run
 from quorate.cli.commands.log.replay import Replay, open_masters_log
 from quorate.cli.output.progress import progress
 from quorate.cli.output.tables import size
@@ -14,7 +14,7 @@ from rlog.admin.compact_offline import compact, rewrite
 from rlog.storage.data_dir import DATA, LogDirectory
 
 CONNECT_S_MAX = 10.0
-ANSWER_S_MAX = 610.0  # Longer than a master's own snapshot timeout.
+RESPONSE_TIMEOUT_S = 610.0  # Longer than a master's own snapshot timeout.
 
 
 def compact_masters(target: Target, address: str) -> None:
@@ -26,7 +26,7 @@ def compact_masters(target: Target, address: str) -> None:
 
 
 async def _compact_masters(target: Target, address: str) -> None:
-    views = [view for view in await ask_every_master(target) if view.is_reachable]
+    views = [view for view in await query_all_masters(target) if view.is_reachable]
     chosen = [view for view in views if address in ("", view.address)]
     if not chosen:
         raise CommandError(f"no master responds at {address}" if address else "no master responds")
@@ -48,7 +48,7 @@ async def _compact_masters(target: Target, address: str) -> None:
 async def _ask(target: Target, view: MasterView) -> LogCompacted | str:
     client = await OperatorClient.connect_agent(view.address, identify(target), CONNECT_S_MAX)
     try:
-        answer = await client.ask(CompactLog(), ANSWER_S_MAX)
+        answer = await client.ask(CompactLog(), RESPONSE_TIMEOUT_S)
     finally:
         await client.close()
     if isinstance(answer, Failed):

@@ -12,7 +12,7 @@ from typing import Any
 from protocol.messages.values import Image, Uri
 from protocol.model.uris import redact_secrets
 from protocol.resources import Resources, format_resources
-from quorate.cli.commands.log.log_types import Kind
+from quorate.cli.commands.log.log_types import LogType
 from quorate.cli.output.durations import SECOND_NS, format_time
 from quorate.cli.output.json_views import plain_resources
 from rlog.kv.messages import KeysStored, Packed
@@ -35,7 +35,7 @@ def plain(value: Any) -> Any:
         return [plain(each) for each in value]
     if isinstance(value, dict):
         return {str(key): plain(each) for key, each in value.items()}
-    value = shown(value)
+    value = redact(value)
     if dataclasses.is_dataclass(value):
         found = {f.name: plain(getattr(value, f.name)) for f in dataclasses.fields(value)}
         if isinstance(value, KeysStored):
@@ -44,7 +44,7 @@ def plain(value: Any) -> Any:
     return value
 
 
-def shown(record: Any) -> Any:
+def redact(record: Any) -> Any:
     """Return the record with the credentials in its URI or image name redacted."""
     if isinstance(record, Uri):
         return dataclasses.replace(record, value=redact_secrets(record.value))
@@ -65,31 +65,41 @@ TEXT_CHARS_MAX = 120  # The longest value in a line of text.
 ITEMS_MAX = 3  # The number of list items shown in a line of text.
 SECRETS = ("token",)  # A framework's token lets its holder take over the framework.
 OWNERS = ("framework_id", "agent_id")  # These IDs can qualify a name, as in `fw-1/web-0`.
-MOMENTS = ("begin_ns", "end_ns", "expires_ns", "kill_ns", "stamp_ns", "start_ns", "until_ns")
+TIMESTAMP_FIELDS = (
+    "begin_ns",
+    "end_ns",
+    "expires_ns",
+    "kill_ns",
+    "stamp_ns",
+    "start_ns",
+    "until_ns",
+)
 _PLAIN_WORD = re.compile(r"[\w.:/@%+,-]+")
 _WORDS = re.compile(r"[A-Z][a-z]*")
 
 
-def lines_of(entry: Entry, committed: int, logged: Kind) -> Iterator[dict[str, Any]]:
+def lines_of(entry: Entry, committed: int, log_type: LogType) -> Iterator[dict[str, Any]]:
     """Yield a JSON object for each event in an entry."""
-    place: dict[str, Any] = {"index": entry.index, "term": entry.term}
+    position: dict[str, Any] = {"index": entry.index, "term": entry.term}
     if entry.index > committed:
-        place["is_committed"] = False  # The entry may be committed without this replica knowing it.
+        position["is_committed"] = (
+            False  # The entry may be committed without this replica knowing it.
+        )
     kind = kind_of(entry.command)
     if kind == NOOP:
-        yield {"kind": "noop", **place}
+        yield {"kind": "noop", **position}
     elif kind == CONFIGURATION:
         voters, learners = members_of(entry.command)
         members = {"voters": list(voters), "learners": list(learners)}
-        yield {"kind": "configuration", **place, **members}
+        yield {"kind": "configuration", **position, **members}
     elif kind == BOOTSTRAP:
-        yield {"kind": "founding", **place, "cluster_id": entry.command[1:].decode()}
+        yield {"kind": "founding", **position, "cluster_id": entry.command[1:].decode()}
     else:
-        stamp_ns, events = logged.machine.decode(entry.command[1:])
+        stamp_ns, events = log_type.machine.decode(entry.command[1:])
         for event in events:
             yield {
                 "kind": "event",
-                **place,
+                **position,
                 "stamp": format_time(stamp_ns),
                 "stamp_ns": stamp_ns,
                 "event": type(event).__name__,
@@ -98,7 +108,7 @@ def lines_of(entry: Entry, committed: int, logged: Kind) -> Iterator[dict[str, A
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
-class Told:
+class EventLine:
     """The text form of one event."""
 
     index: int
@@ -134,23 +144,27 @@ class Told:
         )
 
 
-def tell(entry: Entry, logged: Kind) -> Iterator[Told]:
+def describe_entry(entry: Entry, log_type: LogType) -> Iterator[EventLine]:
     """Yield the text form of each event in an entry."""
     kind = kind_of(entry.command)
     if kind == NOOP:
-        yield Told(entry.index, 0, "leader began", (("term", str(entry.term)),))
+        yield EventLine(entry.index, 0, "leader began", (("term", str(entry.term)),))
     elif kind == CONFIGURATION:
         voters, learners = members_of(entry.command)
         members = {"voters": ",".join(voters), "learners": ",".join(learners)}
         found = tuple((name, value) for name, value in members.items() if value)
-        yield Told(entry.index, 0, "members changed", found)
+        yield EventLine(entry.index, 0, "members changed", found)
     elif kind == BOOTSTRAP:
-        yield Told(entry.index, 0, "log founded", (("cluster_id", entry.command[1:].decode()),))
+        yield EventLine(
+            entry.index, 0, "log founded", (("cluster_id", entry.command[1:].decode()),)
+        )
     else:
-        stamp_ns, events = logged.machine.decode(entry.command[1:])
+        stamp_ns, events = log_type.machine.decode(entry.command[1:])
         for event in events:
             name = " ".join(word.lower() for word in _WORDS.findall(type(event).__name__))
-            yield Told(entry.index, stamp_ns, name, tuple(dict(_values_of(event)).items()), event)
+            yield EventLine(
+                entry.index, stamp_ns, name, tuple(dict(_values_of(event)).items()), event
+            )
 
 
 def _names_in(value: Any) -> Iterator[str]:
@@ -168,7 +182,7 @@ def _names_in(value: Any) -> Iterator[str]:
 
 def _values_of(record: Any) -> Iterator[tuple[str, str]]:
     """Yield the name and value of each field that is set, including those of nested records."""
-    record = shown(record)
+    record = redact(record)
     for each in dataclasses.fields(record):
         value = getattr(record, each.name)
         if each.name in SECRETS:
@@ -197,7 +211,7 @@ def _named(name: str, value: object) -> tuple[str, str]:
         return name, f"{len(value)}_bytes"
     if isinstance(value, bool):
         return name, "yes"
-    if isinstance(value, int) and name in MOMENTS:
+    if isinstance(value, int) and name in TIMESTAMP_FIELDS:
         return name.removesuffix("_ns"), format_time(value)
     if isinstance(value, int) and name.endswith("_ns"):
         return name.removesuffix("_ns"), f"{value / SECOND_NS:g}s"

@@ -1,4 +1,4 @@
-"""`quorate log recover`: one master goes on alone when a majority is lost for good."""
+"""`quorate log recover`: continue with one master after the permanent loss of a quorum."""
 
 import sys
 from typing import Annotated
@@ -6,7 +6,12 @@ from typing import Annotated
 import typer
 
 Directory = Annotated[
-    str, typer.Option("--data-dir", metavar="DIR", help="Of the master that survived, stopped.")
+    str,
+    typer.Option(
+        "--data-dir",
+        metavar="DIR",
+        help="Data directory of the surviving master, which must be stopped.",
+    ),
 ]
 
 
@@ -16,55 +21,60 @@ def recover_log(
         str,
         typer.Option(
             metavar="ADDRESS",
-            help="Who votes from now on: the survivor. Without it this only shows what is there.",
+            help="Address of the surviving master, which becomes the only voter. Without this "
+            "option, the command only inspects the directory.",
         ),
     ] = "",
     i_know_that_data_may_be_lost: Annotated[
         bool,
         typer.Option(
             "--i-know-that-data-may-be-lost",
-            help="Needed with --voters.",
+            help="Confirm that committed entries may be lost. Required with --voters.",
         ),
     ] = False,
 ) -> None:
-    """Go on with one master when a majority of them is lost for good.
+    """Continue with one master after a majority of the masters is permanently lost.
 
-    What only the lost ones held is lost. Add new masters afterwards with `quorate masters add`.
+    Entries that only the lost masters held are lost. Afterwards, add new masters
+    with `quorate masters add`.
     """
     from quorate.cli.client import now_ns
     from quorate.cli.target import MisuseError
-    from rlog.admin.recovery import Holding, inspect, recover
+    from rlog.admin.recovery import DirectorySummary, inspect, recover
 
-    def show(held: Holding) -> None:
+    def show(held: DirectorySummary) -> None:
         known = held.configuration
         learners = f", learners {', '.join(known.learners)}" if known.learners else ""
         sys.stdout.write(
             f"{data_dir}: the log of {held.name} in cluster {held.cluster!r}, id "
-            f"{held.cluster_id or 'not known'}\n"
+            f"{held.cluster_id or 'unknown'}\n"
             f"  last entry {held.last} of term {held.last_term}, committed {held.committed}, "
             f"snapshot {held.snapshot}, term {held.term}\n"
             f"  voters {', '.join(known.voters)}{learners}\n"
         )
         if held.is_amnesiac:
-            sys.stdout.write("  it was still being filled: another directory surely holds more\n")
+            sys.stdout.write(
+                "  this master was still recovering its log: another directory holds more entries\n"
+            )
 
     held = inspect(data_dir)
     show(held)
     sure = f"--voters {held.name} --i-know-that-data-may-be-lost"
     if not voters and not i_know_that_data_may_be_lost:
         sys.stdout.write(
-            "nothing was changed. When a majority of the voters is lost for good, choose among the "
-            "directories that are left the one with the highest term of the last entry, then the "
-            f"highest last entry, and give {sure}\n"
+            "nothing was changed. If a majority of the voters is permanently lost, choose the "
+            "surviving directory whose last entry has the highest term, then the highest index, "
+            f"and pass {sure}\n"
         )
         return
     if voters and voters != held.name:
         raise MisuseError(
-            f"--voters {voters}: only {held.name} can vote at first, whose directory this is; "
+            f"--voters {voters}: the only initial voter must be {held.name}, which owns this "
+            "directory; "
             "start the others with empty directories and --join, and add them"
         )
     if not voters or not i_know_that_data_may_be_lost:
-        raise MisuseError(f"nothing was changed: that takes {sure}")
+        raise MisuseError(f"nothing was changed: recovery requires {sure}")
     show(recover(data_dir, now_ns()))
     sys.stdout.write(
         f"recovered: start {held.name} as before, then new masters with empty directories and "

@@ -1,4 +1,4 @@
-"""The log of a running cluster, read from outside: entry by entry, from any point that is kept."""
+"""Read the entries and the snapshot of a running cluster's log through the operator API."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -11,33 +11,33 @@ from protocol.messages.operator import (
     ReadSnapshot,
     SnapshotPart,
 )
-from protocol.support.stdout import check_reader
+from protocol.support.stdout import check_stdout_open
 from protocol.transport.operator_client import OperatorClient
-from quorate.cli.client import ANSWER_S_MAX, ask_over
+from quorate.cli.client import RESPONSE_TIMEOUT_S, send_over
 from quorate.cli.target import CommandError
 from rlog.messages import Entry
 
 INDEX_MAX = 2**63
-WAIT_S = 2.0  # what a master may keep us waiting for before it says "nothing new"
-NOT_NOW_S = 0.2  # before who is asked may know better
-NOT_NOW_MAX = 50
-STREAM_S = 0.02  # between questions while there is always more: one reader asks at most so often
+WAIT_S = 2.0  # The long-poll timeout for new entries.
+RETRY_S = 0.2  # The delay before retrying a master that is not ready.
+RETRIES_MAX = 50
+STREAM_S = 0.02  # The minimum interval between requests, which limits the load from one reader.
 
 
-class Compacted(Exception):  # noqa: N818 – not an error: whoever reads begins elsewhere
-    """What was asked for is covered by a snapshot, and not kept any more."""
+class Compacted(Exception):  # noqa: N818 - The reader restarts from the snapshot.
+    """A snapshot has replaced the requested data."""
 
 
 @dataclass(frozen=True, slots=True)
 class Bounds:
-    """Index of the first entry that is kept and of the last one that is committed."""
+    """The indexes of the first retained entry and the last committed entry."""
 
     first: int
     committed: int
 
 
 class EntryReader:
-    """Reads from whoever a client asks; indexes mean the same on every master, whoever leads."""
+    """Reads the log through a client. Committed indexes stay valid when the leader changes."""
 
     def __init__(self, client: OperatorClient) -> None:
         self._client = client
@@ -46,42 +46,44 @@ class EntryReader:
         """Raises: CommandError, Unavailable."""
         part = await self._ask(ReadEntries())
         if not part.first:
-            raise CommandError("these masters cannot say what they keep; are they of this version?")
+            raise CommandError(
+                "the masters do not report their log's range; are they an older version?"
+            )
         return Bounds(part.first, part.committed)
 
     async def read(self, first: int, last: int) -> AsyncIterator[Entry]:
-        """Yield the entries of these indexes, all of which must be committed.
+        """Yield the entries from `first` to `last`, all of which must be committed.
 
         Raises: Compacted, CommandError, Unavailable.
         """
         while first <= last:
             part = await self._ask(ReadEntries(first=first, last=last))
             if not part.entries:
-                await asyncio.sleep(NOT_NOW_S)  # a new leader may not know yet what is committed
+                await asyncio.sleep(RETRY_S)  # A new leader may not know the commit index yet.
             for entry in _entries_of(part):
                 yield entry
                 first = entry.index + 1
 
     async def follow(self, first: int) -> AsyncIterator[Entry]:
-        """Yield all entries from `first` on, as they are committed; it never ends.
+        """Yield entries from `first` as they are committed, without end.
 
-        Raises: Compacted when what is next is not kept any more; CommandError, Unavailable,
-        BrokenPipeError once nobody reads what we write of them.
+        Raises: Compacted if the next entry is no longer retained; BrokenPipeError if stdout is
+        closed; CommandError, Unavailable.
         """
         loop = asyncio.get_running_loop()
         while True:
-            check_reader()
+            check_stdout_open()
             asked_s = loop.time()
-            question = ReadEntries(first=first, last=INDEX_MAX, wait_ns=int(WAIT_S * 1e9))
-            for entry in _entries_of(await self._ask(question)):
+            request = ReadEntries(first=first, last=INDEX_MAX, wait_ns=int(WAIT_S * 1e9))
+            for entry in _entries_of(await self._ask(request)):
                 yield entry
                 first = entry.index + 1
             await asyncio.sleep(max(0.0, STREAM_S - (loop.time() - asked_s)))
 
     async def snapshot(self) -> AsyncIterator[SnapshotPart]:
-        """Yield the newest snapshot piece by piece; one without content when there is none.
+        """Yield the latest snapshot in chunks, or one empty chunk if there is no snapshot.
 
-        Raises: Compacted when it is replaced by another meanwhile; CommandError, Unavailable.
+        Raises: Compacted if the snapshot is replaced during the read; CommandError, Unavailable.
         """
         part = await self._ask_snapshot(ReadSnapshot())
         index, size, offset = part.index, part.size_bytes, len(part.content)
@@ -93,26 +95,28 @@ class EntryReader:
             offset += len(part.content)
             yield part
 
-    async def _ask(self, question: ReadEntries) -> EntriesPart:
-        for _ in range(NOT_NOW_MAX):
-            found = await self._client.ask(question, ANSWER_S_MAX + WAIT_S)
+    async def _ask(self, request: ReadEntries) -> EntriesPart:
+        for _ in range(RETRIES_MAX):
+            found = await self._client.ask(request, RESPONSE_TIMEOUT_S + WAIT_S)
             if isinstance(found, EntriesPart):
                 return found
             reason = found.reason if isinstance(found, Failed) else ""
             if reason == "COMPACTED":
                 raise Compacted
             if reason != "NOT_NOW":
-                return await ask_over(self._client, question, EntriesPart)  # says what is wrong
-            await asyncio.sleep(NOT_NOW_S)
-        raise CommandError("the master that is asked takes no part in the log; try again")
+                # Repeat the request to raise its error.
+                return await send_over(self._client, request, EntriesPart)
+            await asyncio.sleep(RETRY_S)
+        raise CommandError("the queried master is not taking part in the log; try again")
 
-    async def _ask_snapshot(self, question: ReadSnapshot) -> SnapshotPart:
-        found = await self._client.ask(question)
+    async def _ask_snapshot(self, request: ReadSnapshot) -> SnapshotPart:
+        found = await self._client.ask(request)
         if isinstance(found, Failed) and found.reason in ("COMPACTED", "NOT_NOW"):
             raise Compacted
         if isinstance(found, SnapshotPart):
             return found
-        return await ask_over(self._client, question, SnapshotPart)  # says what is wrong
+        # Repeat the request to raise its error.
+        return await send_over(self._client, request, SnapshotPart)
 
 
 def _entries_of(part: EntriesPart) -> list[Entry]:

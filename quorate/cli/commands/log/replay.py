@@ -37,8 +37,8 @@ from protocol.messages.operator import (
     WindowView,
 )
 from protocol.support.tables import open_console
-from quorate.cli.commands.log.log_types import AnyState, Kind, kind_of_archive
-from quorate.cli.commands.log.sources import Past
+from quorate.cli.commands.log.log_types import AnyState, LogType, log_type_of_archive
+from quorate.cli.commands.log.sources import LogSource
 from quorate.cli.output.durations import format_time, parse_time
 from quorate.cli.output.json_views import PLAIN
 from quorate.cli.output.progress import Advance, progress
@@ -83,8 +83,8 @@ def open_masters_log(directory: str) -> Iterator[ReadOnlyLog]:
 class Replay:
     """Applies entries to a state that starts from a snapshot or is empty."""
 
-    def __init__(self, kind: Kind, content: bytes | None, index: int) -> None:
-        """`content` is the snapshot taken at entry `index`, or None to start with an empty state."""
+    def __init__(self, kind: LogType, content: bytes | None, index: int) -> None:
+        """`content` is the snapshot taken at entry `index`, or None for an empty state."""
         self.kind = kind
         self._machine = kind.machine
         self.state: AnyState = (
@@ -99,12 +99,12 @@ class Replay:
     def of_archive(cls, archive: ReadOnlyLog) -> "Replay":
         """Start from a data directory's snapshot. Raises: CorruptLog."""
         content = archive.snapshot_content()
-        return cls(kind_of_archive(archive), content, archive.summary.snapshot.index)
+        return cls(log_type_of_archive(archive), content, archive.summary.snapshot.index)
 
     def run(self, payloads: Iterable[Committed], on_entry: Advance) -> None:
         """Apply the payloads that follow the snapshot. Raises: CorruptLog."""
         for entry in payloads:
-            if not self._fold(entry):
+            if not self._apply_entry(entry):
                 return
             self.index = entry.index
             on_entry(entry.index)
@@ -114,7 +114,7 @@ class Replay:
         content: bytes = self._machine.dump(self.state)
         return content
 
-    def _fold(self, entry: Committed) -> bool:
+    def _apply_entry(self, entry: Committed) -> bool:
         stamp_ns, events = self._machine.decode(entry.payload)
         if self.until_ns is not None and stamp_ns > self.until_ns:
             return False
@@ -130,42 +130,42 @@ class Replay:
         return True
 
 
-def replay(past: Past, until: str, digest_every: int, form: str) -> None:
+def replay(source: LogSource, until: str, digest_every: int, form: str) -> None:
     """Replay a log up to a point and print the state. Raises: CommandError, CorruptLog."""
-    last, until_ns = _parse_until(until, past)
-    replayed = Replay(past.kind, past.content, past.index)
+    last, until_ns = _parse_until(until, source)
+    replayed = Replay(source.kind, source.content, source.index)
     replayed.until_ns, replayed.digest_every = until_ns, digest_every
     if until_ns is not None and replayed.state.now_ns > until_ns:
-        raise _too_early(past, format_time(replayed.state.now_ns))
-    with progress("entries", past.index + 1, last) as advance:
-        replayed.run(past.payloads(last), advance)
+        raise _too_early(source, format_time(replayed.state.now_ns))
+    with progress("entries", source.index + 1, last) as advance:
+        replayed.run(source.payloads(last), advance)
     _show_state(replayed, form)
-    if past.last > past.committed and not until:
+    if source.last > source.committed and not until:
         sys.stderr.write(
             f"quorate: this replica does not know whether the later entries are committed; "
-            f"--until {past.last} applies them too\n"
+            f"--until {source.last} applies them too\n"
         )
 
 
-def _parse_until(until: str, past: Past) -> tuple[int, int | None]:
+def _parse_until(until: str, source: LogSource) -> tuple[int, int | None]:
     """Return the index of the last entry to apply and the time limit, if any.
 
     Raises: CommandError.
     """
     if not until:
-        return past.committed, None
+        return source.committed, None
     if until.isdecimal():
-        if int(until) > past.last:
-            raise MisuseError(f"--until: the log ends at entry {past.last}")
-        if int(until) < past.index:
-            raise _too_early(past, f"entry {past.index}")
+        if int(until) > source.last:
+            raise MisuseError(f"--until: the log ends at entry {source.last}")
+        if int(until) < source.index:
+            raise _too_early(source, f"entry {source.index}")
         return int(until), None
-    return past.committed, parse_time("--until", until, is_last=True)
+    return source.committed, parse_time("--until", until, is_last=True)
 
 
-def _too_early(past: Past, first: str) -> CommandError:
+def _too_early(source: LogSource, first: str) -> CommandError:
     return CommandError(
-        f"--until: this log begins with the snapshot of entry {past.index}; "
+        f"--until: this log begins with the snapshot of entry {source.index}; "
         f"the earliest state it has is that of {first}"
     )
 
@@ -185,7 +185,7 @@ def _show_state(replayed: Replay, form: str) -> None:
         return
     console = open_console()
     for kind, view in lists.values():
-        if what := view(state):
-            show(console, kind, what, form, state.now_ns)
+        if subject := view(state):
+            show(console, kind, subject, form, state.now_ns)
     when = format_time(state.now_ns) if state.now_ns else "the beginning"
     console.print(f"entry {replayed.index}, {when}\nstate {digest}", soft_wrap=True)

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from protocol.errors import Malformed
 from quorate.cli.client import connect, run
-from quorate.cli.commands.log.log_types import Kind, kind_of_archive, kind_of_contents
+from quorate.cli.commands.log.log_types import LogType, log_type_of_archive, log_type_of_contents
 from quorate.cli.commands.log.remote_reader import Compacted, EntryReader
 from quorate.cli.output.progress import progress
 from quorate.cli.target import CommandError, Target
@@ -21,10 +21,10 @@ TRY_S = 1.0
 
 
 @dataclass(frozen=True, slots=True)
-class Past:
+class LogSource:
     """A snapshot and the entries after it."""
 
-    kind: Kind
+    kind: LogType
     content: bytes | None  # The snapshot, or None if the log still has all its entries.
     index: int  # The snapshot's index.
     committed: int
@@ -33,11 +33,11 @@ class Past:
     payloads: Callable[[int], Iterable[Committed]]
 
 
-def past_of_archive(archive: ReadOnlyLog) -> Past:
+def load_archive(archive: ReadOnlyLog) -> LogSource:
     """Read the log in a data directory. Raises: CorruptLog."""
     outline = archive.summary
-    return Past(
-        kind_of_archive(archive),
+    return LogSource(
+        log_type_of_archive(archive),
         archive.snapshot_content(),
         outline.snapshot.index,
         archive.committed,
@@ -46,7 +46,7 @@ def past_of_archive(archive: ReadOnlyLog) -> Past:
     )
 
 
-def past_of_backup(path: str) -> Past:
+def load_backup(path: str) -> LogSource:
     """Read the log in a backup file. Raises: CommandError, OSError."""
     chunks: list[bytes] = []
     entries: list[Entry] = []
@@ -61,15 +61,15 @@ def past_of_backup(path: str) -> Past:
                     entries += block
     except Malformed as error:
         raise CommandError(f"{path}: {error}") from None
-    return _past_of(header, b"".join(chunks), entries)
+    return _source_of_backup(header, b"".join(chunks), entries)
 
 
-def past_of_cluster(target: Target) -> Past:
+def load_cluster(target: Target) -> LogSource:
     """Read the log of a running cluster. Raises: CommandError."""
     return run(_read_cluster(target))
 
 
-async def _read_cluster(target: Target) -> Past:
+async def _read_cluster(target: Target) -> LogSource:
     client = await connect(target)
     try:
         for _ in range(TRIES_MAX):
@@ -85,7 +85,7 @@ async def _read_cluster(target: Target) -> Past:
     )
 
 
-async def _read(reader: EntryReader) -> Past:
+async def _read(reader: EntryReader) -> LogSource:
     content, index = await read_snapshot(reader)
     committed = max(index, (await reader.bounds()).committed)
     entries: list[Entry] = []
@@ -93,7 +93,7 @@ async def _read(reader: EntryReader) -> Past:
         async for entry in reader.read(index + 1, committed):
             entries.append(entry)
             advance(entry.index)
-    return _past(content if index else None, index, committed, entries)
+    return _make_source(content if index else None, index, committed, entries)
 
 
 async def read_snapshot(reader: EntryReader) -> tuple[bytes, int]:
@@ -109,16 +109,18 @@ async def read_snapshot(reader: EntryReader) -> tuple[bytes, int]:
     return b"".join(parts), index
 
 
-def _past_of(header: Header, content: bytes, entries: Sequence[Entry]) -> Past:
+def _source_of_backup(header: Header, content: bytes, entries: Sequence[Entry]) -> LogSource:
     index = header.snapshot.index
-    return _past(content if index else None, index, header.committed, entries)
+    return _make_source(content if index else None, index, header.committed, entries)
 
 
-def _past(content: bytes | None, index: int, committed: int, entries: Sequence[Entry]) -> Past:
+def _make_source(
+    content: bytes | None, index: int, committed: int, entries: Sequence[Entry]
+) -> LogSource:
     def payloads(last: int) -> Iterator[Committed]:
         for entry in entries:
             if entry.index <= last and kind_of(entry.command) == PAYLOAD:
                 yield Committed(entry.index, entry.term, entry.command[1:])
 
     first = [content] if content is not None else (e.payload for e in payloads(committed))
-    return Past(kind_of_contents(first), content, index, committed, committed, payloads)
+    return LogSource(log_type_of_contents(first), content, index, committed, committed, payloads)

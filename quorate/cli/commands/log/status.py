@@ -1,19 +1,25 @@
-"""`quorate log status`: how each replica of the masters' log is."""
+"""Implementation of `quorate log status`, which shows each replica of the masters' log."""
 
 import json
 import sys
 
 from protocol.messages.operator import MasterView
 from protocol.support.tables import Column, open_console, tabulate
-from quorate.cli.client import ask_every_master, is_aside, require_leader, run, tell_troubles
+from quorate.cli.client import (
+    is_suspended,
+    print_master_errors,
+    query_all_masters,
+    require_leader,
+    run,
+)
 from quorate.cli.output.json_views import plain_master
 from quorate.cli.output.tables import STYLES, role_of, size
 from quorate.cli.target import Target
 
 
 def show_status(target: Target, form: str) -> None:
-    """Print a row per replica. Raises: CommandError when no master leads."""
-    views = run(ask_every_master(target))
+    """Print one row per replica. Raises: CommandError if there is no leader."""
+    views = run(query_all_masters(target))
     committed = max((view.committed for view in views), default=0)
     if form == "json":
         found = [plain_master(view) | plain_log(view, committed) for view in views]
@@ -23,12 +29,12 @@ def show_status(target: Target, form: str) -> None:
         columns = _columns(committed)
         rows = [[column.cell(view, 0) for column in columns] for view in views]
         console.print(tabulate(columns, rows, console.width, STYLES))
-        tell_troubles(views)
+        print_master_errors(views)
     require_leader(views)
 
 
 def plain_log(view: MasterView, committed: int) -> dict[str, object]:
-    """Return what a replica says of its log, as JSON values."""
+    """Return the JSON fields that describe a replica's log."""
     return {
         "last": view.last,
         "lag": _lag(view, committed) if view.is_reachable else None,
@@ -41,8 +47,8 @@ def plain_log(view: MasterView, committed: int) -> dict[str, object]:
 
 
 def _lag(view: MasterView, committed: int) -> int:
-    """Return how many entries a replica lacks; of one that stands aside the leader says it."""
-    return view.lag if is_aside(view) else max(0, committed - view.applied)
+    """Return how many entries a replica lacks. For a suspended one, use the leader's figure."""
+    return view.lag if is_suspended(view) else max(0, committed - view.applied)
 
 
 def _columns(committed: int) -> tuple[Column, ...]:
@@ -50,7 +56,7 @@ def _columns(committed: int) -> tuple[Column, ...]:
         return str(value) if view.is_reachable else "-"
 
     def free(view: MasterView) -> str:
-        return "0" if is_aside(view) and not view.free_bytes else size(view.free_bytes)
+        return "0" if is_suspended(view) and not view.free_bytes else size(view.free_bytes)
 
     return (
         Column("MASTER", lambda v, _: v.address, shrinks=True),

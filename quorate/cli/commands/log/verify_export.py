@@ -8,7 +8,7 @@ from typing import IO, Any
 
 from protocol.errors import NewerLog, QuorateError
 from quorate.cli.commands.log.format import lines_of, plain
-from quorate.cli.commands.log.log_types import kind_of_archive
+from quorate.cli.commands.log.log_types import log_type_of_archive
 from quorate.cli.commands.log.replay import Replay, open_masters_log
 from quorate.cli.output.progress import progress
 from quorate.cli.target import CommandError
@@ -73,15 +73,15 @@ def _count_findings(directory: str) -> int:
             for finding in islice(archive.check(advance), FINDINGS_MAX):
                 print(f"{directory}: {finding}")  # noqa: T201
                 findings += 1
-        what = "not replayed: not a master's log"
+        subject = "not replayed: not a master's log"
         if not findings and outline.is_replicated:
             with progress("states", outline.snapshot.index + 1, archive.committed) as on:
                 replayed = Replay.of_archive(archive)
                 replayed.run(archive.payloads(archive.committed), on)
             replayed.kind.check(replayed.state)
             digest = replayed.kind.digest(replayed.state)
-            what = f"state {digest[:12]} at entry {archive.committed}"
-        print(f"{_describe(outline)}; {what}; {findings or 'no'} findings", flush=True)  # noqa: T201
+            subject = f"state {digest[:12]} at entry {archive.committed}"
+        print(f"{_describe(outline)}; {subject}; {findings or 'no'} findings", flush=True)  # noqa: T201
     return min(findings, 1)
 
 
@@ -103,7 +103,7 @@ def export(directory: str, first: int, last: int, output: str, *, is_with_state:
     Raises: CommandError, QuorateError, OSError.
     """
     with open_masters_log(directory) as archive:
-        outline, kind = archive.summary, kind_of_archive(archive)
+        outline, kind = archive.summary, log_type_of_archive(archive)
         first, last = max(first, outline.first), min(last or outline.last, outline.last)
         sink = sys.stdout if output == "-" else open(output, "w", encoding="utf-8")  # noqa: SIM115
         try:

@@ -1,0 +1,1 @@
+"""Commands for quotas, offer policies, reservations, bookings and volumes."""

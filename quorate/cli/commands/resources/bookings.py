@@ -1,4 +1,4 @@
-"""`quorate booking`: parts of agents kept for roles, for a while, again and again, or for ever."""
+"""`quorate booking`: manage scheduled and percentage reservations."""
 
 from datetime import UTC
 from typing import Annotated
@@ -10,10 +10,10 @@ from quorate.cli.options import Plan, group_of, on_cluster
 from quorate.cli.target import Target
 
 app = group_of(
-    "bookings", "List the bookings, and what they have of what they want; or set and remove them."
+    "bookings", "List, set and remove bookings, which are scheduled or percentage reservations."
 )
 
-Name = Annotated[str, typer.Argument(metavar="NAME")]
+Name = Annotated[str, typer.Argument(metavar="NAME", help="Name of the booking.")]
 
 
 @app.command("set")
@@ -21,44 +21,85 @@ Name = Annotated[str, typer.Argument(metavar="NAME")]
 def set_booking(
     target: Target,
     name: Name,
-    role: Annotated[str, typer.Argument(metavar="ROLE", help="Such as eng or eng/search.")],
+    role: Annotated[
+        str, typer.Argument(metavar="ROLE", help="Name of the role, such as eng or eng/search.")
+    ],
     share: Annotated[
-        float, typer.Option(metavar="PERCENT", help="Of every agent's amounts.", min=0, max=100)
+        float,
+        typer.Option(
+            metavar="PERCENT",
+            help="Reserve this percentage of each agent's resources.",
+            show_default=False,
+            min=0,
+            max=100,
+        ),
     ] = 0.0,
     resources: Annotated[
-        str, typer.Option(metavar="LIST", help="cpus:2;mem:4GiB of every agent.")
+        str,
+        typer.Option(
+            metavar="LIST", help="Reserve these resources on each agent, such as cpus:2;mem:4GiB."
+        ),
     ] = "",
     where: Annotated[
-        list[str] | None, typer.Option(metavar="NAME=VALUE", help="Only agents with this.")
+        list[str] | None,
+        typer.Option(
+            metavar="NAME=VALUE",
+            help="Apply the booking only to agents with this attribute. Repeatable.",
+        ),
     ] = None,
     begin: Annotated[
-        str, typer.Option("--from", metavar="TIME", help="2026-12-24T18:00, in UTC; now.")
+        str,
+        typer.Option(
+            "--from",
+            metavar="TIME",
+            help="Start time in UTC, such as 2026-12-24T18:00.",
+            show_default="now",
+        ),
     ] = "",
-    until: Annotated[str, typer.Option(metavar="TIME", help="For ever unless given.")] = "",
+    until: Annotated[
+        str, typer.Option(metavar="TIME", help="End time in UTC.", show_default="never")
+    ] = "",
     cron: Annotated[
-        str, typer.Option(metavar="EXPRESSION", help="When it begins, in UTC: '0 22 * * mon-fri'.")
+        str,
+        typer.Option(
+            metavar="EXPRESSION",
+            help="Cron schedule in UTC on which the booking starts, such as '0 22 * * mon-fri'.",
+        ),
     ] = "",
     length: Annotated[
-        str, typer.Option("--for", metavar="DURATION", help="Of each time: 8h.")
+        str,
+        typer.Option(
+            "--for",
+            metavar="DURATION",
+            help="Length of each occurrence of a --cron booking, such as 8h.",
+        ),
     ] = "",
     announce: Annotated[
         str,
-        typer.Option(metavar="DURATION", help="Put by what becomes free so long before it begins."),
+        typer.Option(
+            metavar="DURATION",
+            help="Start reserving resources as they become free this long before the booking "
+            "starts.",
+        ),
     ] = "",
     kill: Annotated[
-        bool, typer.Option("--kill", help="Kill tasks that are in the way when it begins.")
+        bool,
+        typer.Option(
+            "--kill", help="Kill tasks that occupy the booked resources when the booking starts."
+        ),
     ] = False,
     force: Force = False,
     plan: Plan = False,
 ) -> None:
-    """Keep a part of agents for a role, also of agents that come later.
+    """Reserve part of each matching agent for a role, including agents that join later.
 
-    Give --share or --resources, and when: from now on, --from and --until, or --cron and --for.
+    Pass --share or --resources. The booking starts now and does not end, unless
+    you pass --from and --until, or --cron and --for.
     """
     from protocol.messages.operator import SetBooking
     from protocol.messages.values import Attribute, Booking
     from protocol.resources import parse_resources
-    from quorate.cli.commands.resources.reservations import say_done
+    from quorate.cli.commands.resources.reservations import apply_and_print
     from quorate.cli.output.durations import parse_duration, parse_time
     from quorate.cli.target import MisuseError
 
@@ -86,7 +127,7 @@ def set_booking(
         )
     except ValueError as error:
         raise MisuseError(str(error)) from None
-    say_done(target, SetBooking(booking=booking, plan=plan), plan)
+    apply_and_print(target, SetBooking(booking=booking, plan=plan), plan)
 
 
 @app.command("remove")
@@ -96,8 +137,8 @@ def remove_booking(
     name: Name,
     plan: Plan = False,
 ) -> None:
-    """Book this no more; what it reserved is let go as tasks end."""
+    """Remove a booking. Its reservations are released as their tasks end."""
     from protocol.messages.operator import RemoveBooking
-    from quorate.cli.commands.resources.reservations import say_done
+    from quorate.cli.commands.resources.reservations import apply_and_print
 
-    say_done(target, RemoveBooking(booking_id=name, plan=plan), plan)
+    apply_and_print(target, RemoveBooking(booking_id=name, plan=plan), plan)

@@ -1,4 +1,4 @@
-"""`quorate policy`: how roles are offered anything."""
+"""`quorate policy`: manage the offer policies of roles."""
 
 import sys
 from dataclasses import replace
@@ -10,11 +10,11 @@ from protocol.support.flag_aliases import with_hidden_aliases
 from quorate.cli.options import Plan, group_of, on_cluster
 from quorate.cli.target import Target
 
-app = group_of(
-    "policies", "List how roles are offered anything, where it was chosen; or set and remove it."
-)
+app = group_of("policies", "List, set and remove the offer policies of roles.")
 
-Role = Annotated[str, typer.Argument(metavar="ROLE", help="Such as eng or eng/search.")]
+Role = Annotated[
+    str, typer.Argument(metavar="ROLE", help="Name of the role, such as eng or eng/search.")
+]
 
 
 OLD_FLAGS = {"--min-offer": "--least", "--preempt": "--reclaim", "--no-preempt": "--no-reclaim"}
@@ -36,27 +36,32 @@ def set_policy(
     sharers: Annotated[
         int | None,
         typer.Option(
-            min=1, max=16, metavar="N", help="How many frameworks are offered the same at once."
+            min=1,
+            max=16,
+            metavar="N",
+            help="Offer the same resources to up to this many frameworks at once.",
         ),
     ] = None,
     is_open: Annotated[
         bool | None,
         typer.Option(
-            "--open/--offers", help="Offer what is reserved alone; take transactions on the rest."
+            "--open/--offers",
+            help="With --open, offer only reserved resources and accept transactions on the "
+            "rest. With --offers, offer all resources.",
         ),
     ] = None,
     reclaims: Annotated[
         bool | None,
         typer.Option(
             "--preempt/--no-preempt",
-            help="End preemptible tasks of others for it, within its share.",
+            help="Preempt other roles' preemptible tasks while this role is below its fair share.",
         ),
     ] = None,
     plan: Plan = False,
 ) -> None:
-    """Choose for a role and all below it, but for those with a policy of their own.
+    """Set the offer policy of a role, which descendants without their own policy inherit.
 
-    What is not given stays as it was chosen before.
+    Options that you omit keep their current values.
     """
     from protocol.model.quantities import listed_quantities, parse_quantities
     from quorate.cli.target import MisuseError
@@ -82,7 +87,7 @@ def remove_policy(
     role: Role,
     plan: Plan = False,
 ) -> None:
-    """Let a role be offered things as the role above it is."""
+    """Remove a role's policy, so that the role inherits its parent's."""
     none = {"least": (), "sharers": 1, "is_open": False, "reclaims": False}
     _change(target, role, none, is_plan=plan)
 
@@ -90,13 +95,13 @@ def remove_policy(
 def _change(target: Target, role: str, changed: dict[str, Any], *, is_plan: bool) -> None:
     from protocol.messages.operator import Done, ListPolicies, PolicyView, SetPolicy
     from protocol.model.quantities import amounts_of, format_quantities
-    from quorate.cli.client import ask, ask_for_list, run
+    from quorate.cli.client import ask, fetch_list, run
     from quorate.cli.commands.actions import describe_plan
 
     async def change() -> tuple[PolicyView, Done]:
-        known = {each.role: each for each in await ask_for_list(target, ListPolicies())}
+        known = {each.role: each for each in await fetch_list(target, ListPolicies())}
         policy: PolicyView = replace(known.get(role, PolicyView(role, sharers=1)), **changed)
-        question = SetPolicy(
+        request = SetPolicy(
             role=role,
             least=policy.least,
             sharers=policy.sharers,
@@ -104,15 +109,15 @@ def _change(target: Target, role: str, changed: dict[str, Any], *, is_plan: bool
             reclaims=policy.reclaims,
             plan=is_plan,
         )
-        return policy, await ask(target, question, Done)
+        return policy, await ask(target, request, Done)
 
     policy, done = run(change())
     planned = describe_plan(done) if is_plan else ""
-    words = [f"least {format_quantities(amounts_of(policy.least))}"] if policy.least else []
+    words = [f"minimum offer {format_quantities(amounts_of(policy.least))}"] if policy.least else []
     if policy.sharers > 1:
         words.append(f"shared by up to {policy.sharers}")
     if policy.is_open:
         words.append("open to transactions")
     if policy.reclaims:
-        words.append("reclaims its share")
+        words.append("preempts up to its fair share")
     sys.stdout.write(f"{role}: {', '.join(words) or 'no policy'}{planned}\n")

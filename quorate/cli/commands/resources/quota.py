@@ -1,4 +1,4 @@
-"""`quorate quota`: what roles are promised, and the most that they may have."""
+"""`quorate quota`: manage the guarantees and limits of roles."""
 
 import sys
 import tomllib
@@ -15,16 +15,22 @@ if TYPE_CHECKING:
 
 AMOUNTS = "cpus:4;mem:8GiB;ports:100"
 WORDS = ("guarantee", "limit")
-Texts = tuple[str, str]  # of both
+Texts = tuple[str, str]  # The unparsed guarantee and limit.
 
 app = group_of(
     "quotas",
-    "List the quotas and what is used of them; or set and remove them.",
+    "List quotas and their usage, or set and remove quotas.",
 )
 
-Role = Annotated[str, typer.Argument(metavar="ROLE", help="Such as eng or eng/search.")]
+Role = Annotated[
+    str, typer.Argument(metavar="ROLE", help="Name of the role, such as eng or eng/search.")
+]
 Force = Annotated[
-    bool, typer.Option("--force", help="Promise more than there is; allow less than is in use.")
+    bool,
+    typer.Option(
+        "--force",
+        help="Allow guarantees above the cluster's capacity and limits below current usage.",
+    ),
 ]
 
 
@@ -34,15 +40,23 @@ def set_quota(
     target: Target,
     role: Role,
     guarantee: Annotated[
-        str, typer.Option(metavar="AMOUNTS", help=f"Kept for it: {AMOUNTS}.")
+        str,
+        typer.Option(
+            metavar="AMOUNTS", help=f"Resources guaranteed to the role, such as {AMOUNTS}."
+        ),
     ] = "",
-    limit: Annotated[str, typer.Option(metavar="AMOUNTS", help="The most that it may have.")] = "",
+    limit: Annotated[
+        str,
+        typer.Option(
+            metavar="AMOUNTS", help="Maximum resources that the role may use, such as cpus:8."
+        ),
+    ] = "",
     force: Force = False,
     plan: Plan = False,
 ) -> None:
-    """Give a role and all below it a guarantee, a limit or both, instead of those it had."""
+    """Replace the quota of a role. The quota covers the role and its descendants."""
     if not guarantee and not limit:
-        raise typer.BadParameter("give --guarantee, --limit or both")
+        raise typer.BadParameter("pass --guarantee, --limit or both")
     _set(target, {role: (guarantee, limit)}, is_forced=force, is_plan=plan)
 
 
@@ -51,12 +65,16 @@ def set_quota(
 def apply_quotas(
     target: Target,
     file: Annotated[
-        Path, typer.Argument(metavar="FILE", help='TOML: [role], guarantee = "…", limit = "…".')
+        Path,
+        typer.Argument(
+            metavar="FILE",
+            help="TOML file with one table per role, each with the keys `guarantee` and `limit`.",
+        ),
     ],
     force: Force = False,
     plan: Plan = False,
 ) -> None:
-    """Set the quotas of all roles in a file at the same moment, or none; others stay."""
+    """Set the quotas of all roles in a file atomically. Other roles keep their quotas."""
     _set(target, read_quotas(file), is_forced=force, is_plan=plan)
 
 
@@ -67,7 +85,7 @@ def remove_quota(
     role: Role,
     plan: Plan = False,
 ) -> None:
-    """Promise a role nothing, and bound it no more."""
+    """Remove a role's guarantee and limit."""
     _set(target, {role: ("", "")}, is_forced=True, is_plan=plan)
 
 
@@ -76,9 +94,9 @@ def read_quotas(file: Path) -> dict[str, Texts]:
     try:
         roles = tomllib.loads(file.read_text())
     except (tomllib.TOMLDecodeError, UnicodeDecodeError) as error:
-        raise MisuseError(f"{file} is no TOML: {error}") from None
+        raise MisuseError(f"{file} is not valid TOML: {error}") from None
     if not roles:
-        raise MisuseError(f"{file} names no role; begin with [eng]")
+        raise MisuseError(f"{file} has no roles; add a table such as [eng]")
     for role, quota in roles.items():
         is_table = isinstance(quota, dict)
         if not is_table or set(quota) - set(WORDS) or not all(map(_is_text, quota.values())):
@@ -103,7 +121,7 @@ def _set(target: Target, wanted: dict[str, Texts], *, is_forced: bool, is_plan: 
         )
         for role, texts in wanted.items()
     )
-    question = SetQuota(
+    request = SetQuota(
         role=first.role,
         guarantee=first.guarantee,
         limit=first.limit,
@@ -111,17 +129,17 @@ def _set(target: Target, wanted: dict[str, Texts], *, is_forced: bool, is_plan: 
         plan=is_plan,
         others=tuple(others),
     )
-    done = run(ask(target, question, Done))
+    done = run(ask(target, request, Done))
     planned = describe_plan(done) if is_plan else ""
     for role, texts in wanted.items():
         said = ", ".join(f"{word} {text}" for word, text in zip(WORDS, texts, strict=True) if text)
         sys.stdout.write(f"{role}: {said or 'no quota'}{planned}\n")
 
 
-def _parse(what: str, text: str) -> "tuple[Quantity, ...]":
+def _parse(subject: str, text: str) -> "tuple[Quantity, ...]":
     from protocol.model.quantities import listed_quantities, parse_quantities
 
     try:
         return listed_quantities(parse_quantities(text))
     except ValueError as error:
-        raise MisuseError(f"{what}: {error}") from None
+        raise MisuseError(f"{subject}: {error}") from None

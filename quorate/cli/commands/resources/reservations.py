@@ -1,4 +1,4 @@
-"""`quorate reservations`, `reserve`, `unreserve`: what is kept for whom on which agent."""
+"""The `quorate reservations`, `quorate reserve` and `quorate unreserve` commands."""
 
 import sys
 from dataclasses import replace
@@ -18,9 +18,10 @@ SECOND_NS = 1_000_000_000
 
 app = typer.Typer()
 
-Agent = Annotated[str, typer.Argument(metavar="AGENT")]
+Agent = Annotated[str, typer.Argument(metavar="AGENT", help="ID or hostname of the agent.")]
 Force = Annotated[
-    bool, typer.Option("--force", help="Also what is kept free for others' guarantees.")
+    bool,
+    typer.Option("--force", help="Also take resources that other roles' quota guarantees need."),
 ]
 
 
@@ -30,7 +31,7 @@ def list_reservations(
     target: Target,
     output: Output = "table",
 ) -> None:
-    """List what is reserved, for which role, and how much of it is in use."""
+    """List the reservations with their roles and usage."""
     from quorate.cli.commands.lists import show_list
 
     show_list("reservations", target, output)
@@ -41,31 +42,54 @@ def list_reservations(
 def reserve(
     target: Target,
     agent: Agent,
-    role: Annotated[str, typer.Argument(metavar="ROLE", help="Such as eng or eng/search.")],
+    role: Annotated[
+        str, typer.Argument(metavar="ROLE", help="Name of the role, such as eng or eng/search.")
+    ],
     resources: Annotated[
-        str, typer.Argument(metavar="RESOURCES", help="cpus:2;mem:4GiB;ports:[31000-31009]")
+        str,
+        typer.Argument(
+            metavar="RESOURCES",
+            help="Resources to reserve, such as cpus:2;mem:4GiB;ports:[31000-31009].",
+        ),
     ] = "",
-    name: Annotated[str, typer.Option(metavar="NAME", help="A known one grows.")] = "",
+    name: Annotated[
+        str,
+        typer.Option(
+            metavar="NAME",
+            help="Name of the reservation. An existing reservation with this name grows.",
+            show_default="generated",
+        ),
+    ] = "",
     source: Annotated[
-        str, typer.Option("--from", metavar="NAME", help="Take them from this reservation.")
+        str,
+        typer.Option(
+            "--from", metavar="NAME", help="Take the resources from this existing reservation."
+        ),
     ] = "",
-    label: Annotated[list[str] | None, typer.Option(metavar="KEY=VALUE")] = None,
+    label: Annotated[
+        list[str] | None,
+        typer.Option(metavar="KEY=VALUE", help="Attach a label to the reservation. Repeatable."),
+    ] = None,
     ttl: Annotated[
-        float, typer.Option(metavar="SECONDS", help="Until it ends; 0: never.", min=0)
+        float,
+        typer.Option(
+            metavar="SECONDS",
+            help="Time after which the reservation expires. 0 means never.",
+            min=0,
+        ),
     ] = 0.0,
     force: Force = False,
     plan: Plan = False,
 ) -> None:
-    """Keep resources of an agent for a role and those below it.
+    """Reserve resources on an agent for a role and its descendants.
 
-    What tasks use cannot be reserved; offers in the way are taken back.
-
-    With --from, a role below that reservation's gets a part of it, and any other role gets it
-    instead, without a moment between.
+    Resources that tasks use cannot be reserved. Conflicting offers are rescinded.
+    With --from, the new reservation refines the source if ROLE is a descendant of
+    the source's role. Otherwise the resources move to ROLE atomically.
     """
     from protocol.messages.operator import ReserveByOperator
 
-    question = ReserveByOperator(
+    request = ReserveByOperator(
         agent_id=agent,
         reservation=name,
         role=role,
@@ -76,7 +100,7 @@ def reserve(
         plan=plan,
         force=force,
     )
-    say_done(target, question, plan)
+    apply_and_print(target, request, plan)
 
 
 @app.command("unreserve")
@@ -84,54 +108,60 @@ def reserve(
 def unreserve(
     target: Target,
     agent: Agent,
-    name: Annotated[str, typer.Argument(metavar="RESERVATION")],
+    name: Annotated[str, typer.Argument(metavar="RESERVATION", help="Name of the reservation.")],
     resources: Annotated[
-        str, typer.Argument(metavar="RESOURCES", help="A part of it; all unless given.")
+        str,
+        typer.Argument(
+            metavar="RESOURCES", help="Resources to release.", show_default="the whole reservation"
+        ),
     ] = "",
     when_free: Annotated[
-        bool, typer.Option("--when-free", help="Offer it no more; let go as its tasks end.")
+        bool,
+        typer.Option(
+            "--when-free", help="Stop offering the reservation and release it as its tasks end."
+        ),
     ] = False,
     plan: Plan = False,
 ) -> None:
-    """Give reserved resources back to what they were reserved from."""
+    """Return reserved resources to the parent reservation or to the unreserved pool."""
     from protocol.messages.operator import UnreserveByOperator
     from quorate.cli.target import MisuseError
 
     if when_free and resources:
-        raise MisuseError("--when-free lets go of the whole reservation; name no resources")
-    question = UnreserveByOperator(
+        raise MisuseError("--when-free releases the whole reservation; omit RESOURCES")
+    request = UnreserveByOperator(
         agent_id=agent,
         reservation=name,
         resources=_parse(resources),
         when_free=when_free,
         plan=plan,
     )
-    say_done(target, question, plan)
+    apply_and_print(target, request, plan)
 
 
-def say_done(target: Target, question: "OperatorMessage", is_plan: bool) -> None:
-    """Ask for a change, and print what the masters say of it.
+def apply_and_print(target: Target, request: "OperatorMessage", is_plan: bool) -> None:
+    """Request a change and print the masters' description of it.
 
     Raises: CommandError.
     """
     from quorate.cli.client import run
 
-    done = run(_ask(target, question))
+    done = run(_ask(target, request))
     sys.stdout.write(f"{'would be done: ' if is_plan else ''}{done.text}\n")
 
 
-async def _ask(target: Target, question: "OperatorMessage") -> "Done":
-    """Ask for a change; an agent may be named by its machine."""
+async def _ask(target: Target, request: "OperatorMessage") -> "Done":
+    """Request a change, first resolving an agent's hostname to its ID."""
     from protocol.messages.operator import Done, ReserveByOperator, UnreserveByOperator
-    from quorate.cli.client import ask_over, connect
+    from quorate.cli.client import connect, send_over
     from quorate.cli.commands.agent.drain import find_agent
 
     client = await connect(target)
     try:
-        if isinstance(question, ReserveByOperator | UnreserveByOperator):
-            view = await find_agent(client, question.agent_id)
-            question = replace(question, agent_id=view.agent_id)
-        return await ask_over(client, question, Done)
+        if isinstance(request, ReserveByOperator | UnreserveByOperator):
+            view = await find_agent(client, request.agent_id)
+            request = replace(request, agent_id=view.agent_id)
+        return await send_over(client, request, Done)
     finally:
         await client.close()
 

@@ -1,4 +1,4 @@
-"""`quorate volume`: reserved disk that outlives tasks, made, resized and destroyed."""
+"""`quorate volume`: create, resize and destroy persistent volumes."""
 
 import sys
 from dataclasses import replace
@@ -18,12 +18,12 @@ POLL_S = 0.2
 
 app = group_of(
     "volumes",
-    "List the volumes and who uses them; or create, resize and destroy them.",
+    "List, create, resize and destroy persistent volumes.",
 )
 
-Agent = Annotated[str, typer.Argument(metavar="AGENT")]
-Volume = Annotated[str, typer.Argument(metavar="VOLUME")]
-Size = Annotated[str, typer.Argument(metavar="SIZE", help="Such as 20GiB.")]
+Agent = Annotated[str, typer.Argument(metavar="AGENT", help="ID or hostname of the agent.")]
+Volume = Annotated[str, typer.Argument(metavar="VOLUME", help="Name of the volume.")]
+Size = Annotated[str, typer.Argument(metavar="SIZE", help="Size of the volume, such as 20GiB.")]
 
 
 @app.command("create")
@@ -31,22 +31,33 @@ Size = Annotated[str, typer.Argument(metavar="SIZE", help="Such as 20GiB.")]
 def create_volume(
     target: Target,
     agent: Agent,
-    reservation: Annotated[str, typer.Argument(metavar="RESERVATION", help="Whose disk it takes.")],
+    reservation: Annotated[
+        str,
+        typer.Argument(
+            metavar="RESERVATION", help="Name of the reservation that provides the disk space."
+        ),
+    ],
     size: Size,
-    name: Annotated[str, typer.Option(metavar="NAME")] = "",
+    name: Annotated[
+        str, typer.Option(metavar="NAME", help="Name of the volume.", show_default="generated")
+    ] = "",
     shared: Annotated[
-        bool, typer.Option("--shared", help="Several tasks may use it at once.")
+        bool, typer.Option("--shared", help="Allow several tasks to use the volume at once.")
     ] = False,
     disk: Annotated[
         str,
-        typer.Option(metavar="NAME", help="disk.… or mount.… of the reservation; else its disk."),
+        typer.Option(
+            metavar="NAME",
+            help="Reserved disk resource to use, such as disk.NAME or mount.NAME.",
+            show_default="disk",
+        ),
     ] = "",
     plan: Plan = False,
 ) -> None:
-    """Make a volume of reserved disk, for tasks of the reservation's role and those below it."""
+    """Create a volume on reserved disk for the reservation's role and its descendants."""
     change = _change(agent, name, "create", size=size, reservation=reservation, plan=plan)
     change |= {"is_shared": shared, "disk": disk}
-    _do(target, change)
+    _apply(target, change)
 
 
 @app.command("resize")
@@ -58,9 +69,9 @@ def resize_volume(
     size: Size,
     plan: Plan = False,
 ) -> None:
-    """Make a volume larger, from its reservation, or smaller, if what is in it fits."""
+    """Grow a volume from its reservation, or shrink it if its data fits."""
     change = _change(agent, volume, "resize", size=size, plan=plan)
-    _do(target, change)
+    _apply(target, change)
 
 
 @app.command("destroy")
@@ -72,11 +83,11 @@ def destroy_volume(
     yes: Yes = False,
     plan: Plan = False,
 ) -> None:
-    """Delete a volume and all that is in it; nobody can bring it back."""
-    question = f"delete volume {volume} of {agent} and all that is in it?"
+    """Delete a volume and its data permanently."""
+    question = f"delete volume {volume} of {agent} and all its data?"
     confirm(question, is_agreed=yes or plan)
     change = _change(agent, volume, "destroy", plan=plan)
-    _do(target, change)
+    _apply(target, change)
 
 
 def _change(
@@ -101,8 +112,8 @@ def _change(
     }
 
 
-def _do(target: Target, change: dict[str, Any]) -> None:
-    """Ask for a change, and wait until the agent has done it. Raises: CommandError."""
+def _apply(target: Target, change: dict[str, Any]) -> None:
+    """Request a change and wait until the agent has applied it. Raises: CommandError."""
     from protocol.messages.operator import ChangeVolume
     from quorate.cli.client import run
 
@@ -113,33 +124,34 @@ async def _ask_and_wait(target: Any, change: "ChangeVolume") -> None:
     import asyncio
 
     from protocol.messages.operator import Done, ListVolumes
-    from quorate.cli.client import ask_over, connect, list_all
+    from quorate.cli.client import connect, list_all, send_over
     from quorate.cli.commands.agent.drain import find_agent
     from quorate.cli.target import CommandError
 
     client = await connect(target)
     try:
         change = replace(change, agent_id=(await find_agent(client, change.agent_id)).agent_id)
-        text = (await ask_over(client, change, Done)).text
+        text = (await send_over(client, change, Done)).text
         if change.plan:
             sys.stdout.write(f"would be done: {text}\n")
             return
-        name = text.split(":")[0].split()[-1]  # `agent volume: …`
+        name = text.split(":")[0].split()[-1]  # The response has the form `agent volume: …`.
         deadline_s = asyncio.get_running_loop().time() + WAIT_S_MAX
         while True:
             views = await list_all(client, ListVolumes())
             mine = (change.agent_id, name)
             view = next((each for each in views if (each.agent_id, each.volume.id) == mine), None)
-            fault = _fault_of(change, view)
-            if fault is None:
+            error_text = _error_of(change, view)
+            if error_text is None:
                 break
-            if fault:
-                raise CommandError(f"{change.agent_id} {name}: {fault}")
+            if error_text:
+                raise CommandError(f"{change.agent_id} {name}: {error_text}")
             if asyncio.get_running_loop().time() > deadline_s:
                 state = view.volume.state.name.lower() if view else "unknown"
                 raise CommandError(
-                    f"{change.agent_id} {name}: its agent has not answered for {WAIT_S_MAX:.0f} s; "
-                    f"it is {state}, and the masters go on asking: see `quorate volume`"
+                    f"{change.agent_id} {name}: the agent has not responded for {WAIT_S_MAX:.0f} "
+                    "s; "
+                    f"it is {state}, and the masters keep retrying: see `quorate volume`"
                 )
             await asyncio.sleep(POLL_S)
         sys.stdout.write(f"{text}\n")
@@ -147,12 +159,16 @@ async def _ask_and_wait(target: Any, change: "ChangeVolume") -> None:
         await client.close()
 
 
-def _fault_of(change: "ChangeVolume", view: "VolumeView | None") -> str | None:
-    """Return why a change failed, nothing while it is not known, None when it is done."""
+def _error_of(change: "ChangeVolume", view: "VolumeView | None") -> str | None:
+    """Return the error of a failed change, "" while it is pending, or None if it succeeded."""
     from protocol.messages.values import VolumeState
 
     if view is None:
-        return None if change.verb == "destroy" else "its agent could not make it; see its log"
+        return (
+            None
+            if change.verb == "destroy"
+            else "the agent could not create it; see the agent's log"
+        )
     if view.volume.state is not VolumeState.READY or change.verb == "destroy":
         return ""
     return view.fault or None

@@ -1,0 +1,1 @@
+"""The `quorate state` and `quorate journal` programs."""

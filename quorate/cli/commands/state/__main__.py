@@ -1,4 +1,4 @@
-"""Starts `quorate state` as a process of its own."""
+"""Entry point of the `quorate state` process."""
 
 from quorate.cli.commands.state.commands import main
 

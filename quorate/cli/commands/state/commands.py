@@ -1,4 +1,4 @@
-"""Main: the command line of `quorate state`."""
+"""The `quorate state` commands for keys and leases."""
 
 import asyncio
 import getpass
@@ -11,14 +11,14 @@ import typer
 
 from protocol.errors import QuorateError
 from protocol.support.flags import Yes, confirm
-from protocol.support.stdout import do_while_read
-from quorate.cli.commands.state.connect import Reach, on_log, read_content, run_work
+from protocol.support.stdout import run_until_stdout_closes
+from quorate.cli.commands.state.connect import ConnectionOptions, on_log, read_content, run_work
 from quorate.cli.commands.state.output import (
     LEASE_COLUMNS,
     plain_value,
     print_items,
     print_line,
-    print_things,
+    print_messages,
 )
 from quorate.cli.commands.state.transaction_file import read_transaction
 from rlog.client import StateClient
@@ -26,23 +26,29 @@ from rlog.client.keeper import HeldLease
 from rlog.kv.messages import Change
 
 app = typer.Typer(
-    help="Look at and change what is kept in the masters' log, or in a log by itself.",
+    help="Read and change keys and leases in the masters' log or in a standalone log.",
     no_args_is_help=True,
     add_completion=False,
     pretty_exceptions_enable=False,
     context_settings={"help_option_names": ["-h", "--help"]},
 )
 
-Space = Annotated[str, typer.Argument(metavar="SPACE")]
-Key = Annotated[str, typer.Argument(metavar="KEY")]
+Space = Annotated[
+    str, typer.Argument(metavar="SPACE", help="Name of the space (key-value namespace).")
+]
+Key = Annotated[str, typer.Argument(metavar="KEY", help="Name of the key.")]
 Version = Annotated[
     int | None,
-    typer.Option("--if-version", min=0, help="Only if the key has this one; 0: is not there."),
+    typer.Option(
+        "--if-version",
+        min=0,
+        help="Fail unless the key has this version. 0 requires that the key does not exist.",
+    ),
 ]
 
 
 def parse_held(word: str) -> HeldLease:
-    """Return the lease that `NAME:TOKEN` says; until when it is held is not known here."""
+    """Parse a lease given as `NAME:TOKEN`. Its expiry time is unknown."""
     name, _, token = word.rpartition(":")
     if not name or not token.isdecimal():
         raise typer.BadParameter(f"{word!r} must be the lease's name and token, as in leader:17")
@@ -52,7 +58,9 @@ def parse_held(word: str) -> HeldLease:
 Lease = Annotated[
     HeldLease,
     typer.Argument(
-        parser=parse_held, metavar="NAME:TOKEN", help="Of a lease, as `acquire` printed the token."
+        parser=parse_held,
+        metavar="NAME:TOKEN",
+        help="Name of the lease and the token that `acquire` printed.",
     ),
 ]
 Fences = Annotated[
@@ -61,216 +69,244 @@ Fences = Annotated[
         "--held",
         parser=parse_held,
         metavar="NAME:TOKEN",
-        help="Only while this lease is held; repeatable.",
+        help="Fail unless this lease is still held with this token. Repeatable.",
     ),
 ]
 Output = Annotated[
-    Literal["text", "table", "json"], typer.Option("-o", "--output", help="How to print.")
+    Literal["text", "table", "json"], typer.Option("-o", "--output", help="Output format.")
 ]
 
-Form = Annotated[Literal["table", "json"], typer.Option("-o", "--output", help="How to print.")]
+Form = Annotated[Literal["table", "json"], typer.Option("-o", "--output", help="Output format.")]
 
 
 @app.command("get")
 @on_log
 def get(
-    reach: Reach,
+    connection: ConnectionOptions,
     space: Space,
-    keys: Annotated[list[str], typer.Argument(metavar="KEY…")],
+    keys: Annotated[list[str], typer.Argument(metavar="KEY…", help="Keys to read.")],
     output: Output = "text",
 ) -> None:
-    """Print values; a key that there is not is an error."""
+    """Print the values of keys. A missing key is an error."""
 
-    async def work(keeper: StateClient) -> None:
-        found = await keeper.fetch(*keys)
+    async def work(client: StateClient) -> None:
+        found = await client.fetch(*keys)
         for key in keys:
             if key not in found:
-                raise QuorateError(f"there is no key {key} in space {space}")
+                raise QuorateError(f"no key {key} in space {space}")
         print_items([found[key] for key in keys], output)
 
-    run_work(work, space, reach)
+    run_work(work, space, connection)
 
 
 @app.command("put")
 @on_log
 def put(
-    reach: Reach,
+    connection: ConnectionOptions,
     space: Space,
     key: Key,
-    value: Annotated[str, typer.Argument(metavar="VALUE", help="Or - for stdin.")],
+    value: Annotated[
+        str, typer.Argument(metavar="VALUE", help="Value to store, or - to read it from stdin.")
+    ],
     version: Version = None,
     held: Fences = None,
 ) -> None:
-    """Store a value, and print its version."""
+    """Store a value and print its version."""
     content = read_content(value)
 
-    async def work(keeper: StateClient) -> None:
-        print_line(str(await keeper.store(key, content, version, held or ())))
+    async def work(client: StateClient) -> None:
+        print_line(str(await client.store(key, content, version, held or ())))
 
-    run_work(work, space, reach)
+    run_work(work, space, connection)
 
 
 @app.command("delete")
 @on_log
 def delete(
-    reach: Reach,
+    connection: ConnectionOptions,
     space: Space,
     key: Key,
     version: Version = None,
     held: Fences = None,
 ) -> None:
-    """Remove a key."""
+    """Delete a key."""
 
-    async def work(keeper: StateClient) -> None:
-        await keeper.expunge(key, version, held or ())
+    async def work(client: StateClient) -> None:
+        await client.expunge(key, version, held or ())
 
-    run_work(work, space, reach)
+    run_work(work, space, connection)
 
 
 @app.command("transact")
 @on_log
 def transact(
-    reach: Reach,
+    connection: ConnectionOptions,
     space: Space,
-    lines: Annotated[typer.FileBinaryRead, typer.Argument(metavar="FILE", help="Or - for stdin.")],
+    lines: Annotated[
+        typer.FileBinaryRead,
+        typer.Argument(metavar="FILE", help="Transaction file, or - for stdin."),
+    ],
     held: Fences = None,
 ) -> None:
-    """Change many keys at once or none, and print the version that they have then.
+    """Change several keys atomically and print their new version.
 
-    A line for each, as `get -o json` prints it: {"key": "a", "value": "new", "version": 3}.
-    A null value deletes, `version` is what the key must have before; without a value it stays.
+    FILE has one JSON object per line, in the format of `get -o json`: {"key":
+    "a", "value": "new", "version": 3}. A null value deletes the key, and an
+    omitted value leaves it unchanged. `version` is the version that the key must
+    currently have.
     """
 
-    async def work(keeper: StateClient) -> None:
-        print_line(str(await keeper.transact(*read_transaction(lines), held or ())))
+    async def work(client: StateClient) -> None:
+        print_line(str(await client.transact(*read_transaction(lines), held or ())))
 
-    run_work(work, space, reach)
+    run_work(work, space, connection)
 
 
 @app.command("list")
 @on_log
 def list_names(
-    reach: Reach,
+    connection: ConnectionOptions,
     space: Space,
-    prefix: Annotated[str, typer.Argument(metavar="PREFIX")] = "",
+    prefix: Annotated[
+        str, typer.Argument(metavar="PREFIX", help="Include only keys that start with this prefix.")
+    ] = "",
     output: Output = "text",
 ) -> None:
-    """Print the keys, a line each; as a table or JSON with versions and values."""
+    """List the keys in a space. The table and JSON formats include versions and values."""
 
-    async def work(keeper: StateClient) -> None:
+    async def work(client: StateClient) -> None:
         if output == "text":
-            for name in await keeper.names(prefix):
+            for name in await client.names(prefix):
                 print_line(name)
         else:
-            found = (await keeper.read(prefix)).items
+            found = (await client.read(prefix)).items
             print_items([found[name] for name in sorted(found)], output)
 
-    run_work(work, space, reach)
+    run_work(work, space, connection)
 
 
 @app.command("acquire")
 @on_log
 def acquire(
-    reach: Reach,
+    connection: ConnectionOptions,
     space: Space,
-    lease: Annotated[str, typer.Argument(metavar="LEASE")],
+    lease: Annotated[str, typer.Argument(metavar="LEASE", help="Name of the lease.")],
     ttl_s: Annotated[
         float,
-        typer.Option("--ttl", min=0.1, max=86_400, help="Seconds until it ends, unless renewed."),
+        typer.Option(
+            "--ttl",
+            min=0.1,
+            max=86_400,
+            metavar="SECONDS",
+            help="Time after which the lease expires unless it is renewed.",
+        ),
     ] = 30.0,
     holder: Annotated[
-        str, typer.Option(metavar="NAME", help="Who has it already is given it again.")
+        str,
+        typer.Option(
+            metavar="NAME",
+            help="Name of the holder. The current holder can acquire the lease again.",
+            show_default="user@host with a random suffix",
+        ),
     ] = "",
 ) -> None:
-    """Take a lease that nobody else holds, and print its token: later holders' are higher."""
+    """Acquire a free lease and print its fencing token, which grows with each new holder."""
 
-    async def work(keeper: StateClient) -> None:
-        print_line(str((await keeper.acquire(lease, holder or name_call(), ttl_s)).token))
+    async def work(client: StateClient) -> None:
+        print_line(str((await client.acquire(lease, holder or unique_caller_name(), ttl_s)).token))
 
-    run_work(work, space, reach)
+    run_work(work, space, connection)
 
 
 @app.command("renew")
 @on_log
-def renew(reach: Reach, space: Space, lease: Lease) -> None:
-    """Hold a lease for its whole time anew; an error when it has ended."""
+def renew(connection: ConnectionOptions, space: Space, lease: Lease) -> None:
+    """Renew a lease for its full TTL. It is an error if the lease has expired."""
 
-    async def work(keeper: StateClient) -> None:
-        await keeper.renew(lease)
+    async def work(client: StateClient) -> None:
+        await client.renew(lease)
 
-    run_work(work, space, reach)
+    run_work(work, space, connection)
 
 
 @app.command("release")
 @on_log
-def release(reach: Reach, space: Space, lease: Lease) -> None:
-    """Give a lease back, and delete the keys that end with it."""
+def release(connection: ConnectionOptions, space: Space, lease: Lease) -> None:
+    """Release a lease and delete the keys that are attached to it."""
 
-    async def work(keeper: StateClient) -> None:
-        await keeper.release(lease)
+    async def work(client: StateClient) -> None:
+        await client.release(lease)
 
-    run_work(work, space, reach)
+    run_work(work, space, connection)
 
 
 @app.command("leases")
 @on_log
 def list_leases(
-    reach: Reach,
+    connection: ConnectionOptions,
     space: Space,
     output: Form = "table",
 ) -> None:
-    """Print who holds which lease."""
+    """List the leases in a space and their holders."""
 
-    async def work(keeper: StateClient) -> None:
-        print_things(LEASE_COLUMNS, (await keeper.describe()).leases, output)
+    async def work(client: StateClient) -> None:
+        print_messages(LEASE_COLUMNS, (await client.describe()).leases, output)
 
-    run_work(work, space, reach)
+    run_work(work, space, connection)
 
 
 @app.command("watch")
 @on_log
 def watch(
-    reach: Reach,
+    connection: ConnectionOptions,
     space: Space,
-    prefix: Annotated[str, typer.Argument(metavar="PREFIX")] = "",
+    prefix: Annotated[
+        str, typer.Argument(metavar="PREFIX", help="Include only keys that start with this prefix.")
+    ] = "",
     after: Annotated[
-        int | None, typer.Option(metavar="REVISION", min=0, help="Begin there; else now.")
+        int | None,
+        typer.Option(
+            metavar="REVISION",
+            min=0,
+            help="Print the changes after this revision.",
+            show_default="the current revision",
+        ),
     ] = None,
 ) -> None:
-    """Print changes as lines of JSON as they happen, until ctrl-C."""
+    """Print changes to keys as lines of JSON until interrupted."""
 
-    async def show(keeper: StateClient) -> None:
-        async for revision in keeper.watch(prefix, after):
+    async def show(client: StateClient) -> None:
+        async for revision in client.watch(prefix, after):
             for change in revision.changes:
                 print_line(json.dumps({"revision": revision.number, **_plain_change(change)}))
 
-    run_work(lambda keeper: do_while_read(show(keeper)), space, reach)
+    run_work(lambda client: run_until_stdout_closes(show(client)), space, connection)
 
 
 @app.command("remove")
 @on_log
 def remove(
-    reach: Reach,
+    connection: ConnectionOptions,
     space: Space,
     yes: Yes = False,
 ) -> None:
     """Remove a space with all its keys, journals and leases."""
-    confirm(f"remove space {space} and all that is in it?", is_agreed=yes)
+    confirm(f"remove space {space} and all its data?", is_agreed=yes)
 
-    async def work(keeper: StateClient) -> None:
-        await keeper.remove_space()
+    async def work(client: StateClient) -> None:
+        await client.remove_space()
 
-    run_work(work, space, reach)
+    run_work(work, space, connection)
 
 
-def name_caller() -> str:
-    """Return a name that tells people who asks."""
+def caller_name() -> str:
+    """Return `user@host` for the current user."""
     return f"{getpass.getuser()}@{socket.gethostname()}"
 
 
-def name_call() -> str:
-    """Return the same with an end that no other call has: a holder's name must be its own."""
-    return f"{name_caller()}-{secrets.token_hex(4)}"
+def unique_caller_name() -> str:
+    """Return `user@host` with a random suffix, because a holder's name must be unique."""
+    return f"{caller_name()}-{secrets.token_hex(4)}"
 
 
 def _plain_change(change: Change) -> dict[str, object]:

@@ -1,4 +1,4 @@
-"""Reach: which log a command is about, and work done there."""
+"""Connection options and error handling shared by `quorate state` and `quorate journal`."""
 
 import logging
 import os
@@ -12,29 +12,55 @@ import typer
 import uvloop
 
 from protocol.errors import QuorateError
-from protocol.support.flags import gathered_by
+from protocol.support.flags import with_option_group
 from rlog.client import StateClient, connect
 from rlog.client.requests import RequestClient
 from schedulers.identity import DEFAULT_MASTERS, Framework, load_secrets
 from schedulers.keeper import endpoint_of
 
-VALUE_BYTES_MAX = 1 << 20  # read from stdin; masters take less, and say how much
+# The most that is read from stdin. The servers enforce and report a lower limit.
+VALUE_BYTES_MAX = 1 << 20
 
 Log = Annotated[
     str,
     typer.Option(
-        envvar="QUORATE_LOG", metavar="LIST", help="host:port,… of a `quorate rlog`; not masters."
+        envvar="QUORATE_LOG",
+        metavar="LIST",
+        help="Use the standalone log (`quorate rlog`) at these comma-separated host:port "
+        "addresses instead of the masters.",
     ),
 ]
-Masters = Annotated[str, typer.Option(envvar="QUORATE_MASTERS", metavar="LIST")]
-Credentials = Annotated[str, typer.Option(envvar="QUORATE_CREDENTIALS", metavar="FILE")]
-Principal = Annotated[str, typer.Option(metavar="NAME", help="The first that may unless given.")]
-Insecure = Annotated[bool, typer.Option("--insecure", help="Show no secret.")]
+Masters = Annotated[
+    str,
+    typer.Option(
+        envvar="QUORATE_MASTERS",
+        metavar="LIST",
+        help="Comma-separated host:port addresses of the masters.",
+        show_default=f"the running dev cluster, or {DEFAULT_MASTERS}",
+    ),
+]
+Credentials = Annotated[
+    str,
+    typer.Option(
+        envvar="QUORATE_CREDENTIALS", metavar="FILE", help="Credentials file for authentication."
+    ),
+]
+Principal = Annotated[
+    str,
+    typer.Option(
+        metavar="NAME",
+        help="Principal to authenticate as.",
+        show_default="the first with the required role",
+    ),
+]
+Insecure = Annotated[
+    bool, typer.Option("--insecure", help="Connect without authentication. For local testing only.")
+]
 
 
 @dataclass(frozen=True, slots=True)
-class Reach:
-    """Which log is meant, and as whom we come to it."""
+class ConnectionOptions:
+    """The log to connect to and the credentials for it."""
 
     log: Log = ""
     masters: Masters = ""
@@ -43,7 +69,7 @@ class Reach:
     insecure: Insecure = False
 
     def connect(self) -> RequestClient:
-        """Return how to ask, not begun. Raises: ValueError."""
+        """Return a client that is not yet connected. Raises: ValueError."""
         secrets = load_secrets(self.credentials, is_insecure=self.insecure)
         if self.log:
             return connect(self.log, secrets, principal=self.principal)
@@ -54,36 +80,40 @@ class Reach:
         return RequestClient(endpoint_of(framework))
 
 
-on_log = gathered_by(Reach)
+on_log = with_option_group(ConnectionOptions)
 
 
 def read_content(word: str) -> bytes:
-    """Return what is to be stored: the word as it was typed, text or not; `-` is stdin."""
+    """Return the bytes of an argument, or the content of stdin if the argument is `-`."""
     return sys.stdin.buffer.read(VALUE_BYTES_MAX) if word == "-" else os.fsencode(word)
 
 
 def run_work(
-    work: Callable[[StateClient], Coroutine[Any, Any, None]], space: str, reach: Reach
+    work: Callable[[StateClient], Coroutine[Any, Any, None]],
+    space: str,
+    connection: ConnectionOptions,
 ) -> None:
-    """Do the work with a keeper of the space; troubles end with one line and a status."""
-    # A person reads the answer, not what links say of themselves.
+    """Run `work` with a client for the space. On an error, print one line and exit."""
+    # Suppress the connection layer's log lines, so that the user sees only the command's output.
     structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(logging.CRITICAL))
     try:
-        uvloop.run(_work(work, reach, space))
+        uvloop.run(_work(work, connection, space))
     except ValueError as error:
-        give_up(str(error), 2)
+        exit_with_error(str(error), 2)
     except QuorateError as error:
-        give_up(str(error), 1)
+        exit_with_error(str(error), 1)
 
 
 async def _work(
-    work: Callable[[StateClient], Coroutine[Any, Any, None]], reach: Reach, space: str
+    work: Callable[[StateClient], Coroutine[Any, Any, None]],
+    connection: ConnectionOptions,
+    space: str,
 ) -> None:
-    async with reach.connect() as asking:
-        await work(StateClient(asking, space))
+    async with connection.connect() as requests:
+        await work(StateClient(requests, space))
 
 
-def give_up(text: str, code: int) -> NoReturn:
-    """End with one line of trouble."""
+def exit_with_error(text: str, code: int) -> NoReturn:
+    """Print an error and exit with this status."""
     sys.stderr.write(f"quorate: {text}\n")
     raise SystemExit(code)

@@ -1,4 +1,4 @@
-"""Keys and records on a screen: as they are, as a table, or as lines of JSON."""
+"""Print keys, records and leases as raw bytes, as a table or as lines of JSON."""
 
 import base64
 import dataclasses
@@ -42,7 +42,7 @@ BRIEF_CHARS_MAX = 60
 
 
 def print_items(items: Sequence[Item], output: str) -> None:
-    """Print keys with what they hold."""
+    """Print keys and their values."""
     if output == "table":
         _print_table(ITEM_COLUMNS, items)
     for item in items if output != "table" else ():
@@ -55,7 +55,7 @@ def print_items(items: Sequence[Item], output: str) -> None:
 
 
 def print_records(records: Sequence[Record], output: str) -> None:
-    """Print records in their order."""
+    """Print journal records in order."""
     if output == "table":
         _print_table(RECORD_COLUMNS, records)
     for record in records if output != "table" else ():
@@ -65,16 +65,16 @@ def print_records(records: Sequence[Record], output: str) -> None:
             print_raw(record.content)
 
 
-def print_things(columns: Sequence[Column], things: Sequence[Any], output: str) -> None:
-    """Print messages as a table, or each as a line of JSON."""
+def print_messages(columns: Sequence[Column], messages: Sequence[Any], output: str) -> None:
+    """Print messages as a table or as lines of JSON."""
     if output == "table":
-        _print_table(columns, things)
-    for thing in things if output == "json" else ():
+        _print_table(columns, messages)
+    for thing in messages if output == "json" else ():
         print_line(json.dumps(dataclasses.asdict(thing)))
 
 
 def plain_value(value: bytes) -> dict[str, object]:
-    """Return a value as JSON can hold it."""
+    """Return a value as a JSON field: `value` for UTF-8 text, and `base64` otherwise."""
     try:
         return {"value": value.decode()}
     except UnicodeDecodeError:
@@ -82,7 +82,7 @@ def plain_value(value: bytes) -> dict[str, object]:
 
 
 def brief(value: bytes) -> str:
-    """Return the beginning of a value, on one line; of bytes that are no text, their digits."""
+    """Return a one-line preview of a value, in hexadecimal if it is not UTF-8 text."""
     head = value[: 4 * BRIEF_CHARS_MAX]
     try:
         text = head.decode()
@@ -94,18 +94,18 @@ def brief(value: bytes) -> str:
 
 
 def print_line(line: str) -> None:
-    """Print a line at once, for those who follow."""
+    """Print a line and flush it, so that a pipe receives it immediately."""
     sys.stdout.write(line + "\n")
     sys.stdout.flush()
 
 
 def print_raw(content: bytes) -> None:
-    """Print bytes as they are, and a line's end."""
+    """Print raw bytes followed by a newline."""
     sys.stdout.buffer.write(content + b"\n")
     sys.stdout.buffer.flush()
 
 
-def _print_table(columns: Sequence[Column], things: Sequence[Any]) -> None:
+def _print_table(columns: Sequence[Column], messages: Sequence[Any]) -> None:
     console = open_console()
-    rows = [[column.cell(thing, 0) for column in columns] for thing in things]
+    rows = [[column.cell(thing, 0) for column in columns] for thing in messages]
     console.print(tabulate(columns, rows, console.width))

@@ -1,4 +1,4 @@
-"""Transactions as lines of JSON: one for each key, as `quorate state get -o json` prints them."""
+"""Parse a transaction file, which has one JSON line per key as in `quorate state get -o json`."""
 
 from typing import Annotated, BinaryIO
 
@@ -6,32 +6,33 @@ import msgspec
 
 from rlog.kv.messages import Change, Condition
 
-BYTES_MAX = 4 << 20  # of all lines: as many as the largest transaction may need
+BYTES_MAX = 4 << 20  # Enough for the encoding of the largest transaction.
 
 Version = Annotated[int, msgspec.Meta(ge=0, le=(1 << 63) - 1)]
 
 
 class Line(msgspec.Struct, forbid_unknown_fields=True):
-    """A key: what it becomes, and which version it must have before."""
+    """The new value of a key and the version that the key must currently have."""
 
     key: str
-    value: str | msgspec.UnsetType | None = msgspec.UNSET  # null: is deleted; without: stays
-    base64: bytes | msgspec.UnsetType = msgspec.UNSET  # the same of what is no text
-    version: Version | msgspec.UnsetType = msgspec.UNSET  # 0: it must not be there
-    lease: str = ""  # the key ends with it
+    # null deletes the key. If the field is omitted, the key is unchanged.
+    value: str | msgspec.UnsetType | None = msgspec.UNSET
+    base64: bytes | msgspec.UnsetType = msgspec.UNSET  # The new value, if it is binary.
+    version: Version | msgspec.UnsetType = msgspec.UNSET  # 0 requires that the key does not exist.
+    lease: str = ""  # The key is deleted when this lease ends.
 
     def __post_init__(self) -> None:
         """Raises: ValueError."""
         left_out = [self.value, self.base64].count(msgspec.UNSET)
         if left_out == 0 or (left_out == 2 and self.version is msgspec.UNSET):
-            raise ValueError("must say `value`, `base64` or neither but `version`")
+            raise ValueError("a line needs exactly one of `value` and `base64`, or only `version`")
 
 
 def read_transaction(file: BinaryIO) -> tuple[list[Change], list[Condition]]:
-    """Return what is to be changed, and what must be true before. Raises: ValueError."""
+    """Return the changes and their preconditions. Raises: ValueError."""
     content = file.read(BYTES_MAX + 1)
     if len(content) > BYTES_MAX:
-        raise ValueError(f"a transaction of more than {BYTES_MAX} bytes; divide it")
+        raise ValueError(f"the transaction exceeds {BYTES_MAX} bytes; split it")
     changes: list[Change] = []
     conditions: list[Condition] = []
     for number, text in enumerate(content.splitlines(), 1):

@@ -1,10 +1,10 @@
-"""`quorate task`: what operators do with one task that runs."""
+"""Definitions of `quorate task resize` and `quorate top`."""
 
 from typing import Annotated, Literal
 
 import typer
 
-from quorate.cli.options import Output, on_cluster
+from quorate.cli.options import Output, Plan, Task, on_cluster
 from quorate.cli.target import Target
 
 app = typer.Typer(no_args_is_help=True)
@@ -19,29 +19,43 @@ def main() -> None:
 @on_cluster
 def resize(
     target: Target,
-    task: Annotated[str, typer.Argument(metavar="TASK", help="task, or framework/task.")],
+    task: Task,
     *,
-    cpus: Annotated[str, typer.Option(metavar="NUMBER", help="2, 0.5; as now unless given.")] = "",
-    mem: Annotated[str, typer.Option(metavar="SIZE", help="512MiB; as now unless given.")] = "",
+    cpus: Annotated[
+        str,
+        typer.Option(
+            metavar="NUMBER", help="New number of CPUs, such as 2 or 0.5.", show_default="unchanged"
+        ),
+    ] = "",
+    mem: Annotated[
+        str,
+        typer.Option(
+            metavar="SIZE", help="New amount of memory, such as 512MiB.", show_default="unchanged"
+        ),
+    ] = "",
     wait: Annotated[
         float,
-        typer.Option(metavar="SECONDS", help="For its agent to have done it.", min=0, max=3600),
+        typer.Option(
+            metavar="SECONDS",
+            help="Wait up to this long for the agent to apply the change. 0 returns at once.",
+            min=0,
+            max=3600,
+        ),
     ] = 30,
-    plan: Annotated[
-        bool, typer.Option("--plan", help="Say what would happen, and do nothing.")
-    ] = False,
+    plan: Plan = False,
 ) -> None:
-    """Give a running task more or less cpus and memory, without a restart.
+    """Change a running task's CPUs or memory without restarting it.
 
-    It is refused where the agent has no more left, or the task uses more memory already.
+    The change is refused if the agent lacks free resources, or if the task
+    already uses more memory than the new amount.
     """
-    from quorate.cli.commands.task.resize import ResizeTerms, resize
+    from quorate.cli.commands.task.resize import ResizeOptions, resize
 
-    terms = ResizeTerms(task, cpus, mem)
-    resize(target, terms, wait, is_plan=plan)
+    options = ResizeOptions(task, cpus, mem)
+    resize(target, options, wait, is_plan=plan)
 
 
-top_level = typer.Typer()  # commands that stand directly below `quorate`
+top_level = typer.Typer()  # These commands appear directly under `quorate`.
 
 
 @top_level.command("top")
@@ -49,20 +63,26 @@ top_level = typer.Typer()  # commands that stand directly below `quorate`
 def show_busiest(
     target: Target,
     task: Annotated[
-        str, typer.Argument(metavar="[TASK]", help="Only this one, sample by sample.")
+        str,
+        typer.Argument(metavar="[TASK]", help="Show the recent usage samples of this task only."),
     ] = "",
     *,
     agent: Annotated[
-        str, typer.Option("--agent", metavar="AGENT", help="Only tasks on this one.")
+        str,
+        typer.Option(
+            "--agent", metavar="AGENT", help="Show only the tasks on the agent with this ID."
+        ),
     ] = "",
     by: Annotated[
         Literal["cpu", "mem", "io", "net"],
-        typer.Option("--by", help="Who uses most of it goes first."),
+        typer.Option("--by", help="Sort by the usage of this resource, highest first."),
     ] = "cpu",
-    count: Annotated[int, typer.Option("-n", metavar="N", help="Tasks at most.", min=1)] = 30,
+    count: Annotated[
+        int, typer.Option("-n", metavar="N", help="Maximum number of tasks to show.", min=1)
+    ] = 30,
     output: Output = "table",
 ) -> None:
-    """List the tasks that use most, as their agents see it."""
+    """List the tasks with the highest resource usage, as measured by their agents."""
     from quorate.cli.commands.task.top import show_busiest, show_samples
 
     if task:

@@ -1,4 +1,4 @@
-"""`quorate exec` and `attach`: a command beside a task in its container, or the task itself."""
+"""Implementation of `quorate exec` and `quorate attach`."""
 
 import os
 from collections.abc import Sequence
@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from protocol.messages.operator import AttachToTask, ExecInTask, TaskView
 from protocol.transport.operator_client import OperatorClient
 from quorate.cli.client import connect, identify, run
-from quorate.cli.commands.actions import find_contained
+from quorate.cli.commands.actions import find_container_task
 from quorate.cli.commands.task.terminal import join
 from quorate.cli.target import CommandError, MisuseError, Target
 
@@ -17,12 +17,12 @@ def run_in_task(target: Target, task: str, command: Sequence[str], *, has_termin
     Raises: CommandError, MisuseError.
     """
     if has_terminal and not (os.isatty(0) and os.isatty(1)):
-        raise MisuseError("--tty: our own input and output are no terminal; leave it out")
+        raise MisuseError("--tty needs a terminal on stdin and stdout; omit the flag")
     return run(_run_in_task(target, task, command, has_terminal))
 
 
 def attach_to_task(target: Target, task: str) -> int:
-    """Join the terminal or streams that a task was launched with; return its exit status.
+    """Attach to a task's terminal or streams, and return its exit status.
 
     Raises: CommandError.
     """
@@ -30,14 +30,17 @@ def attach_to_task(target: Target, task: str) -> int:
 
 
 async def connect_agent_of(target: Target, task: str) -> tuple[TaskView, OperatorClient]:
-    """Return a running task and a client of its agent. Raises: CommandError, Unavailable."""
+    """Return a running task and a client connected to its agent.
+
+    Raises: CommandError, Unavailable.
+    """
     masters = await connect(target)
     try:
-        view = await find_contained(masters, task, is_all=False)
+        view = await find_container_task(masters, task, is_all=False)
     finally:
         await masters.close()
     if not view.agent_address:
-        raise CommandError(f"the agent {view.status.agent_id} of this task is not known any more")
+        raise CommandError(f"the agent {view.status.agent_id} of this task is no longer known")
     return view, await OperatorClient.connect_agent(view.agent_address, identify(target))
 
 
@@ -46,7 +49,7 @@ async def _run_in_task(
 ) -> int:
     view, agent = await connect_agent_of(target, task)
     size = os.get_terminal_size(0) if has_terminal else os.terminal_size((0, 0))
-    question = ExecInTask(
+    request = ExecInTask(
         framework_id=view.status.framework_id,
         task_id=view.status.task_id,
         command=tuple(command),
@@ -56,7 +59,7 @@ async def _run_in_task(
         columns=size.columns,
     )
     try:
-        return await join(agent, question, has_terminal=has_terminal)
+        return await join(agent, request, has_terminal=has_terminal)
     finally:
         await agent.close()
 
@@ -64,11 +67,11 @@ async def _run_in_task(
 async def _attach_to_task(target: Target, task: str) -> int:
     view, agent = await connect_agent_of(target, task)
     status = view.status
-    question = AttachToTask(framework_id=status.framework_id, task_id=status.task_id)
+    request = AttachToTask(framework_id=status.framework_id, task_id=status.task_id)
     has_terminal = view.description.container.console.has_terminal
     try:
         return await join(
-            agent, question, has_terminal=has_terminal and os.isatty(0), is_guest=True
+            agent, request, has_terminal=has_terminal and os.isatty(0), is_attached=True
         )
     finally:
         await agent.close()

@@ -1,4 +1,4 @@
-"""`quorate files`: what is in a task's sandbox, and copies of it."""
+"""Implementation of `quorate files`, which lists and downloads sandbox files."""
 
 import json
 import os
@@ -9,23 +9,23 @@ from functools import partial
 from pathlib import Path
 
 from protocol.messages.operator import FileChunk, FileList, FileView, ListFiles, ReadFile, TaskView
-from protocol.model.file_chunks import Pieces
+from protocol.model.file_chunks import ChunkAssembler
 from protocol.support.tables import Column, open_console, tabulate
 from protocol.support.text import escape
 from protocol.transport.operator_client import OperatorClient
-from quorate.cli.client import ask_over, connect, identify, now_ns, run
-from quorate.cli.commands.actions import find_contained
+from quorate.cli.client import connect, identify, now_ns, run, send_over
+from quorate.cli.commands.actions import find_container_task
 from quorate.cli.commands.log.format import plain
 from quorate.cli.output.tables import format_age, size
 from quorate.cli.target import CommandError, RefusedError, Target
 
 CHUNK_BYTES = 256 << 10
-DEPTH_MAX = 64  # as agents have it
+DEPTH_MAX = 64  # The same limit as the agent's.
 SIGNS = {"directory": "/", "link": "@", "file": ""}
-LEFT_OUT = {"link": "a link", "directory": "too deep"}
-UNREADABLE = {  # reasons of agents that hold for one file, not for those beside it
-    "UNKNOWN_FILE": "it is gone, or its name is no text",
-    "BAD_FILE": "its agent does not show it",
+SKIP_REASONS = {"link": "symbolic link", "directory": "nested too deeply"}
+UNREADABLE = {  # These refusals affect one file, so a directory copy can continue.
+    "UNKNOWN_FILE": "it was deleted, or its name is not valid UTF-8",
+    "BAD_FILE": "the agent refused to serve it",
 }
 COLUMNS = (
     Column("MODE", lambda view, _: stat.filemode(view.mode)[1:]),
@@ -37,69 +37,71 @@ COLUMNS = (
 
 @dataclass(frozen=True, slots=True)
 class Sandbox:
-    """A task's sandbox, seen over a link to its agent."""
+    """A task's sandbox, accessed through a connection to its agent."""
 
     agent: OperatorClient
     view: TaskView
 
     async def list(self, path: str) -> list[FileView]:
-        """Return what a directory holds. Raises: CommandError, Unavailable."""
+        """List a directory. Raises: CommandError, Unavailable."""
         status = self.view.status
-        question = ListFiles(framework_id=status.framework_id, task_id=status.task_id, path=path)
+        request = ListFiles(framework_id=status.framework_id, task_id=status.task_id, path=path)
         found: list[FileView] = []
         while True:
-            page = await ask_over(self.agent, question, FileList)
+            page = await send_over(self.agent, request, FileList)
             found += page.files
             if not page.is_more:
                 return found
-            question = replace(question, after=found[-1].name)
+            request = replace(request, after=found[-1].name)
 
     async def copy(self, path: str, target: int) -> None:
-        """Write a file as long as it is now to a descriptor. Raises: CommandError, OSError."""
+        """Copy a file, up to its current size, to a descriptor. Raises: CommandError, OSError."""
         status = self.view.status
-        question = ReadFile(
+        request = ReadFile(
             framework_id=status.framework_id, task_id=status.task_id, file=path, length=CHUNK_BYTES
         )
         size_bytes: int | None = None
-        pieces = Pieces(partial(_write_all, target), partial(_warn, path))
-        while size_bytes is None or pieces.offset < size_bytes:
-            question = replace(question, offset=pieces.offset)
-            chunk = await ask_over(self.agent, question, FileChunk)
+        chunks = ChunkAssembler(partial(_write_all, target), partial(_warn, path))
+        while size_bytes is None or chunks.offset < size_bytes:
+            request = replace(request, offset=chunks.offset)
+            chunk = await send_over(self.agent, request, FileChunk)
             size_bytes = chunk.size_bytes if size_bytes is None else size_bytes
-            if chunk.size_bytes <= pieces.offset:  # it was cut meanwhile
+            if chunk.size_bytes <= chunks.offset:  # The file was truncated during the copy.
                 break
-            pieces.add(chunk)
-        pieces.finish()
+            chunks.add(chunk)
+        chunks.finish()
 
 
 def show_files(target: Target, task: str, path: str, form: str) -> None:
-    """Print what is in a directory of a task's sandbox. Raises: CommandError."""
+    """List a directory in a task's sandbox. Raises: CommandError."""
     run(_show_files(target, task, path, form))
 
 
-def save_files(target: Target, task: str, path: str, place: str) -> None:
-    """Copy a file, or a directory with all below it, to `place`; a file to stdout for "-".
+def save_files(target: Target, task: str, path: str, destination: str) -> None:
+    """Copy a file or a directory tree to `destination`, or a file to stdout if that is "-".
 
-    Nothing that is there is written over. Raises: CommandError, OSError.
+    Existing files are never overwritten.
+
+    Raises: CommandError, OSError.
     """
-    run(_save_files(target, task, path, place))
+    run(_save_files(target, task, path, destination))
 
 
 async def _open(target: Target, task: str) -> Sandbox:
     masters = await connect(target)
     try:
-        view = await find_contained(masters, task, is_all=True)
+        view = await find_container_task(masters, task, is_all=True)
     finally:
         await masters.close()
     if not view.agent_address:
-        raise CommandError(f"the agent {view.status.agent_id} of this task is not known any more")
+        raise CommandError(f"the agent {view.status.agent_id} of this task is no longer known")
     return Sandbox(await OperatorClient.connect_agent(view.agent_address, identify(target)), view)
 
 
 async def _show_files(target: Target, task: str, path: str, form: str) -> None:
     sandbox = await _open(target, task)
     try:
-        views = await _look(sandbox, path)
+        views = await _list_path(sandbox, path)
     finally:
         await sandbox.agent.close()
     if form == "json":
@@ -110,8 +112,8 @@ async def _show_files(target: Target, task: str, path: str, form: str) -> None:
     console.print(tabulate(COLUMNS, rows, console.width))
 
 
-async def _look(sandbox: Sandbox, path: str) -> list[FileView]:
-    """Return what a directory holds, or whatever else is there."""
+async def _list_path(sandbox: Sandbox, path: str) -> list[FileView]:
+    """Return a directory's entries, or the single entry if the path is not a directory."""
     try:
         return await sandbox.list(path)
     except RefusedError:
@@ -122,17 +124,19 @@ async def _look(sandbox: Sandbox, path: str) -> list[FileView]:
         return found
 
 
-async def _save_files(target: Target, task: str, path: str, place: str) -> None:
+async def _save_files(target: Target, task: str, path: str, destination: str) -> None:
     sandbox = await _open(target, task)
     try:
-        if place == "-":
+        if destination == "-":
             await sandbox.copy(path, 1)
         elif await _is_directory(sandbox, path):
-            await _save_directory(sandbox, path, Path(place))
+            await _save_directory(sandbox, path, Path(destination))
         else:
-            goal = Path(place)
+            local_path = Path(destination)
             name = os.path.basename(path.rstrip("/"))
-            await _save_file(sandbox, path, goal / name if goal.is_dir() else goal)
+            await _save_file(
+                sandbox, path, local_path / name if local_path.is_dir() else local_path
+            )
     finally:
         await sandbox.agent.close()
 
@@ -146,40 +150,42 @@ async def _is_directory(sandbox: Sandbox, path: str) -> bool:
     )
 
 
-async def _save_directory(sandbox: Sandbox, path: str, place: Path) -> None:
-    place.mkdir()
-    waiting = [(path, place)]
+async def _save_directory(sandbox: Sandbox, path: str, destination: Path) -> None:
+    destination.mkdir()
+    waiting = [(path, destination)]
     while waiting:
-        source, goal = waiting.pop()
+        source, local_path = waiting.pop()
         try:
             views = await sandbox.list(source)
         except RefusedError as error:
             if source == path:
                 raise
-            _leave_out(source, error)
+            _skip(source, error)
             continue
         for view in views:
-            if view.name in ("", ".", "..") or "/" in view.name:  # an agent that was taken over
+            # A compromised agent could send names that escape the destination.
+            if view.name in ("", ".", "..") or "/" in view.name:
                 raise CommandError(f"the agent lists a file named {view.name!r}")
             inside = f"{source}/{view.name}" if source else view.name
             if view.kind == "directory" and inside.count("/") < DEPTH_MAX:
-                (goal / view.name).mkdir(exist_ok=True)  # names that are no text look the same
-                waiting.append((inside, goal / view.name))
+                # Different names that are not valid UTF-8 can decode to the same text.
+                (local_path / view.name).mkdir(exist_ok=True)
+                waiting.append((inside, local_path / view.name))
             elif view.kind == "file":
                 try:
-                    await _save_file(sandbox, inside, goal / view.name)
+                    await _save_file(sandbox, inside, local_path / view.name)
                 except RefusedError as error:
-                    _leave_out(inside, error)
+                    _skip(inside, error)
             else:
-                what = LEFT_OUT.get(view.kind, "neither file nor directory")
-                sys.stderr.write(f"quorate: {escape(inside)} is left out: {what}\n")
+                subject = SKIP_REASONS.get(view.kind, "not a regular file or directory")
+                sys.stderr.write(f"quorate: skipped {escape(inside)}: {subject}\n")
 
 
-def _leave_out(path: str, error: RefusedError) -> None:
-    """Go on without what cannot be had. Raises: RefusedError, when that holds for the rest too."""
+def _skip(path: str, error: RefusedError) -> None:
+    """Warn about a skipped file. Raises: RefusedError if the error affects other files too."""
     if error.reason not in UNREADABLE:
         raise error
-    sys.stderr.write(f"quorate: {escape(path)} is left out: {UNREADABLE[error.reason]}\n")
+    sys.stderr.write(f"quorate: skipped {escape(path)}: {UNREADABLE[error.reason]}\n")
 
 
 def _write_all(target: int, content: bytes) -> None:
@@ -192,13 +198,13 @@ def _warn(path: str, text: str) -> None:
     sys.stderr.write(f"quorate: {escape(path)}: {text}\n")
 
 
-async def _save_file(sandbox: Sandbox, path: str, place: Path) -> None:
+async def _save_file(sandbox: Sandbox, path: str, destination: Path) -> None:
     flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW
-    file = os.open(place, flags, 0o644)
+    file = os.open(destination, flags, 0o644)
     try:
         await sandbox.copy(path, file)
     except BaseException:
-        place.unlink()
+        destination.unlink()
         raise
     finally:
         os.close(file)

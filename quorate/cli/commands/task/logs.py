@@ -1,4 +1,4 @@
-"""`quorate logs`: what a task wrote, read from its sandbox on the agent."""
+"""Implementation of `quorate logs`, which reads a task's output from its sandbox."""
 
 import asyncio
 import sys
@@ -8,18 +8,18 @@ from dataclasses import replace
 from protocol.errors import Unavailable
 from protocol.messages.operator import FileChunk, ReadFile, TaskView
 from protocol.messages.values import TaskReason, TaskState, TaskStatus
-from protocol.model.file_chunks import Pieces
+from protocol.model.file_chunks import ChunkAssembler
 from protocol.model.task import TERMINAL
-from protocol.support.stdout import check_reader
+from protocol.support.stdout import check_stdout_open
 from protocol.transport.operator_client import OperatorClient
-from quorate.cli.client import ask_over, connect, identify, run
-from quorate.cli.commands.actions import find_contained
+from quorate.cli.client import connect, identify, run, send_over
+from quorate.cli.commands.actions import find_container_task
 from quorate.cli.target import CommandError, Target
 
 CHUNK_BYTES = 256 << 10
 POLL_S = 0.25
-# The end was concluded, by one who did not know whether the command ran.
-UNSEEN = (
+# With these reasons the terminal state was inferred, so the command may have run.
+INFERRED_END_REASONS = (
     TaskReason.NONE,
     TaskReason.AGENT_UNREACHABLE,
     TaskReason.AGENT_FORGOT,
@@ -30,7 +30,7 @@ UNSEEN = (
 
 
 def print_log(target: Target, task: str, file: str, *, is_followed: bool) -> None:
-    """Write a task's output to ours; followed until the task has ended.
+    """Copy a task's output to stdout. With `is_followed`, continue until the task ends.
 
     Raises: CommandError.
     """
@@ -38,7 +38,7 @@ def print_log(target: Target, task: str, file: str, *, is_followed: bool) -> Non
 
 
 async def read_log(target: Target, view: TaskView, file: str) -> bytes:
-    """Return what a task wrote so far. Raises: CommandError, Unavailable, Denied."""
+    """Return a task's output so far. Raises: CommandError, Unavailable, Denied."""
     found: list[bytes] = []
     await _copy(target, view, file, found.append, is_followed=False)
     return b"".join(found)
@@ -47,10 +47,10 @@ async def read_log(target: Target, view: TaskView, file: str) -> bytes:
 async def _print_log(target: Target, task: str, file: str, is_followed: bool) -> None:
     client = await connect(target)
     try:
-        view = await find_contained(client, task, is_all=True)
+        view = await find_container_task(client, task, is_all=True)
     finally:
         await client.close()
-    silence = explain_silence(view.status)
+    no_output_reason = explain_missing_output(view.status)
     has_written = False
 
     def write(content: bytes) -> None:
@@ -60,20 +60,21 @@ async def _print_log(target: Target, task: str, file: str, is_followed: bool) ->
 
     try:
         await _copy(target, view, file, write, is_followed=is_followed)
-    except (CommandError, Unavailable):  # a task that never ran may have no sandbox, or no agent
-        if not silence:
+    except (CommandError, Unavailable):  # A task that never ran may have no sandbox or no agent.
+        if not no_output_reason:
             raise
-    if silence and not has_written:
-        raise CommandError(silence)
+    if no_output_reason and not has_written:
+        raise CommandError(no_output_reason)
 
 
-def explain_silence(status: TaskStatus) -> str:
-    """Return how a task ended that as far as known never ran; empty for one that did."""
+def explain_missing_output(status: TaskStatus) -> str:
+    """Describe the end of a task that is known never to have run. Otherwise return ""."""
     is_ended = status.state in TERMINAL and status.state != TaskState.FINISHED
-    if not is_ended or status.pid or status.reason in UNSEEN:
+    if not is_ended or status.pid or status.reason in INFERRED_END_REASONS:
         return ""
     text = f"{status.framework_id}/{status.task_id} has no output: {status.state.name}"
-    if status.reason != TaskReason.COMMAND_EXITED:  # which its message says better
+    # For that reason, the message is more informative.
+    if status.reason != TaskReason.COMMAND_EXITED:
         text += f", {status.reason.name.lower().replace('_', ' ')}"
     return f"{text}: {status.message}" if status.message else text
 
@@ -83,41 +84,41 @@ async def _copy(
 ) -> None:
     status = view.status
     if not view.agent_address:
-        raise CommandError(f"the agent {status.agent_id} of this task is not known any more")
+        raise CommandError(f"the agent {status.agent_id} of this task is no longer known")
     agent = await OperatorClient.connect_agent(view.agent_address, identify(target))
-    question = ReadFile(
+    request = ReadFile(
         framework_id=status.framework_id, task_id=status.task_id, file=file, length=CHUNK_BYTES
     )
-    pieces = Pieces(take, lambda text: sys.stderr.write(f"quorate: {file}: {text}\n"))
+    chunks = ChunkAssembler(take, lambda text: sys.stderr.write(f"quorate: {file}: {text}\n"))
     has_begun = False
     try:
         while True:
-            chunk = await _read_on(agent, question, is_patient=is_followed and has_begun)
+            chunk = await _read_chunk(agent, request, should_retry=is_followed and has_begun)
             has_begun = True
-            if pieces.is_news(chunk):
-                pieces.add(chunk)
-                question = replace(question, offset=pieces.offset)
+            if chunks.has_new_data(chunk):
+                chunks.add(chunk)
+                request = replace(request, offset=chunks.offset)
                 continue
             if not is_followed or chunk.is_final:
-                pieces.finish()
+                chunks.finish()
                 return
-            check_reader()
+            check_stdout_open()
             await asyncio.sleep(POLL_S)
     finally:
         await agent.close()
 
 
-async def _read_on(agent: OperatorClient, question: ReadFile, *, is_patient: bool) -> FileChunk:
-    """Return the next piece; with patience also of an agent that is away for a while."""
+async def _read_chunk(agent: OperatorClient, request: ReadFile, *, should_retry: bool) -> FileChunk:
+    """Return the next chunk. With `should_retry`, keep trying while the agent is unavailable."""
     has_warned = False
     while True:
         try:
-            return await ask_over(agent, question, FileChunk)
+            return await send_over(agent, request, FileChunk)
         except Unavailable as error:
-            if not is_patient:
+            if not should_retry:
                 raise
             if not has_warned:
-                sys.stderr.write(f"quorate: {error}; trying on\n")
+                sys.stderr.write(f"quorate: {error}; retrying\n")
             has_warned = True
 
 

@@ -1,4 +1,4 @@
-"""`quorate task resize`: ask for it, and wait for what its agent says."""
+"""Implementation of `quorate task resize`: request the change and wait for the agent."""
 
 import asyncio
 import sys
@@ -9,7 +9,7 @@ from protocol.messages.operator import Done, ResizeTaskByOperator
 from protocol.model.task import TERMINAL
 from protocol.resources import Resources, format_resources, parse_resources
 from protocol.transport.operator_client import OperatorClient
-from quorate.cli.client import ask_over, connect, run
+from quorate.cli.client import connect, run, send_over
 from quorate.cli.commands.actions import describe_plan, find_task
 from quorate.cli.target import CommandError, MisuseError, Target
 
@@ -17,32 +17,32 @@ POLL_S = 0.2
 
 
 @dataclass(frozen=True, slots=True)
-class ResizeTerms:
-    """A task and the amounts it shall have, as they were typed; empty: as now."""
+class ResizeOptions:
+    """A task's name and its unparsed new amounts. An empty amount stays unchanged."""
 
     task: str
     cpus: str
     mem: str
 
 
-def resize(target: Target, terms: ResizeTerms, wait_s: float, *, is_plan: bool) -> None:
-    """Resize a running task and print what became of it.
+def resize(target: Target, options: ResizeOptions, wait_s: float, *, is_plan: bool) -> None:
+    """Resize a running task and print the result.
 
-    Raises: MisuseError for amounts that are none; CommandError with the reason when it is refused
-    by the masters or by its agent, or is not done in time.
+    Raises: MisuseError for an invalid amount; CommandError if the masters or the agent refuse the
+    change, or if it does not finish in time.
     """
-    run(_resize(target, terms.task, parse_change(terms), wait_s, is_plan))
+    run(_resize(target, options.task, parse_change(options), wait_s, is_plan))
 
 
-def parse_change(terms: ResizeTerms) -> Resources:
-    """Return what is to change. Raises: MisuseError."""
-    named = {"cpus": terms.cpus, "mem": terms.mem}
+def parse_change(options: ResizeOptions) -> Resources:
+    """Return the resources to change. Raises: MisuseError."""
+    named = {"cpus": options.cpus, "mem": options.mem}
     try:
         change = parse_resources(";".join(f"{name}:{text}" for name, text in named.items() if text))
     except ValueError as error:
         raise MisuseError(str(error)) from None
     if not change:
-        raise MisuseError("give --cpus, --mem or both")
+        raise MisuseError("pass --cpus, --mem or both")
     return change
 
 
@@ -53,13 +53,13 @@ async def _resize(
     try:
         view = await find_task(client, name, is_all=False)
         key = f"{view.status.framework_id}/{view.status.task_id}"
-        question = ResizeTaskByOperator(
+        request = ResizeTaskByOperator(
             framework_id=view.status.framework_id,
             task_id=view.status.task_id,
             resources=change,
             plan=is_plan,
         )
-        done = await ask_over(client, question, Done)
+        done = await send_over(client, request, Done)
         if is_plan:
             now = format_resources(view.description.resources)
             sys.stdout.write(f"{key}: {now}{describe_plan(done)}\n")
@@ -76,7 +76,7 @@ async def _await_settled(
 ) -> None:
     while (view := await find_task(client, key, is_all=True)).wanted:
         if monotonic() > deadline_s:
-            raise CommandError(f"{key}: its agent has not done it yet, and goes on trying")
+            raise CommandError(f"{key}: the agent has not applied the change yet and keeps trying")
         await asyncio.sleep(POLL_S)
     now = view.description.resources.scalars
     if view.status.state in TERMINAL:

@@ -1,4 +1,4 @@
-"""What tasks use, asked of the agents that run them."""
+"""Implementation of `quorate top`, which queries agents for the resource usage of tasks."""
 
 import asyncio
 import json
@@ -12,13 +12,13 @@ from protocol.messages.operator import ListTasks, ListUsage, TaskUsage, TaskView
 from protocol.messages.values import ContainerUsage
 from protocol.support.tables import Column, open_console, tabulate
 from protocol.transport.operator_client import OperatorClient
-from quorate.cli.client import ask_for_list, ask_over, identify, now_ns, run
+from quorate.cli.client import fetch_list, identify, now_ns, run, send_over
 from quorate.cli.commands.task.exec import connect_agent_of
 from quorate.cli.output.tables import amount, format_age, size
 from quorate.cli.target import CommandError, Target
 
 AGENTS_AT_ONCE = 64
-AGENT_S_MAX = 3.0  # one silent agent must not hold up the view of the others
+AGENT_S_MAX = 3.0  # One unresponsive agent must not delay the results of the others.
 MILLION = 1_000_000
 
 ORDERS: dict[str, Callable[[TaskUsage], int]] = {
@@ -30,27 +30,27 @@ ORDERS: dict[str, Callable[[TaskUsage], int]] = {
 
 
 @dataclass(frozen=True, slots=True)
-class Busy:
-    """A task, and what it uses."""
+class TaskWithUsage:
+    """A task and its resource usage."""
 
     task: TaskView
     used: TaskUsage
 
 
 def show_busiest(target: Target, agent: str, order: tuple[str, int], form: str) -> None:
-    """Print so many tasks, by what they use most of. Raises: CommandError."""
+    """Print the top tasks. `order` is the sort key and the number of rows. Raises: CommandError."""
     by, count = order
-    found, silent = run(_find(target, agent))
+    found, unresponsive = run(_find(target, agent))
     found.sort(key=lambda each: ORDERS[by](each.used), reverse=True)
     _print(found[:count], BUSIEST, form, lambda each: _plain(each.used) | _plain_task(each.task))
-    if not found and not silent and form == "table":
-        sys.stderr.write("no task runs that has been measured yet\n")
-    if silent:
-        sys.stderr.write(f"quorate: no answer from {', '.join(silent)}\n")
+    if not found and not unresponsive and form == "table":
+        sys.stderr.write("no running task has been measured yet\n")
+    if unresponsive:
+        sys.stderr.write(f"quorate: no response from {', '.join(unresponsive)}\n")
 
 
 def show_samples(target: Target, task: str, form: str) -> None:
-    """Print what one task used, sample by sample. Raises: CommandError."""
+    """Print the usage samples of one task. Raises: CommandError."""
     used = run(_ask_samples(target, task))
     pairs = list(zip(used.samples, used.samples[1:], strict=False))
     _print(pairs, SAMPLES, form, lambda pair: asdict(pair[1]))
@@ -58,48 +58,48 @@ def show_samples(target: Target, task: str, form: str) -> None:
 
 async def _ask_samples(target: Target, task: str) -> TaskUsage:
     view, agent = await connect_agent_of(target, task)
-    question = ListUsage(framework_id=view.status.framework_id, task_id=view.status.task_id)
+    request = ListUsage(framework_id=view.status.framework_id, task_id=view.status.task_id)
     try:
-        found = await ask_over(agent, question, Usages)
+        found = await send_over(agent, request, Usages)
     finally:
         await agent.close()
     if not found.usages:
-        raise CommandError(f"{task} has not been measured yet: ask again in a few seconds")
+        raise CommandError(f"{task} has not been measured yet; try again in a few seconds")
     return found.usages[0]
 
 
-async def _find(target: Target, agent: str) -> tuple[list[Busy], list[str]]:
-    """Return the tasks that run and what they use, and the agents that did not answer."""
-    views = await ask_for_list(target, ListTasks(agent_id=agent))
+async def _find(target: Target, agent: str) -> tuple[list[TaskWithUsage], list[str]]:
+    """Return the running tasks with their usage, and the IDs of unresponsive agents."""
+    views = await fetch_list(target, ListTasks(agent_id=agent))
     tasks = {view.status.launch: view for view in views}
     addresses = {view.agent_address: view.status.agent_id for view in views if view.agent_address}
     gate = asyncio.Semaphore(AGENTS_AT_ONCE)
-    silent: list[str] = []
+    unresponsive: list[str] = []
 
     async def ask(address: str) -> list[TaskUsage]:
         async with gate:
             try:
                 return await _ask_agent(target, address)
             except (Unavailable, CommandError):
-                silent.append(addresses[address])
+                unresponsive.append(addresses[address])
                 return []
 
     answers = await asyncio.gather(*(ask(address) for address in addresses))
     used = (each for answer in answers for each in answer if each.launch in tasks)
-    return [Busy(tasks[each.launch], each) for each in used], sorted(silent)
+    return [TaskWithUsage(tasks[each.launch], each) for each in used], sorted(unresponsive)
 
 
 async def _ask_agent(target: Target, address: str) -> list[TaskUsage]:
     client = await OperatorClient.connect_agent(address, identify(target), AGENT_S_MAX)
     found: list[TaskUsage] = []
-    question = ListUsage()
+    request = ListUsage()
     try:
         while True:
-            page = await ask_over(client, question, Usages)
+            page = await send_over(client, request, Usages)
             found += page.usages
             if not page.is_more:
                 return found
-            question = replace(question, after=found[-1].launch)
+            request = replace(request, after=found[-1].launch)
     finally:
         await client.close()
 
@@ -116,9 +116,9 @@ def _print(
 
 
 def _plain(used: TaskUsage) -> dict[str, object]:
-    told = asdict(used)
-    del told["samples"]
-    return told
+    record = asdict(used)
+    del record["samples"]
+    return record
 
 
 def _plain_task(view: TaskView) -> dict[str, object]:

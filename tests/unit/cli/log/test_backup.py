@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from quorate.cli.commands.log.backup import back_up_directory, restore
-from quorate.cli.commands.log.sources import past_of_backup
+from quorate.cli.commands.log.sources import load_backup
 from rlog.messages import Entry
 from rlog.raft.membership import noop_command
 from rlog.storage.lmdb_store import Store
@@ -41,14 +41,14 @@ def test_restore_at_a_clock_behind_the_backup_says_so(
     os.utime(directory / "data.mdb", ns=(ahead_ns, ahead_ns))
     back_up_directory(str(directory), f"{backup}.ahead")
     restore(f"{backup}.ahead", str(tmp_path / "behind"), NAME, "")
-    assert "the clock of this machine is behind" in capfd.readouterr().err
+    assert "this host's clock is behind" in capfd.readouterr().err
 
 
 def test_entries_that_may_be_committed_are_told_of_and_copied_when_asked_for(
     directory: Path, tmp_path: Path, capfd: pytest.CaptureFixture[str]
 ) -> None:
     back_up_directory(str(directory), str(tmp_path / "sure"))
-    assert "the log goes on to entry 3" in capfd.readouterr().err
+    assert "the log continues to entry 3" in capfd.readouterr().err
     back_up_directory(str(directory), str(tmp_path / "all"), is_all=True)
     assert capfd.readouterr().err == ""
-    assert [past_of_backup(str(tmp_path / name)).committed for name in ("sure", "all")] == [2, 3]
+    assert [load_backup(str(tmp_path / name)).committed for name in ("sure", "all")] == [2, 3]

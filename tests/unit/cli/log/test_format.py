@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from master.core.events import FrameworkSubscribed, TaskLaunched, WindowScheduled
 from protocol.codegen.reflection import snake
 from protocol.messages.values import Container, Image, TaskDescription, Uri
-from quorate.cli.commands.log.format import MOMENTS, Told, lines_of, tell
+from quorate.cli.commands.log.format import TIMESTAMP_FIELDS, EventLine, describe_entry, lines_of
 from quorate.cli.commands.log.log_types import MASTERS
 from quorate.cli.output.durations import SECOND_NS
 from rlog.kv.messages import KeysStored, RecordsAppended
@@ -40,13 +40,13 @@ def entries() -> Iterator[Entry]:
         yield Entry(index, 1, payload_command(payload))
 
 
-def told() -> list[Told]:
-    return [each for entry in entries() for each in tell(entry, MASTERS)]
+def told() -> list[EventLine]:
+    return [each for entry in entries() for each in describe_entry(entry, MASTERS)]
 
 
-def tell_one(event: object) -> Told:
+def tell_one(event: object) -> EventLine:
     payload = MASTERS.machine.encode(1, (event,))
-    return next(tell(Entry(7, 1, payload_command(payload)), MASTERS))
+    return next(describe_entry(Entry(7, 1, payload_command(payload)), MASTERS))
 
 
 def test_every_event_is_told_by_its_name() -> None:
@@ -57,7 +57,7 @@ def test_every_event_is_told_by_its_name() -> None:
 
 def test_every_kind_of_event_can_be_told() -> None:
     for payload in restored_leader().log:
-        for each in tell(Entry(7, 1, payload_command(payload)), MASTERS):
+        for each in describe_entry(Entry(7, 1, payload_command(payload)), MASTERS):
             assert each.name
             assert "\n" not in str(each)
 
@@ -97,7 +97,7 @@ def test_moments_are_told_as_such_and_durations_as_durations() -> None:
 def test_every_time_in_the_log_is_known_as_a_moment_or_a_duration() -> None:
     members = [member.split()[0] for struct in schema().values() for member in struct]
     times = {snake(name) for name in members if name.endswith("Ns")}
-    assert times == {*MOMENTS, *DURATIONS}
+    assert times == {*TIMESTAMP_FIELDS, *DURATIONS}
 
 
 def test_tokens_are_not_shown() -> None:
@@ -113,24 +113,24 @@ def test_the_logs_own_entries_are_told() -> None:
         Entry(2, 1, noop_command()),
         Entry(3, 1, configuration_command(("a:1", "b:1"), ("c:1",))),
     ]
-    assert [each.name for entry in own for each in tell(entry, MASTERS)] == [
+    assert [each.name for entry in own for each in describe_entry(entry, MASTERS)] == [
         "log founded",
         "leader began",
         "members changed",
     ]
-    last = next(tell(own[2], MASTERS))
+    last = next(describe_entry(own[2], MASTERS))
     assert dict(last.values) == {"voters": "a:1,b:1", "learners": "c:1"}
 
 
 def test_words_and_json_have_one_line_each() -> None:
     for entry in entries():
-        assert len(list(tell(entry, MASTERS))) == len(list(lines_of(entry, 99, MASTERS)))
+        assert len(list(describe_entry(entry, MASTERS))) == len(list(lines_of(entry, 99, MASTERS)))
 
 
 def test_records_of_a_journal_are_told_one_by_one() -> None:
     appended = RecordsAppended("s", "j", records=pack([b"a", b"bcd"]))
     entry = Entry(7, 1, payload_command(MASTERS.machine.encode(1, (appended,))))
-    assert dict(next(tell(entry, MASTERS)).values)["records"] == '"1_bytes, 3_bytes"'
+    assert dict(next(describe_entry(entry, MASTERS)).values)["records"] == '"1_bytes, 3_bytes"'
     [line] = lines_of(entry, 99, MASTERS)
     assert line["fields"]["records"] == ["a", "bcd"]
 

@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from quorate.cli.commands.log.backup import back_up_directory, restore
-from quorate.cli.commands.log.log_types import LONE, MASTERS, kind_of_archive
+from quorate.cli.commands.log.log_types import MASTERS, STANDALONE, log_type_of_archive
 from quorate.cli.commands.log.replay import open_masters_log, replay
-from quorate.cli.commands.log.sources import past_of_archive, past_of_backup
+from quorate.cli.commands.log.sources import load_archive, load_backup
 from quorate.cli.commands.log.verify_export import verify
 from rlog.messages import Entry
 from rlog.raft.membership import configuration_command, payload_command
@@ -51,11 +51,11 @@ def test_log_by_itself_is_known_proven_and_replayed(
     directory: str, capfd: pytest.CaptureFixture[str]
 ) -> None:
     with open_readonly(directory) as archive:
-        assert kind_of_archive(archive) is LONE
+        assert log_type_of_archive(archive) is STANDALONE
     verify(directory)
     assert "no findings" in capfd.readouterr().out
     with open_masters_log(directory) as archive:
-        replay(past_of_archive(archive), "", 0, "json")
+        replay(load_archive(archive), "", 0, "json")
     shown = json.loads(capfd.readouterr().out)
     assert shown["digest"] == digest(busy_leader().replay())
     assert [space["space"] for space in shown["spaces"]] == ["s"]
@@ -64,11 +64,11 @@ def test_log_by_itself_is_known_proven_and_replayed(
 def test_backup_of_a_log_by_itself_is_restored_as_one(directory: str, tmp_path: Path) -> None:
     backup, restored = str(tmp_path / "backup"), str(tmp_path / "restored")
     back_up_directory(directory, backup)
-    assert past_of_backup(backup).kind is LONE
+    assert load_backup(backup).kind is STANDALONE
     restore(backup, restored, NAME, "")
     verify(restored)
     with open_readonly(restored) as archive:
-        assert kind_of_archive(archive) is LONE
+        assert log_type_of_archive(archive) is STANDALONE
 
 
 def test_log_without_any_payload_is_as_good_as_the_masters(tmp_path: Path) -> None:
@@ -80,4 +80,4 @@ def test_log_without_any_payload_is_as_good_as_the_masters(tmp_path: Path) -> No
         store.done(job)
     store.close()
     with open_readonly(str(tmp_path)) as archive:
-        assert kind_of_archive(archive) is MASTERS
+        assert log_type_of_archive(archive) is MASTERS

@@ -46,7 +46,7 @@ class Client:
 
 @pytest.fixture(autouse=True)
 def impatience(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(remote_reader, "NOT_NOW_S", 0.0)
+    monkeypatch.setattr(remote_reader, "RETRY_S", 0.0)
     monkeypatch.setattr(remote_reader, "STREAM_S", 0.0)
 
 
@@ -66,7 +66,7 @@ def test_bounds_are_asked_for_without_entries() -> None:
 
 def test_masters_that_know_no_bounds_are_named_as_older() -> None:
     client = Client([lambda message: EntriesPart(0)])
-    with pytest.raises(CommandError, match="of this version"):
+    with pytest.raises(CommandError, match="an older version"):
         asyncio.run(EntryReader(client).bounds())  # type: ignore[arg-type]
 
 
@@ -92,8 +92,8 @@ def test_other_trouble_is_told_as_it_was_said() -> None:
 
 
 def test_master_that_takes_no_part_for_ever_is_given_up() -> None:
-    client = Client([lambda message: Failed(0, "NOT_NOW")] * remote_reader.NOT_NOW_MAX)
-    with pytest.raises(CommandError, match="takes no part"):
+    client = Client([lambda message: Failed(0, "NOT_NOW")] * remote_reader.RETRIES_MAX)
+    with pytest.raises(CommandError, match="not taking part"):
         asyncio.run(read(client, 3, 9))
 
 

@@ -19,14 +19,14 @@ from protocol.model.ids import AgentId
 from protocol.resources import parse_resources
 from quorate.cli.commands.log.log_types import MASTERS
 from quorate.cli.commands.log.replay import LISTS, replay
-from quorate.cli.commands.log.sources import Past
+from quorate.cli.commands.log.sources import LogSource
 from quorate.cli.output.json_views import PLAIN
 from rlog.log import Committed
 from tests.unit.master.core.test_machine import F1, keep_spaces
 from tests.unit.master.leader import Leader, description, offers_of, registration, subscription
 
 
-def full_log() -> Past:
+def full_log() -> LogSource:
     """Return the log of a cluster that has one of everything."""
     leader = Leader()
     leader.submit(RegisterAgent(registration("a1", "cpus:4;mem:8GiB;disk:9GiB"), "p", 1))
@@ -45,7 +45,7 @@ def full_log() -> Past:
     leader.submit(ScheduleWindow("rack", (AgentId("a1"),), start_ns, 0, 0, "op", is_forced=True))
     keep_spaces(leader)
     entries = [Committed(index, 1, payload) for index, payload in enumerate(leader.log, 1)]
-    return Past(MASTERS, None, 0, len(entries), len(entries), lambda last: entries[:last])
+    return LogSource(MASTERS, None, 0, len(entries), len(entries), lambda last: entries[:last])
 
 
 def test_state_has_one_list_of_each_kind(capsys: pytest.CaptureFixture[str]) -> None:

@@ -21,6 +21,6 @@ def test_verify_finds_a_header_that_leads_to_another_transaction(tmp_path: Path)
     for header in (0, 4096):
         content[header + 144] ^= 2
         path.write_bytes(content)
-        with pytest.raises(CommandError, match="this copy must not serve"):
+        with pytest.raises(CommandError, match="do not use this replica"):
             verify(str(tmp_path / "log"))
         content[header + 144] ^= 2

@@ -36,10 +36,10 @@ def test_what_is_printed_can_be_given_back(capsys: pytest.CaptureFixture[str]) -
         (b'{"key": "a", "value": "b"}\n{"value": "b"}', "line 2: .*`key`"),
         (b'{"key": "a", "valeu": "b"}', "line 1: .*`valeu`"),
         (b'{"key": "a"', "line 1: "),
-        (b'{"key": "a"}', "line 1: must say"),
-        (b'{"key": "a", "value": "b", "base64": "Yg=="}', "line 1: must say"),
+        (b'{"key": "a"}', "line 1: a line needs"),
+        (b'{"key": "a", "value": "b", "base64": "Yg=="}', "line 1: a line needs"),
         (b'{"key": "a", "version": -1}', "line 1: .*version"),
-        (b" " * (BYTES_MAX + 1), "divide it"),
+        (b" " * (BYTES_MAX + 1), "split it"),
     ],
 )
 def test_what_cannot_be_meant_is_refused(lines: bytes, said: str) -> None:

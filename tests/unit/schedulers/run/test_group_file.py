@@ -69,21 +69,21 @@ def test_output_names_the_member_and_the_instance_where_there_are_several(tmp_pa
 @pytest.mark.parametrize(
     ("text", "told"),
     [
-        ("", "web.toml has 0 tasks, 1 to 64 are allowed"),
-        ("[a", "web.toml is no TOML"),
-        ('command = "a"', "command is no table; write one for each task"),
-        ("[a]\ncpus = 1", r"\[a\]: no command is given"),
-        ('[a]\ncommand = "a"\ncpu = 1', r"\[a\]: .* no option 'cpu'; did you mean cpus\?"),
-        ('[a]\ncommand = "a"\ninstances = 2', r"\[a\]: a task of a group has no option 'instanc"),
+        ("", "web.toml has 0 tasks; 1 to 64 are allowed"),
+        ("[a", "web.toml is not valid TOML"),
+        ('command = "a"', "command is not a table; write one table for each task"),
+        ("[a]\ncpus = 1", r"\[a\]: no command: pass it"),
+        ('[a]\ncommand = "a"\ncpu = 1', r"\[a\]: unknown task option 'cpu'; did you mean cpus\?"),
+        ('[a]\ncommand = "a"\ninstances = 2', r"\[a\]: unknown task option 'instanc"),
         ('[a]\ncommand = "a"\ncpus = "many"', r"\[a\]: .*cpus:many"),
         ('[a]\ncommand = "a"\nports = "b"', r"\[a\]: .*'--ports'"),
-        ('[a]\ncommand = "a"\nleading = 1', r"\[a\]: leading = 1 is neither true nor false"),
-        ("[a]\ncommand = 1", r"\[a\]: command = 1 is neither a text nor a list"),
+        ('[a]\ncommand = "a"\nleading = 1', r"\[a\]: leading = 1 must be true or false"),
+        ("[a]\ncommand = 1", r"\[a\]: command = 1 must be a string or a list"),
         ('["a b"]\ncommand = "a"', r"\[a b\]: only letters"),
-        (f'[{"a" * 124}]\ncommand = "a"', "a task would be called 'web-0.a.*at most 128"),
+        (f'[{"a" * 124}]\ncommand = "a"', "invalid task ID 'web-0.a.*at most 128"),
         (
             '[a]\ncommand = "a"\npublish = "31000:80"\n[b]\ncommand = "b"\npublish = "31000:81"',
-            "published at the same port",
+            "publish the same host port",
         ),
     ],
 )
@@ -94,5 +94,7 @@ def test_wrong_file_is_told_what_and_where(tmp_path: Path, text: str, told: str)
 
 @pytest.mark.parametrize("words", [("--cpus", "1"), ("--env", "A=1"), ("--", "ls")])
 def test_options_of_a_task_belong_into_the_file(tmp_path: Path, words: tuple[str, ...]) -> None:
-    with pytest.raises(JobError, match="beside --group: write it into the tables of"):
+    with pytest.raises(
+        JobError, match="cannot be combined with --group: put it in the task tables of"
+    ):
         read(tmp_path, WEB, *words)

@@ -2,13 +2,16 @@
 
 import pytest
 
-from protocol.messages.values import Uri, Variable
+from agent.core import state as agent_state
+from protocol.messages.values import Check, Uri, Variable
 from protocol.model.task import describe_check
 from protocol.resources import parse_resources
+from schedulers import Framework
 from schedulers.matching import Placement
 from schedulers.run.errors import JobError
 from schedulers.run.job import JobOptions, make_job, make_member
-from schedulers.run.task_flags import Pace
+from schedulers.run.run_journal import JobSpec
+from schedulers.run.task_flags import CheckTiming, with_check_defaults
 
 
 def test_job_describes_each_instance_with_its_placement() -> None:
@@ -70,15 +73,15 @@ def test_job_runs_by_the_shell(words: tuple[str, ...], line: str) -> None:
         (JobOptions(()), "no command"),
         (JobOptions(("a",), cpus="many"), "cpus:many"),
         (JobOptions(("a",), mem="64"), "needs a unit"),
-        (JobOptions(("a",), mem="10XB"), "unknown unit 'XB'; known are B, KiB"),
+        (JobOptions(("a",), mem="10XB"), "unknown unit 'XB'; valid units are B, KiB"),
         (JobOptions(("a",), instances=0), "--instances 0"),
         (JobOptions(("a",), ports=-1), "--ports -1"),
         (JobOptions(("a",), name="a/b"), "--name 'a/b'"),
         (JobOptions(("a",), variables=("A",)), "--env 'A'"),
         (JobOptions(("a",), uris=(" ",)), "--uri"),
-        (JobOptions(("a",), uris=("http://h/a#md5=1",)), "'md5' is none of name, sha256"),
+        (JobOptions(("a",), uris=("http://h/a#md5=1",)), "unknown option 'md5'; use name, sha256"),
         (JobOptions(("a",), constraints=("rack",)), "constraint 'rack'"),
-        (JobOptions(("a",), checks=("udp:1",)), "check 'udp:1' is none of tcp"),
+        (JobOptions(("a",), checks=("udp:1",)), "invalid check 'udp:1': use tcp"),
         (JobOptions(("a",), ready_checks=("tcp:0",)), "check 'tcp:0'"),
         (JobOptions(("a",), checks=("tcp:80/x",)), "check 'tcp:80/x'"),
         (JobOptions(("a",), checks=("http:70000",)), "check 'http:70000'"),
@@ -92,8 +95,10 @@ def test_job_refuses_options_that_make_no_sense(options: JobOptions, text: str) 
 
 def test_job_has_its_checks_as_they_are_written() -> None:
     texts = ("tcp", "tcp:80", "http:/x", "https:8443/y?z=1", "command:test -f a")
-    pace = Pace(delay_s=1, interval_s=2, timeout_s=3, grace_s=4, failures_max=5)
-    job = make_job(JobOptions(("a",), checks=texts[:-1], ready_checks=texts[-1:], check_pace=pace))
+    pace = CheckTiming(delay_s=1, interval_s=2, timeout_s=3, grace_s=4, failures_max=5)
+    job = make_job(
+        JobOptions(("a",), checks=texts[:-1], ready_checks=texts[-1:], check_timing=pace)
+    )
     checks = job.members[""].description.checks
     assert tuple(describe_check(each) for each in checks) == texts
     assert [each.is_readiness for each in checks] == [False] * 4 + [True]
@@ -101,3 +106,23 @@ def test_job_has_its_checks_as_they_are_written() -> None:
     times = (first.delay_ns, first.interval_ns, first.timeout_ns, first.grace_ns)
     assert times == (10**9, 2 * 10**9, 3 * 10**9, 4 * 10**9)
     assert (first.failures_max, checks[-1].failures_max) == (5, 0)
+
+
+def test_durable_job_recorded_with_unset_check_values_matches_the_defaults():
+    def spec(timing):
+        options = JobOptions(
+            ["true"], checks=["tcp:1"], ready_checks=["tcp:2"], check_timing=timing
+        )
+        return JobSpec.of(make_job(options), Framework("test"))
+
+    recorded = spec(CheckTiming())
+    assert recorded.matches(spec(CheckTiming(interval_s=10, timeout_s=10, failures_max=3)))
+    assert not recorded.matches(spec(CheckTiming(interval_s=5)))
+
+
+def test_check_defaults_equal_those_of_the_agent():
+    assert with_check_defaults(Check()) == Check(
+        interval_ns=agent_state.INTERVAL_NS,
+        timeout_ns=agent_state.TIMEOUT_NS,
+        failures_max=agent_state.FAILURES_MAX,
+    )

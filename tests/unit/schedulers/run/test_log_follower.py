@@ -108,7 +108,7 @@ def test_follow_tells_what_was_gone_before_it_was_read(
     ended.set()
     assert run_follow(server, written, ended) == ""
     assert written == [b"two\n"]
-    told = "stdout of t-0: 4 bytes are missing here; agents keep only the newest\n"
+    told = "stdout of t-0: 4 bytes are missing here; agents keep only the newest output\n"
     assert capsys.readouterr().out == told
 
 
@@ -144,7 +144,7 @@ def test_an_agent_that_refuses_us_is_named_once_and_not_waited_for(tmp_path: Pat
     with capture_logs():
         assert asyncio.run(main()) == "stdout of t-0 from byte 0 on"
     assert len(told) == 1
-    assert "cannot be read: refused: " in told[0]
+    assert told[0].startswith("cannot read task output from ") and ": refused: " in told[0]
 
 
 def test_an_agent_that_moved_is_read_where_it_is_now() -> None:

@@ -34,8 +34,8 @@ def test_machines_network_is_what_nobody_asks_for() -> None:
 @pytest.mark.parametrize(
     ("options", "text"),
     [
-        ({"network": "none"}, "--network 'none' is none of host, own"),
-        ({"network": "host", "publish": ("80",)}, "--publish and limits need --network own"),
+        ({"network": "none"}, "invalid --network 'none': use host or bridge"),
+        ({"network": "host", "publish": ("80",)}, "--send-max need --network bridge"),
         ({"publish": ("0",)}, "--publish '0' is not of the form 80, 53/udp or 31000:80"),
         ({"publish": ("80/sctp",)}, "--publish '80/sctp' is not of the form 80, 53/udp or"),
         ({"send_max": "fast"}, "--send-max 'fast' is not of the form 500k, 10M or 1.5G"),

@@ -24,8 +24,8 @@ from rlog.kv.messages import RemoveSpace
 from schedulers import Framework
 from schedulers.run.errors import JobError
 from schedulers.run.job import Job, JobOptions, make_job, make_member
-from schedulers.run.progress import Screen
-from schedulers.run.runner import RunOptions, keep_job
+from schedulers.run.progress import ProgressPrinter
+from schedulers.run.runner import RunOptions, run_durable_job
 from tests.unit.schedulers.fake_master import FakeMaster
 
 SPACE = "run/nightly"
@@ -45,7 +45,9 @@ class House:
     def play(self, job: Job | None) -> asyncio.Task[int]:
         """Begin a replica of this job."""
         framework = Framework("t", masters=self.master.address)
-        running = keep_job("nightly", job, framework, Screen(is_json=False), RunOptions())
+        running = run_durable_job(
+            "nightly", job, framework, ProgressPrinter(is_json=False), RunOptions()
+        )
         return asyncio.get_running_loop().create_task(running)
 
     async def launch(self, count: int = 1, cpus: str = "1") -> list[str]:
@@ -233,7 +235,7 @@ def test_another_command_under_the_same_name_is_refused() -> None:
     async def act(house: House) -> None:
         running = house.start()
         await house.master.hear(Subscribe)
-        with pytest.raises(JobError, match="another command is kept as nightly"):
+        with pytest.raises(JobError, match="a different durable job is named nightly"):
             await house.start(command="false")
         running.cancel()
         await asyncio.wait([running])
@@ -243,7 +245,7 @@ def test_another_command_under_the_same_name_is_refused() -> None:
 
 def test_what_is_not_kept_cannot_be_taken_up() -> None:
     async def act(house: House) -> None:
-        with pytest.raises(JobError, match="no run is kept as nightly"):
+        with pytest.raises(JobError, match="no durable job is named nightly"):
             await house.start(command="")
         assert house.is_tidy
 

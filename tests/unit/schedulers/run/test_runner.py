@@ -15,7 +15,7 @@ from protocol.messages.link import LinkRole
 from protocol.security.handshake import LinkIdentity
 from schedulers import Framework
 from schedulers.run.job import JobOptions, make_job
-from schedulers.run.progress import Screen
+from schedulers.run.progress import ProgressPrinter
 from schedulers.run.runner import Runner, RunOptions
 from tests.unit.schedulers.fake_master import FakeMaster
 
@@ -43,7 +43,7 @@ class Run:
                 self.job,
                 Framework("t", masters=address),
                 LinkIdentity(LinkRole.OPERATOR, "test", "", nobody),
-                Screen(is_json=False),
+                ProgressPrinter(is_json=False),
                 self.options,
                 on_detached=lambda framework, tasks: self.detached.append((framework, tasks)),
             )
@@ -81,7 +81,7 @@ def test_run_gives_up_at_its_timeout_and_says_why(capsys: pytest.CaptureFixture[
     run.is_reachable = False
     assert run.play(nothing) == 1
     told = " ".join(capsys.readouterr().err.split())
-    assert "gave up after 0.5 s: no master answers at 127.0.0.1:" in told
+    assert "gave up after 0.5 s: no master responds at 127.0.0.1:" in told
     assert "(connection refused)" in told
 
 
@@ -103,7 +103,7 @@ def test_run_kills_its_task_when_interrupted(capsys: pytest.CaptureFixture[str])
     run = Run(RunOptions())
     assert run.play(interrupt) == 130
     told = capsys.readouterr().err
-    assert "killing the tasks" in told and "fw-1/t-0 may still run" in told
+    assert "killing the tasks" in told and "fw-1/t-0 may still be running" in told
     assert run.master.all_of(Teardown) == []
 
 

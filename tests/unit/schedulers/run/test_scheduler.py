@@ -10,7 +10,7 @@ from protocol.messages.values import TaskDescription, TaskReason, TaskState, Tas
 from protocol.resources import parse_resources
 from schedulers.driver import Driver
 from schedulers.run.job import JobOptions, make_job
-from schedulers.run.scheduler import Launcher, exit_status_of
+from schedulers.run.scheduler import JobScheduler, exit_status_of
 
 
 class PaperDriver:
@@ -51,7 +51,7 @@ class Desk:
         self.driver = cast(Driver, self.paper)
         self.heard: list[Any] = []
         options = JobOptions(("a",), name="t", instances=instances, cpus=cpus, mem="1MiB", **more)
-        self.launcher = Launcher(make_job(options), self)
+        self.launcher = JobScheduler(make_job(options), self)
 
     def launched(self) -> None:
         self.heard.append("launched")
@@ -62,7 +62,7 @@ class Desk:
     def ended(self) -> None:
         self.heard.append("ended")
 
-    def given_up(self, text: str) -> None:
+    def aborted(self, text: str) -> None:
         self.heard.append(("given up", text))
 
     def deposed(self) -> None:
@@ -138,7 +138,7 @@ def test_launcher_gives_up_what_would_be_refused_for_ever() -> None:
     desk.offer("o1", 4)
     desk.launcher.refused(desk.driver, 1, "BAD_COMMAND", "argv[0] is empty")
     assert desk.heard == [
-        ("given up", "the masters refuse the tasks: argv[0] is empty (BAD_COMMAND)")
+        ("given up", "the masters refused the tasks: argv[0] is empty (BAD_COMMAND)")
     ]
 
 

@@ -1,4 +1,4 @@
-"""A driver on a stage: a fake master before it, and a scheduler that writes a diary."""
+"""Runs a driver against a fake master, with a scheduler that records its callbacks."""
 
 import asyncio
 import random

@@ -29,5 +29,5 @@ def test_time_without_a_fraction_is_an_instant(text: str) -> None:
 
 
 def test_what_is_no_time_is_refused() -> None:
-    with pytest.raises(MisuseError, match="no time such as 2026"):
+    with pytest.raises(MisuseError, match="not a valid time; use a form such as 2026"):
         parse_time("--until", "yesterday")
