@@ -5,6 +5,7 @@ from dataclasses import dataclass
 
 import msgspec
 
+from master.codec import decode_batch, encode_batch
 from master.core import snapshot
 from master.core.decision_builder import Outcome
 from master.core.events import Batch, Event
@@ -12,7 +13,6 @@ from master.core.leadership import TakeOver
 from master.core.machine import Command, Machine
 from master.core.reasons import Reason
 from master.core.state import State
-from master.fast_codec import decode_entry, encode_entry
 from protocol.errors import CorruptLog, Malformed
 from protocol.security.handshake import no_id
 from protocol.support.decision import Refused
@@ -53,7 +53,7 @@ class MasterStateMachine(Machine):
         return outcome
 
     def encode(self, stamp_ns: int, events: Sequence[Event]) -> bytes:
-        content = encode_entry(Batch(stamp_ns, tuple(events)))
+        content = encode_batch(Batch(stamp_ns, tuple(events)))
         return mark(content, needed_by(events, snapshot.SINCE))
 
     def decode(self, content: bytes) -> tuple[int, Sequence[Event]]:
@@ -64,7 +64,7 @@ class MasterStateMachine(Machine):
         """
         content = unmark(content, snapshot.VERSION)
         try:
-            batch = decode_entry(content)
+            batch = decode_batch(content)
         except Malformed as error:
             raise CorruptLog(f"a log entry cannot be read: {error}") from error
         return batch.stamp_ns, batch.events

@@ -1,1 +1,1 @@
-"""The words that cross a process boundary, and how they cross."""
+"""The wire protocol: schemas, messages, transport, and the rules that all components share."""

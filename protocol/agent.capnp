@@ -1,43 +1,54 @@
 @0xb1f2a6d07c8e3522;
 using V = import "/protocol/values.capnp";
-# Agent and master. Statuses are repeated until acknowledged; launches and kills until a status answers them.
+# Messages between an agent and the leading master. The agent resends a status until it is
+# acknowledged; the master resends a launch or kill until a status answers it.
 
-struct RegisterAgent {            # agent → leading master, at first contact and whenever the leader or the link is new
+# Sent by the agent on first contact, and again whenever the leader or the connection changes.
+struct RegisterAgent {
   agentId @0 :Text; hostname @1 :Text;
-  address @2 :Text;               # host:port of the agent's own server
+  address @2 :Text;               # The host:port of the agent's own server.
   resources @3 :V.Resources; attributes @4 :List(V.Attribute);
   bootId @5 :Text; version @6 :Text;
-  tasks @7 :List(V.TaskStatus);   # newest status of every task the agent still remembers
-  isolation @8 :List(Text);       # what it can enforce: "cgroups-v1", "namespaces", …
-  reserved @9 :List(V.StaticReservation);   # parts of `resources`
-  volumes @10 :List(V.Volume);    # all that it keeps
-  canResize @11 :Bool;            # it understands resizeTasks
-  canLend @12 :Bool;              # it keeps revocable tasks behind all others
-  estimates @13 :Bool;            # it is going to tell its slack
-  keepsVolumes @14 :Bool;         # it understands keepVolumes and removeVolumes
+  tasks @7 :List(V.TaskStatus);   # The latest status of every task that the agent still tracks.
+  # The isolation that the agent can enforce, such as "cgroups-v1" or "namespaces".
+  isolation @8 :List(Text);
+  reserved @9 :List(V.StaticReservation);   # The parts of `resources` that are statically reserved.
+  volumes @10 :List(V.Volume);    # Every volume on the agent.
+  canResize @11 :Bool;            # The agent supports `ResizeTasks`.
+  # The agent can run revocable tasks at a lower priority than all others.
+  canLend @12 :Bool;
+  estimates @13 :Bool;            # The agent will report its slack in `AgentUsage`.
+  keepsVolumes @14 :Bool;         # The agent supports `KeepVolumes` and `RemoveVolumes`.
 }
 struct AgentRegistered { agentId @0 :Text; }
 struct AgentRefused { reason @0 :Text; text @1 :Text; }
 struct StatusUpdates { statuses @0 :List(V.TaskStatus); }
 struct StatusAcknowledgement { frameworkId @0 :Text; taskId @1 :Text; launch @2 :UInt64; sequence @3 :UInt64; }
 struct AcknowledgeStatuses { acknowledgements @0 :List(StatusAcknowledgement); }
-struct Launch { launch @0 :UInt64; frameworkId @1 :Text; role @2 :Text; description @3 :V.TaskDescription; user @4 :Text; principal @5 :Text; }   # user, principal: of its framework
+# A task to launch. `user` and `principal` are those of its framework.
+struct Launch { launch @0 :UInt64; frameworkId @1 :Text; role @2 :Text; description @3 :V.TaskDescription; user @4 :Text; principal @5 :Text; }
 struct LaunchTasks { launches @0 :List(Launch); }
 struct Kill { frameworkId @0 :Text; taskId @1 :Text; launch @2 :UInt64; graceNs @3 :Int64; reason @4 :V.TaskReason; }
 struct KillTasks { kills @0 :List(Kill); }
-# What an agent is to keep, and what not any more: repeated until reports say that it is so.
-struct KeepVolumes { volumes @0 :List(V.Volume); }             # made if they are not there, and of this size from now on
-struct RemoveVolumes { volumes @0 :List(V.Volume); }           # with all that is in them
-struct VolumeReport { volume @0 :V.Volume; message @1 :Text; } # state: ready, failed (kept as it was, if it was), gone
+# The master resends volume requests until a `VolumeReport` confirms them.
+# Create the volumes if they are missing, and set their sizes.
+struct KeepVolumes { volumes @0 :List(V.Volume); }
+# Delete the volumes and their contents.
+struct RemoveVolumes { volumes @0 :List(V.Volume); }
+# The volume's state is ready, gone or failed. After a failure, an existing volume is unchanged.
+struct VolumeReport { volume @0 :V.Volume; message @1 :Text; }
 struct VolumeReports { reports @0 :List(VolumeReport); }
-struct Resize { frameworkId @0 :Text; taskId @1 :Text; launch @2 :UInt64; number @3 :UInt64; resources @4 :V.Resources; }   # resources: all of the task's
+# Resize a task. `resources` is the task's new total.
+struct Resize { frameworkId @0 :Text; taskId @1 :Text; launch @2 :UInt64; number @3 :UInt64; resources @4 :V.Resources; }
 struct ResizeTasks { resizes @0 :List(Resize); }
 struct FrameworkUsage { frameworkId @0 :Text; role @1 :Text; usage @2 :V.ContainerUsage; containers @3 :UInt32; }
 struct AgentUsage {
-  frameworks @0 :List(FrameworkUsage);   # sums over the running containers of each framework
-  knowsSlack @1 :Bool; slack @2 :V.Resources;   # what its tasks hold and are not going to use, as it estimates
+  frameworks @0 :List(FrameworkUsage);   # Totals over the running containers of each framework.
+  # `slack` is the agent's estimate of the resources that its tasks hold and will not use.
+  knowsSlack @1 :Bool; slack @2 :V.Resources;
 }
-struct PassedNote { frameworkId @0 :Text; taskId @1 :Text; content @2 :Data; }   # between a framework and its executor, both ways
+# A framework message between a scheduler and its executor, in either direction.
+struct PassedNote { frameworkId @0 :Text; taskId @1 :Text; content @2 :Data; }
 
 struct AgentMessage { union {
   unset @0 :Void;

@@ -1,20 +1,20 @@
-"""Constraints: which agents will do, by their attributes, their hostnames and their ids."""
+"""Placement constraints, which select agents by attribute, hostname or id."""
 
 import re
 from collections.abc import Iterable
 from typing import Protocol
 
 from protocol.messages.values import Attribute, Constraint
-from protocol.model.patterns import fault_of, matches
+from protocol.model.patterns import matches, validate_pattern
 
-HOSTNAME, AGENT = "hostname", "agent"  # what every agent has without saying so
+HOSTNAME, AGENT = "hostname", "agent"  # Implicit attributes of every agent.
 NUMBER = re.compile(r"(\d{1,15})(?:\.(\d{1,3}))?", re.ASCII)
 SIGN = re.compile(r">=|<=|!=|!~|=|~")
 SPAN = re.compile(r"(\d{1,15})-(\d{1,15})", re.ASCII)
 
 
-class Described(Protocol):
-    """What an agent, or an offer of its resources, says of the machine."""
+class HostDescription(Protocol):
+    """The host's description in an agent record or an offer."""
 
     @property
     def hostname(self) -> str: ...
@@ -23,15 +23,20 @@ class Described(Protocol):
     def attributes(self) -> tuple[Attribute, ...]: ...
 
 
-def is_admitted(constraints: Iterable[Constraint], agent_id: str, described: Described) -> bool:
-    """Whether an agent meets all of the constraints; an attribute that it lacks has no value."""
-    return all(_admits(each, agent_id, described) for each in constraints)
+def is_admitted(constraints: Iterable[Constraint], agent_id: str, host: HostDescription) -> bool:
+    """Return whether an agent meets all constraints. A missing attribute matches no value."""
+    return all(_admits(each, agent_id, host) for each in constraints)
 
 
 def parse_constraint(text: str) -> Constraint:
-    """Return what `rack=r1,r2`, `zone!=a`, `gen>=3` or `hostname~db-.*` says.
+    """Parse a placement constraint.
 
-    Raises: ValueError saying what is expected.
+    - `rack=r1,r2`: the attribute has one of the values. `!=` requires that it has none of them.
+    - `gen>=3`, `gen<=3.5`: the attribute is a number within the bound, or a range that reaches it.
+    - `hostname~db-.*`: the whole value matches an RE2 pattern. `!~` requires that it does not.
+
+    Every agent has the attributes `hostname` and `agent` (its id).
+    Raises: ValueError, which shows the expected form.
     """
     found = SIGN.search(text)
     name, values = (text[: found.start()], text[found.end() :]) if found else ("", "")
@@ -41,13 +46,13 @@ def parse_constraint(text: str) -> Constraint:
     sign = found[0]
     if sign in ("~", "!~"):
         pattern = values.strip()
-        if fault := fault_of(pattern):
-            raise ValueError(f"constraint {text!r} has a pattern that is none: {fault}")
+        if error_text := validate_pattern(pattern):
+            raise ValueError(f"constraint {text!r} has an invalid pattern: {error_text}")
         return Constraint(name.strip(), pattern=pattern, is_negated=sign == "!~")
     if sign in (">=", "<="):
         bound = values.strip()
         if number_of(bound) is None:
-            raise ValueError(f"constraint {text!r} compares with what is no number such as 3.5")
+            raise ValueError(f"constraint {text!r} must compare with a number such as 3.5")
         least, most = (bound, "") if sign == ">=" else ("", bound)
         return Constraint(name.strip(), least=least, most=most)
     parts = tuple(part.strip() for part in values.split(",") if part.strip())
@@ -55,34 +60,34 @@ def parse_constraint(text: str) -> Constraint:
 
 
 def format_constraints(constraints: Iterable[Constraint]) -> str:
-    """Return the constraints as people write them."""
+    """Format constraints for display, separated by commas."""
     return ", ".join(map(format_constraint, constraints))
 
 
 def format_constraint(constraint: Constraint) -> str:
-    """Return the text that `parse_constraint` reads back."""
+    """Format a constraint in the syntax of `parse_constraint`, where that can express it."""
     if constraint.pattern:
         return f"{constraint.attribute}{'!~' if constraint.is_negated else '~'}{constraint.pattern}"
     if constraint.least or constraint.most:
         bounds = ((">=", constraint.least), ("<=", constraint.most))
-        told = " and ".join(
+        text = " and ".join(
             f"{constraint.attribute}{sign}{bound}" for sign, bound in bounds if bound
         )
-        return f"not {told}" if constraint.is_negated else told
+        return f"not {text}" if constraint.is_negated else text
     if not constraint.values:
         return f"{'no' if constraint.is_negated else 'any'} {constraint.attribute}"
     sign = "!=" if constraint.is_negated else "="
     return f"{constraint.attribute}{sign}{','.join(constraint.values)}"
 
 
-def _admits(constraint: Constraint, agent_id: str, described: Described) -> bool:
+def _admits(constraint: Constraint, agent_id: str, host: HostDescription) -> bool:
     name = constraint.attribute
     if name == HOSTNAME:
-        found = [described.hostname]
+        found = [host.hostname]
     elif name == AGENT:
         found = [agent_id]
     else:
-        found = [each.value for each in described.attributes if each.name == name]
+        found = [each.value for each in host.attributes if each.name == name]
     if constraint.pattern:
         is_met = any(matches(constraint.pattern, value) for value in found)
     elif constraint.least or constraint.most:
@@ -95,13 +100,13 @@ def _admits(constraint: Constraint, agent_id: str, described: Described) -> bool
 
 
 def number_of(text: str) -> int | None:
-    """Return the thousandths that a text such as `3.5` names, None when it is no number."""
+    """Parse a number such as `3.5` into thousandths. Return None if the text is not a number."""
     found = NUMBER.fullmatch(text)
     return int(found[1]) * 1000 + int((found[2] or "").ljust(3, "0")) if found else None
 
 
 def _is_between(value: str, constraint: Constraint) -> bool:
-    """Whether an attribute, a number such as `3.5` or ranges such as `[1-4,8-9]`, reaches there."""
+    """Return whether a number (`3.5`) or ranges (`[1-4,8-9]`) overlap the constraint's bounds."""
     least, most = number_of(constraint.least), number_of(constraint.most)
     for part in value.strip("[]").split(","):
         number, span = number_of(part.strip()), SPAN.fullmatch(part.strip())

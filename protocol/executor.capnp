@@ -1,21 +1,30 @@
 @0x9ad0c7e3b85f1744;
 using V = import "/protocol/values.capnp";
-# A framework's executor and its agent, over the unix socket `executor.sock` in the executor's sandbox.
+# Messages between a framework's executor and its agent, over the Unix socket `executor.sock` in the
+# executor's sandbox.
 
-# The first word of each connection. launches: of all tasks that the executor has, or has ended and was not acknowledged for.
+# The first message on each connection. `launches` lists the executor's running tasks and those
+# whose terminal status has not been acknowledged.
 struct SubscribeExecutor { token @0 :Text; launches @1 :List(UInt64); }
-struct ExecutorSubscribed { agentId @0 :Text; frameworkId @1 :Text; taskId @2 :Text; }   # taskId: the executor's own
-struct LaunchInExecutor { launch @0 :UInt64; description @1 :V.TaskDescription; }         # may be repeated: a launch is begun once
-struct KillInExecutor { launch @0 :UInt64; graceNs @1 :Int64; }                           # the executor is ended if the task is not, by then
-struct ExecutorStatus {           # repeated after each subscription until acknowledged
+# `taskId` is the id of the executor's own task.
+struct ExecutorSubscribed { agentId @0 :Text; frameworkId @1 :Text; taskId @2 :Text; }
+# Start a task. The agent may resend this; the executor must start each launch only once.
+struct LaunchInExecutor { launch @0 :UInt64; description @1 :V.TaskDescription; }
+# Kill a task. If it has not ended after `graceNs`, the agent kills the executor.
+struct KillInExecutor { launch @0 :UInt64; graceNs @1 :Int64; }
+# A task's status. The executor resends it after each subscription until it is acknowledged.
+struct ExecutorStatus {
   launch @0 :UInt64;
-  sequence @1 :UInt64;            # counts the statuses of one launch from 1
-  state @2 :V.TaskState;          # running, finished, failed or killed
+  sequence @1 :UInt64;            # Numbers the statuses of one launch, from 1.
+  state @2 :V.TaskState;          # Running, finished, failed or killed.
   message @3 :Text;
 }
-struct ExecutorAcknowledge { launch @0 :UInt64; sequence @1 :UInt64; }                    # it is on the agent's disk
-struct ExecutorNote { content @0 :Data; }                                                 # from and to the scheduler; may get lost
-struct ShutdownExecutor { graceNs @0 :Int64; }                                            # end all tasks, say so, and exit
+# The agent has written the status to its disk.
+struct ExecutorAcknowledge { launch @0 :UInt64; sequence @1 :UInt64; }
+# A framework message to or from the scheduler. Delivery is not guaranteed.
+struct ExecutorNote { content @0 :Data; }
+# The executor must end all its tasks, report their statuses and exit.
+struct ShutdownExecutor { graceNs @0 :Int64; }
 
 struct ExecutorMessage { union {
   unset @0 :Void;

@@ -1,39 +1,47 @@
 @0xe8b7ce0a2f6d4c11;
-# One frame is one message whose root is Frame. Every link: hello, challenge, proof, welcome; then the rest.
+# The connection layer. Each frame is one message whose root is `Frame`. Every connection starts
+# with the handshake Hello, Challenge, Proof, Welcome.
 
+# The role in which a client connects. A keeper is a key-value client of a standalone log.
 enum LinkRole { unset @0; agent @1; framework @2; executor @3; replica @4; operator @5; keeper @6; }
 
 struct Hello {
   protocolMin @0 :UInt16; protocolMax @1 :UInt16;
   role @2 :LinkRole;
-  name @3 :Text;                  # who calls: agent id, scheduler's name, replica's address
-  principal @4 :Text;             # whom the secret belongs to; empty with mechanism NONE
-  mechanism @5 :Text;             # SCRAM-SHA-256, or NONE where the server is configured insecure
+  # The client's name: an agent id, a scheduler's name or a replica's address.
+  name @3 :Text;
+  principal @4 :Text;             # The principal that owns the secret. Empty with mechanism NONE.
+  # SCRAM-SHA-256, or NONE if the server has authentication disabled.
+  mechanism @5 :Text;
   nonce @6 :Data;
-  cluster @7 :Text;               # cluster name; empty: any
-  clusterId @8 :Text;             # of a replica: drawn at its cluster's founding; empty: not known yet
-  logVersion @9 :UInt16;          # of a replica: the newest version of the log that it understands; 0: 1
+  cluster @7 :Text;               # The expected cluster name. Empty: any cluster.
+  # Replicas only: the random id chosen when the cluster was bootstrapped. Empty: not yet known.
+  clusterId @8 :Text;
+  # Replicas only: the newest log version that the replica supports. 0 means 1.
+  logVersion @9 :UInt16;
 }
 struct Challenge { nonce @0 :Data; salt @1 :Data; iterations @2 :UInt32; }
 struct Proof { proof @0 :Data; }
 struct Welcome {
   protocol @0 :UInt16; heartbeatNs @1 :UInt64; frameBytesMax @2 :UInt32;
-  signature @3 :Data;             # the server's own proof
-  name @4 :Text;                  # the server's address as its peers know it
+  signature @3 :Data;             # The server's proof that it knows the secret.
+  name @4 :Text;                  # The server's advertised address.
   cluster @5 :Text;
 }
 struct LinkRefused { code @0 :Text; text @1 :Text; isRetryable @2 :Bool; }
-# Empty address: none known. origin: drawn when the cluster was founded, kept over recoveries; others of its name have another.
+# A leader announcement. `address` is empty if no leader is known. `origin` is a random id that is
+# chosen at bootstrap and survives recovery; it distinguishes clusters with the same name.
 struct Leader { address @0 :Text; epoch @1 :UInt64; isMe @2 :Bool; origin @3 :Text; masters @4 :List(Text); }
 
 struct Frame {
-  epoch @0 :UInt64;               # leadership the payload was decided under; 0 where none is meant
+  # The leader epoch in which the payload was produced. 0: not applicable.
+  epoch @0 :UInt64;
   union {
     unset @1 :Void;
     hello @2 :Hello; challenge @3 :Challenge; proof @4 :Proof; welcome @5 :Welcome;
     refused @6 :LinkRefused;
     ping @7 :UInt64; pong @8 :UInt64;
     leader @9 :Leader;
-    payload @10 :Data;            # one message of the role's own schema
+    payload @10 :Data;            # One message of the schema for the connection's role.
   }
 }

@@ -1,85 +1,121 @@
 @0xf3b9815e6a2c4d55;
 using V = import "/protocol/values.capnp";
-# Operators' tools to a master or an agent: one request, one answer with the same call number.
+# The operator API of masters and agents. Each request gets one response with the same `call`
+# number, except for streaming requests.
 
 struct ListMasters { call @0 :UInt64; }
-# Lists come in pages: `isMore` says that asking with `after` = the last one's id (of a task: its launch) brings the rest.
+# Lists are paginated. If a response has `isMore`, repeat the request with `after` set to the last
+# item's id (for tasks, its launch number).
 struct ListAgents { call @0 :UInt64; after @1 :Text; }
 struct ListFrameworks { call @0 :UInt64; all @1 :Bool; after @2 :Text; }
-struct ListTasks { call @0 :UInt64; all @1 :Bool; frameworkId @2 :Text; task @3 :Text; after @4 :Text; agentId @5 :Text; }  # task: id or framework/id; all: ended ones too
+# List tasks. `task` is a task id or framework/id. `all` includes terminal tasks.
+struct ListTasks { call @0 :UInt64; all @1 :Bool; frameworkId @2 :Text; task @3 :Text; after @4 :Text; agentId @5 :Text; }
 struct ListOffers { call @0 :UInt64; after @1 :Text; }
 struct ListRoles { call @0 :UInt64; after @1 :Text; }
 struct ListQuotas { call @0 :UInt64; after @1 :Text; }
 struct ListReservations { call @0 :UInt64; after @1 :Text; }
 struct ReserveByOperator {
   call @0 :UInt64; agentId @1 :Text; reservation @2 :Text; role @3 :Text; resources @4 :V.Resources;
-  source @5 :Text; labels @6 :List(V.Label); ttlNs @7 :Int64; plan @8 :Bool;   # plan: only say what it would do
-  force @9 :Bool;   # also what is kept free for others' guarantees
+  # `plan`, here and in other requests, reports the effect without applying it (a dry run).
+  source @5 :Text; labels @6 :List(V.Label); ttlNs @7 :Int64; plan @8 :Bool;
+  force @9 :Bool;   # Also reserve resources that are held back for other roles' guarantees.
 }
 struct UnreserveByOperator {
-  call @0 :UInt64; agentId @1 :Text; reservation @2 :Text; resources @3 :V.Resources; whenFree @4 :Bool; plan @5 :Bool;   # no resources: all
+  # Empty `resources` releases the whole reservation.
+  call @0 :UInt64; agentId @1 :Text; reservation @2 :Text; resources @3 :V.Resources; whenFree @4 :Bool; plan @5 :Bool;
 }
 struct ListVolumes { call @0 :UInt64; after @1 :Text; }
 struct ChangeVolume {
-  call @0 :UInt64; agentId @1 :Text; volume @2 :Text; verb @3 :Text; reservation @4 :Text; sizeBytes @5 :UInt64;   # verb: create, resize, destroy
+  # `verb` is create, resize or destroy.
+  call @0 :UInt64; agentId @1 :Text; volume @2 :Text; verb @3 :Text; reservation @4 :Text; sizeBytes @5 :UInt64;
   isShared @6 :Bool; plan @7 :Bool; disk @8 :Text;
 }
-struct ListOperations { call @0 :UInt64; after @1 :Text; }   # those that wait for their agent, or for their framework to acknowledge how they went
+# List the operations that wait for their agent or for the framework's acknowledgement.
+struct ListOperations { call @0 :UInt64; after @1 :Text; }
 struct ListBookings { call @0 :UInt64; after @1 :Text; }
 struct SetBooking { call @0 :UInt64; booking @1 :V.Booking; plan @2 :Bool; }
 struct RemoveBooking { call @0 :UInt64; bookingId @1 :Text; plan @2 :Bool; }
 struct KillTaskByOperator { call @0 :UInt64; frameworkId @1 :Text; taskId @2 :Text; graceNs @3 :Int64; }
 struct ResizeTaskByOperator { call @0 :UInt64; frameworkId @1 :Text; taskId @2 :Text; resources @3 :V.Resources; plan @4 :Bool; }
 struct RemoveFramework { call @0 :UInt64; frameworkId @1 :Text; }
-struct SetQuota { call @0 :UInt64; role @1 :Text; guarantee @2 :List(V.Quantity); limit @3 :List(V.Quantity); force @4 :Bool; plan @5 :Bool; others @6 :List(RoleQuota); }   # nothing of both: none; others: set at the same moment, or none is
+# Set a role's quota; an empty guarantee and limit remove it. The quotas in `others` are set
+# atomically with it.
+struct SetQuota { call @0 :UInt64; role @1 :Text; guarantee @2 :List(V.Quantity); limit @3 :List(V.Quantity); force @4 :Bool; plan @5 :Bool; others @6 :List(RoleQuota); }
 struct RoleQuota { role @0 :Text; guarantee @1 :List(V.Quantity); limit @2 :List(V.Quantity); }
-struct SetPolicy { call @0 :UInt64; role @1 :Text; least @2 :List(V.Quantity); sharers @3 :UInt32; isOpen @4 :Bool; reclaims @5 :Bool; plan @6 :Bool; }   # how a role and all below it are offered anything; nothing: as above it
+# Set the offer policy of a role and its descendants. An empty policy inherits the parent's.
+struct SetPolicy { call @0 :UInt64; role @1 :Text; least @2 :List(V.Quantity); sharers @3 :UInt32; isOpen @4 :Bool; reclaims @5 :Bool; plan @6 :Bool; }
 struct ListPolicies { call @0 :UInt64; after @1 :Text; }
 struct SetWeight { call @0 :UInt64; role @1 :Text; weightMilli @2 :Int64; plan @3 :Bool; }
-struct Explain { call @0 :UInt64; frameworkId @1 :Text; role @2 :Text; taskId @3 :Text; }   # why a framework or a role is, or is not, offered anything; of a task what it waits for
-struct DeactivateAgent { call @0 :UInt64; agentId @1 :Text; force @2 :Bool; }   # offer nothing of it; its tasks run on. force, here and below: though it is needed
-struct ActivateAgent { call @0 :UInt64; agentId @1 :Text; }            # the end of a deactivation, or of a drain
-struct DrainAgent { call @0 :UInt64; agentId @1 :Text; graceNs @2 :Int64; deadlineNs @3 :Int64; marksGone @4 :Bool; force @5 :Bool; }   # deadlineNs: from now until its tasks are killed
-struct DeclareGone { call @0 :UInt64; agentId @1 :Text; force @2 :Bool; }   # an agent that is away never comes back, and its tasks are dead; force: though it has volumes
-struct ScheduleWindow { call @0 :UInt64; name @1 :Text; agents @2 :List(Text); startNs @3 :Int64; endNs @4 :Int64; graceNs @5 :Int64; force @6 :Bool; }   # endNs 0: until it is ended
+# Explain why a framework or role does or does not get offers, or why a task is waiting.
+struct Explain { call @0 :UInt64; frameworkId @1 :Text; role @2 :Text; taskId @3 :Text; }
+# Stop offering an agent's resources; its tasks keep running. Here and in drains and windows,
+# `force` proceeds even if the cluster needs the agent's capacity.
+struct DeactivateAgent { call @0 :UInt64; agentId @1 :Text; force @2 :Bool; }
+# End a deactivation or a drain.
+struct ActivateAgent { call @0 :UInt64; agentId @1 :Text; }
+# Drain an agent. `deadlineNs` is the time from now until its tasks are killed.
+struct DrainAgent { call @0 :UInt64; agentId @1 :Text; graceNs @2 :Int64; deadlineNs @3 :Int64; marksGone @4 :Bool; force @5 :Bool; }
+# Declare that an absent agent will never return and that its tasks have ended. `force` is required
+# if it has volumes.
+struct DeclareGone { call @0 :UInt64; agentId @1 :Text; force @2 :Bool; }
+# Schedule a maintenance window. If `endNs` is 0, it lasts until `EndWindow`.
+struct ScheduleWindow { call @0 :UInt64; name @1 :Text; agents @2 :List(Text); startNs @3 :Int64; endNs @4 :Int64; graceNs @5 :Int64; force @6 :Bool; }
 struct EndWindow { call @0 :UInt64; name @1 :Text; }
 struct ListWindows { call @0 :UInt64; after @1 :Text; }
 struct ShowGuard { call @0 :UInt64; }
-struct ShowNeed { call @0 :UInt64; agents @1 :List(Text); startNs @2 :Int64; endNs @3 :Int64; }   # what the cluster would lack without them in that time, 0 and 0: now; answered by done, whose text is empty if nothing
-struct LiftGuard { call @0 :UInt64; forNs @1 :Int64; }                 # give silent agents up however many they are; 0: no more
-# An OperatorMessage that changes something, under a token of whoever asks: asked for again under the same one it is made once,
-# and answered as before. Tokens are remembered for an hour, 10000 at most.
+# Report the capacity that the cluster would lack without `agents` during the interval (0 and 0:
+# now). The response is `Done`, with empty text if nothing is lacking.
+struct ShowNeed { call @0 :UInt64; agents @1 :List(Text); startNs @2 :Int64; endNs @3 :Int64; }
+# Suspend the mass-failure guard for `forNs`, so that any number of unresponsive agents can be
+# marked unreachable. 0 restores the guard.
+struct LiftGuard { call @0 :UInt64; forNs @1 :Int64; }
+# An encoded `OperatorMessage` with an idempotency token. A retry with the same token gets the first
+# response and is not applied again. Up to 10,000 tokens are remembered for an hour.
 struct ChangeOnce { call @0 :UInt64; token @1 :Text; change @2 :Data; }
-# Changes of who leads and who belongs are answered when they are committed.
-struct AddMaster { call @0 :UInt64; address @1 :Text; }                # as a learner
-struct PromoteMaster { call @0 :UInt64; address @1 :Text; }            # a learner that has caught up becomes a voter
-struct RemoveMaster { call @0 :UInt64; address @1 :Text; plan @2 :Bool; }   # plan: only refuse what would be refused
+# Membership changes and leadership transfers are answered when they are committed.
+# The new master is added as a learner.
+struct AddMaster { call @0 :UInt64; address @1 :Text; }
+# Make a learner that has caught up a voter.
+struct PromoteMaster { call @0 :UInt64; address @1 :Text; }
+# Remove a master. With `plan`, only check whether the removal would be refused.
+struct RemoveMaster { call @0 :UInt64; address @1 :Text; plan @2 :Bool; }
 struct TransferLeadership { call @0 :UInt64; address @1 :Text; }
-struct ListFiles { call @0 :UInt64; frameworkId @1 :Text; taskId @2 :Text; path @3 :Text; after @4 :Text; }   # path: of a directory in the sandbox, or nothing
+# List a sandbox directory. An empty `path` is the sandbox's root.
+struct ListFiles { call @0 :UInt64; frameworkId @1 :Text; taskId @2 :Text; path @3 :Text; after @4 :Text; }
 struct ReadFile { call @0 :UInt64; frameworkId @1 :Text; taskId @2 :Text; file @3 :Text; offset @4 :UInt64; length @5 :UInt32; }
 
-# A command in the container of a running task: StreamOutputs until one StreamEnded; the first, an empty
-# one, says that it takes input. Each side sends no more than 256 KiB that the other has not `taken`: it counts the
-# bytes of content that it has passed on.
+# Run a command in a task's container. The agent responds with `StreamOutput` messages and one final
+# `StreamEnded`. The first output is empty and signals that input is accepted. For flow control,
+# each side reports in `taken` the content bytes that it has consumed, and sends at most 256 KiB
+# beyond the other side's count.
 struct ExecInTask {
   call @0 :UInt64; frameworkId @1 :Text; taskId @2 :Text; command @3 :List(Text);
-  hasTerminal @4 :Bool; terminal @5 :Text; rows @6 :UInt16; columns @7 :UInt16;    # terminal: its kind, as in TERM
+  # `terminal` is the terminal type, as in $TERM.
+  hasTerminal @4 :Bool; terminal @5 :Text; rows @6 :UInt16; columns @7 :UInt16;
 }
-struct AttachToTask { call @0 :UInt64; frameworkId @1 :Text; taskId @2 :Text; }   # to its own terminal or streams; answered in the same way
+# Attach to a task's own terminal or streams. The responses are those of `ExecInTask`.
+struct AttachToTask { call @0 :UInt64; frameworkId @1 :Text; taskId @2 :Text; }
 struct StreamInput { call @0 :UInt64; content @1 :Data; isEnd @2 :Bool; taken @3 :UInt64; rows @4 :UInt16; columns @5 :UInt16; }
 
-# A copy of a master's log: its snapshot piece by piece, then the committed entries after it.
-struct ReadSnapshot { call @0 :UInt64; index @1 :UInt64; offset @2 :UInt64; }      # index 0: the newest, from its beginning
-struct ReadEntries { call @0 :UInt64; first @1 :UInt64; last @2 :UInt64; waitNs @3 :Int64; }   # first 0: only the bounds; waitNs: for so long if none is committed yet
-# Have the master that is asked take a snapshot now and drop all entries that it covers; answered when both are on its disk.
+# To copy a master's log, read its snapshot in chunks and then the committed entries after it.
+# Index 0 starts reading the newest snapshot.
+struct ReadSnapshot { call @0 :UInt64; index @1 :UInt64; offset @2 :UInt64; }
+# Read committed entries. If `first` is 0, only the log's bounds are returned. `waitNs` is how long
+# to wait if no requested entry is committed yet.
+struct ReadEntries { call @0 :UInt64; first @1 :UInt64; last @2 :UInt64; waitNs @3 :Int64; }
+# Make the receiving master take a snapshot and delete the entries that it covers. The response is
+# sent when both are on disk.
 struct CompactLog { call @0 :UInt64; }
 
-# What the tasks of an agent use, by the agent itself. after: a launch; frameworkId and taskId: only this one, with its last samples.
+# Request the resource usage of an agent's tasks from the agent. `after` is a launch number.
+# `frameworkId` and `taskId` select one task and include its recent samples.
 struct ListUsage { call @0 :UInt64; after @1 :UInt64; frameworkId @2 :Text; taskId @3 :Text; }
 struct TaskUsage {
   frameworkId @0 :Text; taskId @1 :Text; launch @2 :UInt64; usage @3 :V.ContainerUsage;
-  cpusMilli @4 :UInt64; readBytesPerS @5 :UInt64; writtenBytesPerS @6 :UInt64; throttledMillionths @7 :UInt64;   # over the last sample; throttled: part of the periods
-  samples @8 :List(V.ContainerUsage);                           # oldest first
+  # The rates cover the last sampling interval. `throttledMillionths` is the share of CPU periods
+  # that were throttled.
+  cpusMilli @4 :UInt64; readBytesPerS @5 :UInt64; writtenBytesPerS @6 :UInt64; throttledMillionths @7 :UInt64;
+  samples @8 :List(V.ContainerUsage);                           # Oldest first.
   receivedBytesPerS @9 :UInt64; sentBytesPerS @10 :UInt64;
 }
 struct Usages { call @0 :UInt64; usages @1 :List(TaskUsage); isMore @2 :Bool; }
@@ -87,18 +123,27 @@ struct Usages { call @0 :UInt64; usages @1 :List(TaskUsage); isMore @2 :Bool; }
 struct MasterView {
   address @0 :Text; role @1 :Text; term @2 :UInt64; committed @3 :UInt64; applied @4 :UInt64; isReachable @5 :Bool; version @6 :Text;
   last @7 :UInt64; snapshotIndex @8 :UInt64; snapshotBytes @9 :UInt64; fsyncNs @10 :UInt64; usedBytes @11 :UInt64; freeBytes @12 :UInt64;
-  member @13 :Text; lag @14 :UInt64; clusterId @15 :Text;      # member: voter, learner, removed or nothing; lag: entries it lacks, as the leader knows
-  trouble @16 :Text;                                            # why who answers has no link to it
+  # `member` is voter, learner, removed or empty. `lag` is the number of entries that this master
+  # lacks, according to the leader.
+  member @13 :Text; lag @14 :UInt64; clusterId @15 :Text;
+  # Why the responding master has no connection to this one.
+  trouble @16 :Text;
 }
 struct AgentView {
-  agentId @0 :Text; hostname @1 :Text; address @2 :Text; state @3 :Text;       # state: connected, disconnected, unreachable
+  # `state` is connected, disconnected or unreachable.
+  agentId @0 :Text; hostname @1 :Text; address @2 :Text; state @3 :Text;
   total @4 :V.Resources; allocated @5 :V.Resources; offered @6 :V.Resources;
   attributes @7 :List(V.Attribute); tasks @8 :UInt32; registeredNs @9 :Int64; version @10 :Text; isolation @11 :List(Text);
-  duty @12 :Text;                 # active, deactivated, draining, drained or gone
-  by @13 :Text; drainNs @14 :Int64; killNs @15 :Int64; marksGone @16 :Bool;    # of a drain: whose, since when, when its tasks are killed
-  asked @17 :UInt32; accepted @18 :UInt32; declined @19 :UInt32;               # frameworks that were asked to give it back, and what they said
-  borrowed @20 :V.Resources;      # used by revocable tasks; not in `allocated`
-  slack @21 :V.Resources;         # that its tasks hold and do not use, as it estimates: lent, too
+  duty @12 :Text;                 # The drain state: active, deactivated, draining, drained or gone.
+  # `by` is the principal that started the drain, `drainNs` its start, and `killNs` the time at
+  # which tasks are killed.
+  by @13 :Text; drainNs @14 :Int64; killNs @15 :Int64; marksGone @16 :Bool;
+  # `asked` counts the frameworks that got an inverse offer; `accepted` and `declined` count their
+  # replies.
+  asked @17 :UInt32; accepted @18 :UInt32; declined @19 :UInt32;
+  borrowed @20 :V.Resources;      # Resources used by revocable tasks; not included in `allocated`.
+  # The agent's estimate of allocated but unused resources, which are offered as revocable.
+  slack @21 :V.Resources;
 }
 struct WindowView {
   name @0 :Text; startNs @1 :Int64; endNs @2 :Int64; isBegun @3 :Bool; by @4 :Text; graceNs @5 :Int64;
@@ -106,25 +151,35 @@ struct WindowView {
 }
 struct FrameworkView {
   frameworkId @0 :Text; name @1 :Text; principal @2 :Text; user @3 :Text; roles @4 :List(Text); state @5 :Text;
-  tasks @6 :UInt32; offers @7 :UInt32; allocated @8 :V.Resources; subscribedNs @9 :Int64; failoverTimeoutNs @10 :Int64; hostname @11 :Text; borrowed @12 :V.Resources;   # borrowed: used by revocable tasks
+  # `borrowed` is the resources used by revocable tasks.
+  tasks @6 :UInt32; offers @7 :UInt32; allocated @8 :V.Resources; subscribedNs @9 :Int64; failoverTimeoutNs @10 :Int64; hostname @11 :Text; borrowed @12 :V.Resources;
 }
 struct TaskView {
   status @0 :V.TaskStatus; description @1 :V.TaskDescription; role @2 :Text;
   agentAddress @3 :Text; agentHostname @4 :Text; launchedNs @5 :Int64; frameworkName @6 :Text;
-  wanted @7 :V.Resources;         # that it is being resized to; nothing: it is not
+  wanted @7 :V.Resources;         # The target of a resize in progress. Empty: no resize.
 }
-struct OfferView { offerId @0 :Text; frameworkId @1 :Text; agentId @2 :Text; role @3 :Text; resources @4 :V.Resources; madeNs @5 :Int64; hostname @6 :Text; rivalOf @7 :Text; isRevocable @8 :Bool; }   # rivalOf: the offer that lends the same to another framework
+# An outstanding offer. `rivalOf` is the shared offer of the same resources to another framework.
+struct OfferView { offerId @0 :Text; frameworkId @1 :Text; agentId @2 :Text; role @3 :Text; resources @4 :V.Resources; madeNs @5 :Int64; hostname @6 :Text; rivalOf @7 :Text; isRevocable @8 :Bool; }
 struct QuotaView { role @0 :Text; guarantee @1 :List(V.Quantity); limit @2 :List(V.Quantity); used @3 :List(V.Quantity); offered @4 :List(V.Quantity); }
-struct PolicyView { role @0 :Text; least @1 :List(V.Quantity); sharers @2 :UInt32; isOpen @3 :Bool; reclaims @4 :Bool; }   # sharers: how many may be offered the same at once; isOpen: transactions, no offers; reclaims: preemptible tasks are ended for it
+# A role's offer policy. `least` is the minimum offer size and `sharers` the number of frameworks
+# per shared offer. `isOpen` replaces offers with transactions. `reclaims` lets the role preempt
+# preemptible tasks.
+struct PolicyView { role @0 :Text; least @1 :List(V.Quantity); sharers @2 :UInt32; isOpen @3 :Bool; reclaims @4 :Bool; }
 struct RoleView { role @0 :Text; weightMilli @1 :Int64; frameworks @2 :UInt32; allocated @3 :V.Resources; dominantShareMillionths @4 :Int64; dominantResource @5 :Text;
-  wanted @6 :List(V.Quantity); wantedTasks @7 :UInt64; }       # wanted: asked for and not offered yet; by its frameworks, and those below it
-struct BookingView { booking @0 :V.Booking; state @1 :Text; agents @2 :UInt32; wanted @3 :V.Resources; reserved @4 :V.Resources; }   # state: waiting, announced, open
+  # `wanted` is the demand of the role and its descendants that has not been offered yet.
+  wanted @6 :List(V.Quantity); wantedTasks @7 :UInt64; }
+# A booking, whose `state` is waiting, announced or open.
+struct BookingView { booking @0 :V.Booking; state @1 :Text; agents @2 :UInt32; wanted @3 :V.Resources; reserved @4 :V.Resources; }
 struct ReservationView {
   agentId @0 :Text; hostname @1 :Text; reservation @2 :V.Reservation; allocated @3 :V.Resources; offered @4 :V.Resources;
-  state @5 :Text; madeNs @6 :Int64;                            # state: static, dynamic, ending
+  # `state` is static, dynamic or ending.
+  state @5 :Text; madeNs @6 :Int64;
 }
-struct VolumeView { agentId @0 :Text; hostname @1 :Text; volume @2 :V.Volume; tasks @3 :List(Text); madeNs @4 :Int64; fault @5 :Text; }   # fault: why its last change failed
-struct OperationView { status @0 :V.OperationStatus; hostname @1 :Text; volume @2 :Text; }   # volume: that its agent is still to see to
+# A volume. `fault` is the error of its last change, if that failed.
+struct VolumeView { agentId @0 :Text; hostname @1 :Text; volume @2 :V.Volume; tasks @3 :List(Text); madeNs @4 :Int64; fault @5 :Text; }
+# An operation. `volume` is the volume change that the agent has yet to complete.
+struct OperationView { status @0 :V.OperationStatus; hostname @1 :Text; volume @2 :Text; }
 
 struct Masters { call @0 :UInt64; masters @1 :List(MasterView); }
 struct Agents { call @0 :UInt64; agents @1 :List(AgentView); isMore @2 :Bool; }
@@ -135,31 +190,50 @@ struct Roles { call @0 :UInt64; roles @1 :List(RoleView); isMore @2 :Bool; }
 struct Quotas { call @0 :UInt64; quotas @1 :List(QuotaView); isMore @2 :Bool; }
 struct Reservations { call @0 :UInt64; reservations @1 :List(ReservationView); isMore @2 :Bool; }
 struct Policies { call @0 :UInt64; policies @1 :List(PolicyView); isMore @2 :Bool; }
-struct ZoneView { zone @0 :Text; agents @1 :UInt32; absent @2 :UInt32; isHeld @3 :Bool; isAll @4 :Bool; }   # zone: empty for agents without one; isAll: of the whole cluster
-struct GuardView { call @0 :UInt64; zones @1 :List(ZoneView); waiting @2 :UInt32; liftedUntilNs @3 :Int64; }   # waiting: agents that are silent for too long
+# A zone as seen by the mass-failure guard. `zone` is empty for agents without one. `isAll` marks
+# the totals of the whole cluster.
+struct ZoneView { zone @0 :Text; agents @1 :UInt32; absent @2 :UInt32; isHeld @3 :Bool; isAll @4 :Bool; }
+# The state of the mass-failure guard. `waiting` counts the agents that have been unresponsive for
+# longer than the timeout.
+struct GuardView { call @0 :UInt64; zones @1 :List(ZoneView); waiting @2 :UInt32; liftedUntilNs @3 :Int64; }
 struct Volumes { call @0 :UInt64; volumes @1 :List(VolumeView); isMore @2 :Bool; }
 struct Windows { call @0 :UInt64; windows @1 :List(WindowView); isMore @2 :Bool; }
 struct Bookings { call @0 :UInt64; bookings @1 :List(BookingView); isMore @2 :Bool; }
 struct Operations { call @0 :UInt64; operations @1 :List(OperationView); isMore @2 :Bool; }
-struct Finding { about @0 :Text; reason @1 :Text; text @2 :Text; count @3 :UInt32; examples @4 :List(Text); }   # count and examples: of agents, or of those before it
+# One finding of an explanation. `count` and `examples` refer to the agents concerned, or to the
+# competitors that are ahead in the allocation order.
+struct Finding { about @0 :Text; reason @1 :Text; text @2 :Text; count @3 :UInt32; examples @4 :List(Text); }
 struct Explanation { call @0 :UInt64; findings @1 :List(Finding); }
 struct Done { call @0 :UInt64; text @1 :Text; }
-# isFinal: the task has ended; next: the offset to read on from, after content and what is not kept any more; 0: after content
+# A chunk of a sandbox file. `isFinal` means that the task has ended. `next` is the offset to read
+# next, past the content and any discarded output; 0 means directly after the content.
 struct FileChunk { call @0 :UInt64; content @1 :Data; sizeBytes @2 :UInt64; isFinal @3 :Bool; next @4 :UInt64; }
-struct FileView { name @0 :Text; kind @1 :Text; sizeBytes @2 :UInt64; modifiedNs @3 :Int64; mode @4 :UInt32; }   # kind: file, directory, link or other
+# A directory entry, whose `kind` is file, directory, link or other.
+struct FileView { name @0 :Text; kind @1 :Text; sizeBytes @2 :UInt64; modifiedNs @3 :Int64; mode @4 :UInt32; }
 struct FileList { call @0 :UInt64; files @1 :List(FileView); isMore @2 :Bool; }
-struct StreamOutput { call @0 :UInt64; stream @1 :UInt8; content @2 :Data; taken @3 :UInt64; }   # stream: 1 stdout or the terminal, 2 stderr
-struct StreamEnded { call @0 :UInt64; exitCode @1 :UInt32; signal @2 :UInt32; text @3 :Text; }   # text: why it never ran, or what of it was not shown
+# Output of an exec or attach session. `stream` is 1 for stdout or the terminal, and 2 for stderr.
+struct StreamOutput { call @0 :UInt64; stream @1 :UInt8; content @2 :Data; taken @3 :UInt64; }
+# The end of an exec or attach session. `text` explains why the command did not run or why output is
+# missing.
+struct StreamEnded { call @0 :UInt64; exitCode @1 :UInt32; signal @2 :UInt32; text @3 :Text; }
 struct SnapshotPart {
-  call @0 :UInt64; index @1 :UInt64; term @2 :UInt64; configurationIndex @3 :UInt64; voters @4 :List(Text);   # index 0: there is none
+  # `index` is 0 if there is no snapshot.
+  call @0 :UInt64; index @1 :UInt64; term @2 :UInt64; configurationIndex @3 :UInt64; voters @4 :List(Text);
   sizeBytes @5 :UInt64; crc @6 :UInt32; content @7 :Data;
-  logTerm @8 :UInt64; committed @9 :UInt64; cluster @10 :Text; stampNs @11 :Int64;   # of the log as it is now
+  # These describe the current log, not the snapshot.
+  logTerm @8 :UInt64; committed @9 :UInt64; cluster @10 :Text; stampNs @11 :Int64;
 }
 struct LogEntry { index @0 :UInt64; term @1 :UInt64; command @2 :Data; }
-struct EntriesPart { call @0 :UInt64; entries @1 :List(LogEntry); first @2 :UInt64; committed @3 :UInt64; }   # entries: at least one, if one asked for is committed; first: of those held
-struct LogCompacted { call @0 :UInt64; index @1 :UInt64; sizeBytes @2 :UInt64; dropped @3 :UInt64; kept @4 :UInt64; usedBytes @5 :UInt64; }   # sizeBytes: of the snapshot; entries; usedBytes: of the file
-struct AskMember { call @0 :UInt64; question @1 :Data; }      # an OperatorMessage that asks for a view, answered by whoever is asked, though nobody leads
-struct ToldByMember { call @0 :UInt64; answer @1 :Data; master @2 :Text; index @3 :UInt64; stampNs @4 :Int64; }   # as it knew the cluster at that entry
+# Log entries. `entries` is not empty if a requested entry is committed. `first` is the index of the
+# oldest retained entry.
+struct EntriesPart { call @0 :UInt64; entries @1 :List(LogEntry); first @2 :UInt64; committed @3 :UInt64; }
+# The result of `CompactLog`. `sizeBytes` is the snapshot's size, `dropped` and `kept` count
+# entries, and `usedBytes` is the space used in the data file.
+struct LogCompacted { call @0 :UInt64; index @1 :UInt64; sizeBytes @2 :UInt64; dropped @3 :UInt64; kept @4 :UInt64; usedBytes @5 :UInt64; }
+# A stale read: an encoded query that the receiving master answers even if there is no leader.
+struct AskMember { call @0 :UInt64; question @1 :Data; }
+# The response to `AskMember`, which reflects the cluster's state at log entry `index`.
+struct ToldByMember { call @0 :UInt64; answer @1 :Data; master @2 :Text; index @3 :UInt64; stampNs @4 :Int64; }
 struct Failed { call @0 :UInt64; reason @1 :Text; text @2 :Text; leader @3 :Text; }
 
 struct OperatorMessage { union {

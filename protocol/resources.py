@@ -1,7 +1,7 @@
-"""Resources: typed quantities that are offered, allocated and never counted twice.
+"""Resources: the scalars, ranges and sets that agents offer and tasks use.
 
-Scalars count thousandths, except mem and disk, which count bytes. Addition unites ranges and sets,
-so it is exact for the parts of one agent and a view for the parts of several.
+Scalars are in thousandths, except memory and disk, which are in bytes. Addition takes the union of
+ranges and sets. It is therefore exact within one agent, but only a summary across agents.
 """
 
 import re
@@ -16,25 +16,25 @@ from protocol.model.ranges import (
     arrange_ranges,
     first_of_ranges,
     has_ranges,
-    meet_ranges,
+    intersect_ranges,
     merge_ranges,
     remove_ranges,
 )
 
-AMOUNT_MAX = 2**53  # exact in every language's numbers
-ENTRIES_MAX = 64  # names in one value
-PARTS_MAX = 1024  # ranges or set items under one name
-DISKS = ("disk.", "mount.")  # before the names of disks beside the first, which is `disk`
+AMOUNT_MAX = 2**53  # The largest integer range that a double represents exactly.
+ENTRIES_MAX = 64  # Resource names in one value.
+PARTS_MAX = 1024  # Ranges or set items under one name.
+DISKS = ("disk.", "mount.")  # Name prefixes of additional disks; the first disk is `disk`.
 KINDS = {"cpus": "amount", "gpus": "amount", "mem": "size", "disk": "size", "ports": "ranges"}
 
 
 def kind_of(name: str) -> str:
-    """Return what is known of how a resource is written; nothing of one that somebody made up."""
+    """Return "amount", "size" or "ranges" for a predefined resource, and "" for a custom one."""
     return KINDS.get(name) or ("size" if name.startswith(DISKS) else "")
 
 
-def is_whole(name: str) -> bool:
-    """Whether a resource is somebody's whole or not at all: a file system of its own."""
+def is_indivisible(name: str) -> bool:
+    """Return whether the resource is a dedicated file system, which cannot be divided."""
     return name.startswith("mount.")
 
 
@@ -51,11 +51,18 @@ T = TypeVar("T")
 
 @dataclass(frozen=True, slots=True)
 class Resources:
-    """Quantities by name; treat the dictionaries as frozen. No entry is zero or empty."""
+    """An immutable collection of resources by name. Build one with `parse_resources`.
+
+    `scalars` are in thousandths (`cpus:0.5` is 500), except memory and disk, which are in bytes.
+    `ranges` holds integer ranges such as ports, and `sets` holds named items. No entry is zero or
+    empty. Do not modify the dictionaries, because instances share them.
+
+    `a + b` adds, `a - b` subtracts and `a & b` intersects. An empty value is false.
+    """
 
     scalars: dict[str, int] = field(default_factory=dict)
-    ranges: dict[str, Ranges] = field(default_factory=dict)  # inclusive, sorted, merged
-    sets: dict[str, tuple[str, ...]] = field(default_factory=dict)  # sorted, unique
+    ranges: dict[str, Ranges] = field(default_factory=dict)  # Inclusive, sorted and merged.
+    sets: dict[str, tuple[str, ...]] = field(default_factory=dict)  # Sorted and unique.
 
     def __add__(self, other: "Resources") -> "Resources":
         if not other:
@@ -77,27 +84,27 @@ class Resources:
         return Resources(scalars, ranges, sets)
 
     def __sub__(self, other: "Resources") -> "Resources":
-        """Return what is left. Raises: ValueError when `other` is not contained."""
+        """Return the remainder. Raises: ValueError if `other` is not contained in this value."""
         if not other:
             return self
         if not self.contains(other):
-            raise ValueError("cannot take away more resources than there are")
+            raise ValueError("cannot subtract more resources than are present")
         scalars = dict(self.scalars)
         for name, amount in other.scalars.items():
-            _keep(scalars, name, scalars[name] - amount)
+            _set_or_delete(scalars, name, scalars[name] - amount)
         ranges, sets = self.ranges, self.sets
         if other.ranges:
             ranges = dict(ranges)
             for name, spans in other.ranges.items():
-                _keep(ranges, name, remove_ranges(ranges[name], spans))
+                _set_or_delete(ranges, name, remove_ranges(ranges[name], spans))
         if other.sets:
             sets = dict(sets)
             for name, items in other.sets.items():
-                _keep(sets, name, tuple(item for item in sets[name] if item not in items))
+                _set_or_delete(sets, name, tuple(item for item in sets[name] if item not in items))
         return Resources(scalars, ranges, sets)
 
     def __and__(self, other: "Resources") -> "Resources":
-        """Return what both have."""
+        """Return the intersection."""
         scalars = {
             name: min(amount, other.scalars[name])
             for name, amount in self.scalars.items()
@@ -106,7 +113,7 @@ class Resources:
         ranges = {
             name: met
             for name, spans in self.ranges.items()
-            if (met := meet_ranges(spans, other.ranges.get(name, ())))
+            if (met := intersect_ranges(spans, other.ranges.get(name, ())))
         }
         sets = {
             name: both
@@ -116,7 +123,7 @@ class Resources:
         return Resources(scalars, ranges, sets)
 
     def contains(self, other: "Resources") -> bool:
-        """Whether all of `other` is in here."""
+        """Return whether this value includes all of `other`."""
         scalars = self.scalars
         for name, amount in other.scalars.items():
             if scalars.get(name, 0) < amount:
@@ -128,7 +135,7 @@ class Resources:
 
     @property
     def quantities(self) -> dict[str, int]:
-        """How much there is by name: scalars, and thousandths of what ranges and sets hold."""
+        """The amount of each resource. Each element of a range or set counts as 1,000."""
         if not self.ranges and not self.sets:
             return self.scalars
         counts = {name: 1000 * len(items) for name, items in self.sets.items()}
@@ -137,24 +144,25 @@ class Resources:
         return self.scalars | counts
 
     def capped(self, caps: Mapping[str, int]) -> "Resources":
-        """Return at most so much of each name in `caps`: the first of ranges and sets.
+        """Return these resources limited to `caps`, which uses the units of `quantities`.
 
-        What cannot be divided is left out where it is more.
+        Ranges and sets keep their first elements. An indivisible resource above its cap is dropped.
         """
         scalars, ranges, sets = dict(self.scalars), dict(self.ranges), dict(self.sets)
         for name, cap in caps.items():
             if name in scalars:
                 amount = scalars[name]
-                part = 0 if amount > cap and is_whole(name) else min(amount, cap)
-                _keep(scalars, name, max(0, part))
+                part = 0 if amount > cap and is_indivisible(name) else min(amount, cap)
+                _set_or_delete(scalars, name, max(0, part))
             elif name in ranges:
-                _keep(ranges, name, first_of_ranges(ranges[name], max(0, cap) // 1000))
+                _set_or_delete(ranges, name, first_of_ranges(ranges[name], max(0, cap) // 1000))
             elif name in sets:
-                _keep(sets, name, sets[name][: max(0, cap) // 1000])
+                _set_or_delete(sets, name, sets[name][: max(0, cap) // 1000])
         return Resources(scalars, ranges, sets)
 
     @property
     def is_empty(self) -> bool:
+        """Whether this value holds no resources."""
         return not self
 
     def __bool__(self) -> bool:
@@ -174,7 +182,7 @@ EMPTY = Resources()
 
 
 def sum_resources(parts: Iterable[Resources]) -> Resources:
-    """Return all the parts together; ranges in many pieces are merged once."""
+    """Return the sum of the parts. This is faster than repeated `+`, as ranges are merged once."""
     some = [part for part in parts if part]
     if len(some) < 3:
         return some[0] + some[1] if len(some) == 2 else some[0] if some else EMPTY
@@ -196,9 +204,9 @@ def sum_resources(parts: Iterable[Resources]) -> Resources:
 
 
 def dominant_share(allocated: Resources, total: Resources) -> tuple[int, str]:
-    """Return the largest share of a scalar, in millionths, and its name (empty when all are 0).
+    """Return the largest share of any scalar, in millionths, and its name ("" if all are 0).
 
-    Names that `total` lacks do not count; of equal shares the first name in the alphabet wins.
+    Names that `total` lacks are ignored. A tie goes to the first name in alphabetical order.
     """
     share, dominant = 0, ""
     for name, amount in sorted(allocated.scalars.items()):
@@ -209,65 +217,65 @@ def dominant_share(allocated: Resources, total: Resources) -> tuple[int, str]:
 
 
 def validate(resources: Resources) -> str | None:
-    """Return why a value that came from outside is not a valid amount, None when it is."""
+    """Validate untrusted resources. Return an error message, or None if they are valid."""
     names = [*resources.scalars, *resources.ranges, *resources.sets]
     if len(names) > ENTRIES_MAX:
-        return f"{len(names)} resources are named, at most {ENTRIES_MAX} are allowed"
+        return f"{len(names)} resources are given; at most {ENTRIES_MAX} are allowed"
     if len(set(names)) != len(names):
         return "a resource is given both as an amount and as ranges or a set"
     for name in names:
-        if fault := check_name(name):
-            return f"{name[:40]!r} cannot name a resource: {fault}"
-    if fault := _fault_of_kinds(resources):
-        return fault
+        if error_text := check_name(name):
+            return f"invalid resource name {name[:40]!r}: {error_text}"
+    if error_text := _validate_kinds(resources):
+        return error_text
     for name, amount in resources.scalars.items():
         if not 0 < amount <= AMOUNT_MAX:
-            return f"{name} is {amount}, it must be above 0 and at most {AMOUNT_MAX}"
+            return f"{name} is {amount}; it must be above 0 and at most {AMOUNT_MAX}"
     for name, spans in resources.ranges.items():
-        if fault := _fault_of_ranges(spans):
-            return f"{name} {fault}"
+        if error_text := _validate_ranges(spans):
+            return f"{name} {error_text}"
     for name, items in resources.sets.items():
-        if fault := _fault_of_items(items):
-            return f"{name} {fault}"
+        if error_text := _validate_items(items):
+            return f"{name} {error_text}"
     return None
 
 
-@lru_cache(maxsize=256)  # few names, asked about at every launch
+@lru_cache(maxsize=256)  # Called at every launch with a few distinct names.
 def check_name(name: str) -> str | None:
-    """Return why `name` cannot name a resource, None when it can."""
+    """Return an error message if `name` is not a valid resource name, otherwise None."""
     if not 0 < len(name) <= 64:
-        return "a name has 1 to 64 characters"
+        return "a name must have 1 to 64 characters"
     if not name.isascii() or not name[0].isalpha():
-        return "a name begins with a letter and is ASCII"
+        return "a name must be ASCII and begin with a letter"
     if not all(letter.isalnum() or letter in "_.-" for letter in name):
         return "only letters, digits and _ . - are allowed"
     return None
 
 
 def check_item(item: str) -> str | None:
-    """Return why `item` cannot be in a set, None when it can."""
+    """Return an error message if `item` is not a valid set item, otherwise None."""
     if not 0 < len(item) <= 128:
-        return "an item has 1 to 128 characters"
+        return "an item must have 1 to 128 characters"
     if not item.isascii() or not all(letter.isalnum() or letter in "_./:-" for letter in item):
         return "only letters, digits and _ . / : - are allowed"
     return None
 
 
-def _fault_of_kinds(resources: Resources) -> str | None:
+def _validate_kinds(resources: Resources) -> str | None:
     for name, kind in KINDS.items():
         if name in resources.scalars and kind == "ranges":
-            return f"{name} is given as an amount, it is ranges"
+            return f"{name} must be ranges, not an amount"
         if name in resources.ranges and kind != "ranges":
-            return f"{name} is given as ranges, it is an amount"
+            return f"{name} must be an amount, not ranges"
         if name in resources.sets:
-            return f"{name} is given as a set, which it is not"
+            return f"{name} cannot be a set"
     for name in (*resources.ranges, *resources.sets):
         if name.startswith(DISKS):
-            return f"{name} is no amount, it is a disk"
+            return f"{name} is a disk and must be a size"
     return None
 
 
-def _fault_of_ranges(spans: Ranges) -> str | None:
+def _validate_ranges(spans: Ranges) -> str | None:
     if not 0 < len(spans) <= PARTS_MAX:
         return f"has {len(spans)} ranges, 1 to {PARTS_MAX} are allowed"
     previous = -1
@@ -282,19 +290,19 @@ def _fault_of_ranges(spans: Ranges) -> str | None:
     return None
 
 
-def _fault_of_items(items: tuple[str, ...]) -> str | None:
+def _validate_items(items: tuple[str, ...]) -> str | None:
     if not 0 < len(items) <= PARTS_MAX:
         return f"has {len(items)} items, 1 to {PARTS_MAX} are allowed"
     if len(set(items)) != len(items):
-        return "has an item twice"
+        return "has a duplicate item"
     for item in items:
-        if fault := check_item(item):
-            return f"has the item {item[:40]!r}: {fault}"
+        if error_text := check_item(item):
+            return f"has the item {item[:40]!r}: {error_text}"
     return None
 
 
-def _keep(entries: dict[str, T], name: str, rest: T) -> None:
-    """Set an entry to what is left of it, or drop it when nothing is."""
+def _set_or_delete(entries: dict[str, T], name: str, rest: T) -> None:
+    """Set an entry to `rest`, or delete it if `rest` is zero or empty."""
     if rest:
         entries[name] = rest
     else:
@@ -302,41 +310,42 @@ def _keep(entries: dict[str, T], name: str, rest: T) -> None:
 
 
 def parse_resources(text: str) -> Resources:
-    """Return what a text such as `cpus:4;mem:8GiB;ports:[31000-32000];zones:{a,b}` says.
+    """Parse text such as `cpus:4;mem:8GiB;ports:[31000-32000];zones:{a,b}`.
 
-    Amounts have at most three decimals; mem and disk need a unit. What is zero or empty is left
-    out. Raises: ValueError whose sentence names the item that is wrong.
+    Amounts have at most three decimals. Memory and disk need a unit, such as MiB or GB. Zero and
+    empty entries are left out.
+    Raises: ValueError, which names the invalid item.
     """
     parsed = Resources()
     for item in filter(None, (part.strip() for part in text.split(";"))):
         name, colon, value = (part.strip() for part in item.partition(":"))
         if not colon:
             raise ValueError(f"resource {item!r} is not of the form name:value")
-        if fault := check_name(name):
-            raise ValueError(f"resource {item!r}: {fault}")
+        if error_text := check_name(name):
+            raise ValueError(f"resource {item!r}: {error_text}")
         if name in parsed.scalars or name in parsed.ranges or name in parsed.sets:
             raise ValueError(f"resource {name} is given twice")
         try:
             _parse_value(parsed, name, value)
         except ValueError as error:
             raise ValueError(f"resource {item!r}: {error}") from None
-    if fault := validate(parsed):
-        raise ValueError(f"resources {text[:80]!r}: {fault}")
+    if error_text := validate(parsed):
+        raise ValueError(f"resources {text[:80]!r}: {error_text}")
     return parsed
 
 
 def format_resources(resources: Resources) -> str:
-    """Return the text that `parse_resources` reads back as the same value."""
+    """Format resources as text that `parse_resources` reads back as the same value."""
     parts = [f"{name}:{format_amount(name, amount)}" for name, amount in resources.scalars.items()]
     for name, spans in resources.ranges.items():
         parts.append(f"{name}:[{','.join(f'{first}-{last}' for first, last in spans)}]")
     parts += [f"{name}:{{{','.join(items)}}}" for name, items in resources.sets.items()]
-    known = {name: place for place, name in enumerate(("cpus", "mem", "disk", "gpus", "ports"))}
+    known = {name: index for index, name in enumerate(("cpus", "mem", "disk", "gpus", "ports"))}
     return ";".join(sorted(parts, key=lambda part: (known.get(part.split(":")[0], 9), part)))
 
 
 def format_amount(name: str, amount: int) -> str:
-    """Return a scalar as people write it, exactly: 0.5, 512MiB."""
+    """Format a scalar exactly, for example as 0.5 or 512MiB."""
     if kind_of(name) == "size":
         for unit in ("PiB", "TiB", "GiB", "MiB", "KiB"):
             if amount and amount % _UNITS[unit] == 0:
@@ -347,7 +356,7 @@ def format_amount(name: str, amount: int) -> str:
 
 
 def _parse_value(parsed: Resources, name: str, value: str) -> None:
-    """Add one value to `parsed`, which nobody else holds yet. Raises: ValueError."""
+    """Add one value to `parsed`, which must not be shared yet. Raises: ValueError."""
     kind = kind_of(name)
     if value.startswith("[") and value.endswith("]") and kind in ("", "ranges"):
         spans = [_parse_range(part.strip()) for part in value[1:-1].split(",") if part.strip()]
@@ -359,7 +368,7 @@ def _parse_value(parsed: Resources, name: str, value: str) -> None:
         if items:
             parsed.sets[name] = tuple(items)
     elif kind == "ranges":
-        raise ValueError("ranges such as [31000-32000] are expected")
+        raise ValueError("expected ranges such as [31000-32000]")
     elif amount := _parse_amount(value, kind == "size"):
         parsed.scalars[name] = amount
 
@@ -370,21 +379,21 @@ def _parse_amount(text: str, is_size: bool) -> int:
         number = text.rstrip(string.ascii_letters)
         unit = text[len(number) :]
         if unit not in _UNITS:
-            fault = "a size needs a unit, such as 512MiB"
+            error_text = "a size needs a unit, such as 512MiB"
             if number and unit:
-                fault = f"unknown unit {unit!r}"
-            raise ValueError(f"{fault}; known are {', '.join(_UNITS)}")
+                error_text = f"unknown unit {unit!r}"
+            raise ValueError(f"{error_text}; valid units are {', '.join(_UNITS)}")
     match = _NUMBER.fullmatch(number.strip())
     if match is None:
         example = "a size such as 512MiB" if is_size else "a number such as 4 or 0.5"
-        raise ValueError(f"{example} is expected, not below 0")
+        raise ValueError(f"expected {example}, which must not be negative")
     decimals = match[2] or ""
     if len(decimals) > 3:
         raise ValueError("at most three decimals are allowed")
     thousandths = int(match[1]) * 1000 + int(decimals.ljust(3, "0"))
     amount, rest = divmod(thousandths * _UNITS[unit], 1000) if is_size else (thousandths, 0)
     if rest:
-        raise ValueError("it is not a whole number of bytes")
+        raise ValueError("the size is not a whole number of bytes")
     if amount > AMOUNT_MAX:
         raise ValueError("the amount is too large")
     return amount

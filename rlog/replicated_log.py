@@ -9,7 +9,7 @@ import structlog
 from protocol.errors import Broken, CorruptLog, DiskFull, Diverged, NotLeader
 from protocol.security.handshake import Admit, LinkIdentity
 from protocol.transport.connection import Receiver
-from rlog.admin.membership_log import Notices
+from rlog.admin.membership_log import MembershipLogger
 from rlog.config import LogConfig
 from rlog.log import Committed, LogReader
 from rlog.messages import Appended, RaftMessage
@@ -43,7 +43,7 @@ class ReplicatedLog(SteppingReplica):
         writer: LogWriter | None = None,
     ) -> None:
         """`dumper` serializes the reader's state. The default does so inline."""
-        super().__init__(Notices(config), hooks or NullLogHooks(), writer or LogWriter())
+        super().__init__(MembershipLogger(config), hooks or NullLogHooks(), writer or LogWriter())
         self._config = config
         self._dumper = dumper or InlineDumper()
         self._rng = rng
@@ -134,7 +134,7 @@ class ReplicatedLog(SteppingReplica):
         voters = store.init_voters(tuple(sorted(config.voters)))
         self._raft = Raft(config, store, voters, self._transport, clock_s=loop.time, rng=self._rng)
         self._raft.reader = self._reader
-        self.notices.begin(self._raft)
+        self.membership_logger.begin(self._raft)
         self._raft.snapshotter = Snapshotter(store, self._dumper, self.kick, loop.time)
         self._raft.restore()
         self._store = store

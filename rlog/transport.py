@@ -93,7 +93,7 @@ class Transport:
         """The peers to which a connection is open."""
         return frozenset(n for n, client in self._clients.items() if _is_open(client))
 
-    def trouble_of(self, name: str) -> str:
+    def connection_error(self, name: str) -> str:
         """Return the reason why a member is not connected, or "" if it is."""
         client = self._clients.get(name)
         if client is None or client.peer is not None:

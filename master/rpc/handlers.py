@@ -31,7 +31,6 @@ from master.rpc.effects import EffectSender
 from master.rpc.reconcile_pager import ReconcilePager
 from master.rpc.sessions import Connection, Sessions
 from protocol.codecs.agent import decode_agent_message
-from protocol.codecs.fast_path import KEEP
 from protocol.codecs.framework import decode_framework_message
 from protocol.errors import Malformed, NotLeader, QuorateError
 from protocol.messages import framework as framework_wire
@@ -238,11 +237,6 @@ class FrameworkReceiver:
 
     def received(self, peer: Connection, payload: bytes, epoch: int) -> None:
         """Handle one call. Raises: Malformed."""
-        request = KEEP.open(payload)
-        if request is not None:  # Fast path for the usual layout. The codec handles any other.
-            self._hooks.received(Keep.__name__)
-            self._spaces.received(peer, request)
-            return
         message = decode_framework_message(payload)
         self._hooks.received(type(message).__name__)
         if isinstance(message, Subscribe):

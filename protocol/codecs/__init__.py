@@ -1,1 +1,1 @@
-"""Messages to and from Cap'n Proto: one generated module per schema."""
+"""Cap'n Proto encoders and decoders, with one generated module per schema."""

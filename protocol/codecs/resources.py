@@ -1,4 +1,4 @@
-"""Resources to and from their schema, whose lists become dictionaries by name."""
+"""The codec of `Resources`, which converts the schema's lists to dictionaries by name."""
 
 from typing import Any
 
@@ -26,9 +26,9 @@ _ITEMS__ITEMS = _ITEMS["items"]
 
 
 def read_resources(reader: Any) -> Resources:
-    """Return the resources as sent: `resources.validate` judges amounts that come from outside.
+    """Decode resources without validating them; use `resources.validate` for untrusted input.
 
-    Refuses: a name that occurs twice in one list, since one of the two would be lost.
+    Raises: ValueError if a name occurs twice in one list, because one entry would be lost.
     """
     get = reader._get_by_field
     scalars: dict[str, int] = {}
@@ -48,12 +48,12 @@ def read_resources(reader: Any) -> Resources:
         sets[value(_ITEMS__NAME)] = tuple(sorted(value(_ITEMS__ITEMS)))
         count += 1
     if count != len(scalars) + len(ranges) + len(sets):
-        raise ValueError("a resource is named twice")
+        raise ValueError("a resource name appears twice")
     return Resources(scalars, ranges, sets)
 
 
 def write_resources(message: Resources, builder: Any) -> None:
-    """Set the lists in the order of their names, so that equal resources give equal bytes."""
+    """Encode resources sorted by name, so that equal values produce equal bytes."""
     if message.scalars:
         loader.write_structs(
             builder, _RESOURCES__SCALARS, sorted(message.scalars.items()), _write_scalar

@@ -1,0 +1,1 @@
+"""The generator of message classes and codecs from Cap'n Proto schemas."""

@@ -1,27 +1,27 @@
-"""The text of generated modules: dataclasses of a schema's messages, and their codec."""
+"""Render the source of the generated modules: a schema's message classes and its codec."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from protocol.codegen.reflection import Field, Noun, Shape, snake
+from protocol.codegen.reflection import Declaration, Field, Shape, snake
 
 _DEFAULTS = {"bool": "False", "int": "0", "str": '""', "bytes": 'b""'}
-_BY_HAND = {"Resources"}  # protocol/resources.py and protocol/codecs/resources.py
-_PARTS_OF_THOSE = {"Scalar", "Range", "Ranges", "Items"}
+_HANDWRITTEN = {"Resources"}  # protocol/resources.py and protocol/codecs/resources.py
+_HANDWRITTEN_PARTS = {"Scalar", "Range", "Ranges", "Items"}
 _MIXED = {"Frame"}  # protocol/transport/frames.py
-_SKIPPED = _BY_HAND | _PARTS_OF_THOSE | _MIXED
+_SKIPPED = _HANDWRITTEN | _HANDWRITTEN_PARTS | _MIXED
 
 
 @dataclass(frozen=True, slots=True)
-class Place:
-    """The modules of a schema's messages and of its codec."""
+class Modules:
+    """The module names of a schema's messages and of its codec."""
 
     messages: str
     codec: str
 
 
 class _Imports:
-    """The imports that the text of one module turned out to need."""
+    """Collects the imports that a module needs while it is rendered."""
 
     def __init__(self) -> None:
         self.names: dict[str, dict[str, None]] = {}
@@ -40,90 +40,98 @@ class Renderer:
     def __init__(
         self,
         path: str,
-        nouns: dict[int, Noun],
-        places: dict[str, Place],
+        declarations: dict[int, Declaration],
+        modules: dict[str, Modules],
         roots: frozenset[str],
         is_log: bool,
     ) -> None:
         self._path = path
-        self._nouns = nouns
-        self._places = places
+        self._declarations = declarations
+        self._modules = modules
         self._roots = roots
         self._is_log = is_log
         self._imports = _Imports()
-        self._is_codec = False  # rather than messages
-        self._parts_of_others = {  # structs that a field holds one of
-            nouns[field.shape.noun].name
-            for noun in nouns.values()
-            for field in noun.fields
-            if field.shape.noun and not field.shape.is_list and not field.is_arm
+        self._is_codec = False  # False while the messages module is rendered.
+        self._nested_structs = {  # Structs used as a non-list field, which need a default.
+            declarations[field.shape.node].name
+            for node in declarations.values()
+            for field in node.fields
+            if field.shape.node and not field.shape.is_list and not field.is_arm
         }
 
-    def messages(self) -> str:
-        """Return the module of dataclasses, enums and sums."""
+    def messages(self, docstrings: dict[str, str]) -> str:
+        """Return the module of dataclasses, enums and union aliases, with the given docstrings."""
         self._imports, self._is_codec = _Imports(), False
-        body = [self._declared(noun) for noun in self._own()]
-        return self._module(f"Messages of {self._path} as plain values.", body)
+        body = [self._declared(node, docstrings.get(node.name, "")) for node in self._own()]
+        return self._module(f"Message classes generated from {self._path}.", body)
 
     def codec(self) -> str:
-        """Return the module that writes and reads the messages."""
+        """Return the module that encodes and decodes the messages."""
         self._imports, self._is_codec = _Imports(), True
         self._imports.need("protocol.codecs", "loader")
         self._imports.need("typing", "Any")
-        nouns = [noun for noun in self._nouns.values() if self._is_coded_here(noun)]
+        declarations = [node for node in self._declarations.values() if self._is_coded_here(node)]
         enums = dict.fromkeys(
-            self._nouns[field.shape.noun]
-            for noun in nouns
-            for field in noun.fields
-            if field.shape.noun and self._nouns[field.shape.noun].is_enum
+            self._declarations[field.shape.node]
+            for node in declarations
+            for field in node.fields
+            if field.shape.node and self._declarations[field.shape.node].is_enum
         )
-        body = [self._schemas(nouns), *map(self._table, enums)]
-        for noun in nouns:
-            if not noun.is_enum:
-                body.append(self._fields(noun))
-                body.append(self._sum_codec(noun) if noun.is_sum else self._struct_codec(noun))
-            if noun.name in self._roots:
-                body.append(self._root_codec(noun))
-        return self._module(f"Codec of {self._path}: its messages to and from Cap'n Proto.", body)
+        body = [self._schemas(declarations), *map(self._table, enums)]
+        for node in declarations:
+            if not node.is_enum:
+                body.append(self._fields(node))
+                body.append(self._sum_codec(node) if node.is_sum else self._struct_codec(node))
+            if node.name in self._roots:
+                body.append(self._root_codec(node))
+        return self._module(f"Cap'n Proto codec generated from {self._path}.", body)
 
     def _module(self, docstring: str, body: list[str]) -> str:
         head = f"# Generated by protocol/codegen/generate.py from {self._path}; do not edit."
         return "\n".join([head, f'"""{docstring}"""', "", *self._imports.lines(), *body])
 
-    def _own(self) -> list[Noun]:
+    def _own(self) -> list[Declaration]:
         return [
-            noun
-            for noun in self._nouns.values()
-            if noun.schema == self._path and noun.name not in _SKIPPED
+            node
+            for node in self._declarations.values()
+            if node.schema == self._path and node.name not in _SKIPPED
         ]
 
-    # messages
+    # Messages
 
-    def _declared(self, noun: Noun) -> str:
-        if noun.is_enum:
+    def _declared(self, node: Declaration, docstring: str) -> str:
+        head = [docstring, ""] if docstring else []
+        if node.is_enum:
             self._imports.need("enum", "IntEnum")
             members = [
-                f"    {snake(name).upper()} = {number}" for number, name in enumerate(noun.members)
+                f"    {snake(name).upper()} = {number}" for number, name in enumerate(node.members)
             ]
-            return "\n".join([f"class {noun.name}(IntEnum):", *members, "", ""])
-        if noun.is_sum:
+            return "\n".join([f"class {node.name}(IntEnum):", *head, *members, "", ""])
+        if node.is_sum:
             self._imports.need("typing", "TypeAlias")
-            arms = " | ".join(self._named(self._nouns[arm.shape.noun]) for arm in noun.arms)
-            return f"{noun.name}: TypeAlias = ({arms})\n"
-        if noun.has_union:
-            raise ValueError(f"{self._path}: {noun.name} mixes fields with a union")
+            arms = " | ".join(self._named(self._declarations[arm.shape.node]) for arm in node.arms)
+            return f"{node.name}: TypeAlias = ({arms})\n"
+        if node.has_union:
+            raise ValueError(f"{self._path}: {node.name} mixes fields with a union")
         self._imports.need("protocol.support.records", "record")
         fields = [
             f"    {field.name}: {self._annotation(field.shape)} = {self._default(field)}"
-            for field in noun.fields
+            for field in node.fields
         ]
-        lines = ["@record", f"class {noun.name}:", *fields, "" if fields else "    pass", ""]
-        if noun.name in self._parts_of_others:
-            lines += [f"{self._unset(noun)} = {noun.name}()", ""]
+        lines = [
+            "@record",
+            f"class {node.name}:",
+            *head,
+            *fields,
+            "" if head or fields else "    pass",
+            "",
+        ]
+        if node.name in self._nested_structs:
+            lines += [f"{self._unset(node)} = {node.name}()", ""]
         return "\n".join(lines)
 
     def _annotation(self, shape: Shape) -> str:
-        name = shape.plain or self._named(self._nouns[shape.noun])
+        name = shape.plain or self._named(self._declarations[shape.node])
         return f"tuple[{name}, ...]" if shape.is_list else name
 
     def _default(self, field: Field) -> str:
@@ -132,102 +140,102 @@ class Renderer:
             return "()"
         if shape.plain:
             return _DEFAULTS[shape.plain]
-        noun = self._nouns[shape.noun]
-        if noun.is_enum:
-            return f"{noun.name}.{snake(noun.members[0]).upper()}"
-        if noun.name in _BY_HAND:
+        node = self._declarations[shape.node]
+        if node.is_enum:
+            return f"{node.name}.{snake(node.members[0]).upper()}"
+        if node.name in _HANDWRITTEN:
             return self._imports.need("protocol.resources", "EMPTY")
-        if noun.is_sum:
+        if node.is_sum:
             raise ValueError(f"{self._path}: {field.wire_name} has no default; use a list")
-        self._named(noun)
-        return self._unset(noun)
+        self._named(node)
+        return self._unset(node)
 
-    def _unset(self, noun: Noun) -> str:
-        """Return the name of the one instance that stands for a struct that is not set."""
-        name = f"{snake(noun.name).upper()}_UNSET"
-        if noun.schema != self._path or self._is_codec:
-            self._imports.need(self._places[noun.schema].messages, name)
+    def _unset(self, node: Declaration) -> str:
+        """Return the name of the shared instance that represents an unset struct."""
+        name = f"{snake(node.name).upper()}_UNSET"
+        if node.schema != self._path or self._is_codec:
+            self._imports.need(self._modules[node.schema].messages, name)
         return name
 
-    def _named(self, noun: Noun) -> str:
-        """Return the name of a message's class, importing it unless it stands in this module."""
-        if noun.name in _BY_HAND:
-            return self._imports.need("protocol.resources", noun.name)
-        if noun.schema != self._path:
-            self._imports.need(self._places[noun.schema].messages, noun.name)
-        return noun.name
+    def _named(self, node: Declaration) -> str:
+        """Return the name of a message's class, importing it if another module defines it."""
+        if node.name in _HANDWRITTEN:
+            return self._imports.need("protocol.resources", node.name)
+        if node.schema != self._path:
+            self._imports.need(self._modules[node.schema].messages, node.name)
+        return node.name
 
-    # codecs
+    # Codecs
 
-    def _is_coded_here(self, noun: Noun) -> bool:
-        """Whether this codec reads the noun itself.
+    def _is_coded_here(self, node: Declaration) -> bool:
+        """Return whether this codec defines its own reader for the type.
 
-        A log must not read a member that it does not know as "not set", so it has readers of its
-        own for the structs of other schemas that hold enums.
+        A log must not read an unknown enum member as "not set". Its codec therefore has strict
+        readers for imported structs that contain enums.
         """
-        if noun.name in _SKIPPED:
+        if node.name in _SKIPPED:
             return False
-        if noun.schema == self._path:
+        if node.schema == self._path:
             return True
-        return self._is_log and self._is_reached(noun) and self._holds_enum(noun)
+        return self._is_log and self._is_reached(node) and self._holds_enum(node)
 
-    def _is_reached(self, noun: Noun) -> bool:
-        own = [struct for struct in self._nouns.values() if struct.schema == self._path]
-        return any(noun in self._parts(struct) for struct in own)
+    def _is_reached(self, node: Declaration) -> bool:
+        own = [struct for struct in self._declarations.values() if struct.schema == self._path]
+        return any(node in self._parts(struct) for struct in own)
 
-    def _parts(self, noun: Noun) -> Iterator[Noun]:
-        """Yield everything that the noun is made of, at any depth."""
-        for number in (field.shape.noun for field in noun.fields):
+    def _parts(self, node: Declaration) -> Iterator[Declaration]:
+        """Yield every type that the declaration contains, at any depth."""
+        for number in (field.shape.node for field in node.fields):
             if number:
-                yield self._nouns[number]
-                yield from self._parts(self._nouns[number])
+                yield self._declarations[number]
+                yield from self._parts(self._declarations[number])
 
-    def _holds_enum(self, noun: Noun) -> bool:
-        return any(part.is_enum for part in self._parts(noun))
+    def _holds_enum(self, node: Declaration) -> bool:
+        return any(part.is_enum for part in self._parts(node))
 
-    def _schemas(self, nouns: list[Noun]) -> str:
-        paths = dict.fromkeys(noun.schema for noun in nouns)
+    def _schemas(self, declarations: list[Declaration]) -> str:
+        paths = dict.fromkeys(node.schema for node in declarations)
         return "\n".join([*(f'{_constant(path)} = loader.load("{path}")' for path in paths), ""])
 
-    def _table(self, enum: Noun) -> str:
+    def _table(self, enum: Declaration) -> str:
         members = "KnownMembers" if self._is_log else "Members"
         return f"{_members(enum)} = loader.{members}({self._coded(enum)})\n"
 
-    def _fields(self, noun: Noun) -> str:
-        constant = f"_{snake(noun.name).upper()}"
-        lines = [f"{constant} = {_constant(noun.schema)}.{noun.name}.schema.fields"]
+    def _fields(self, node: Declaration) -> str:
+        constant = f"_{snake(node.name).upper()}"
+        lines = [f"{constant} = {_constant(node.schema)}.{node.name}.schema.fields"]
         lines += [
-            f'{_cached(noun, field)} = {constant}["{field.wire_name}"]'
-            for field in (noun.arms if noun.is_sum else noun.fields)
+            f'{_cached(node, field)} = {constant}["{field.wire_name}"]'
+            for field in (node.arms if node.is_sum else node.fields)
         ]
         return "\n".join([*lines, ""])
 
-    def _coded(self, noun: Noun) -> str:
+    def _coded(self, node: Declaration) -> str:
         """Return the name of a message's class, imported into the codec."""
-        module = self._places[noun.schema].messages
-        if noun.name in _BY_HAND:
+        module = self._modules[node.schema].messages
+        if node.name in _HANDWRITTEN:
             module = "protocol.resources"
-        return self._imports.need(module, noun.name)
+        return self._imports.need(module, node.name)
 
-    def _coder(self, verb: str, noun: Noun) -> str:
+    def _coder(self, verb: str, node: Declaration) -> str:
         """Return the name of the function that reads or writes a struct."""
-        name = f"{verb}_{snake(noun.name)}"
-        if noun.name in _BY_HAND:
+        name = f"{verb}_{snake(node.name)}"
+        if node.name in _HANDWRITTEN:
             return self._imports.need("protocol.codecs.resources", name)
-        if noun.schema == self._path or (verb == "read" and self._is_coded_here(noun)):
+        if node.schema == self._path or (verb == "read" and self._is_coded_here(node)):
             return name
-        return self._imports.need(self._places[noun.schema].codec, name)
+        return self._imports.need(self._modules[node.schema].codec, name)
 
-    def _struct_codec(self, noun: Noun) -> str:
-        is_own = noun.schema == self._path
-        return self._reader(noun) + (self._writer(noun) if is_own else "")
+    def _struct_codec(self, node: Declaration) -> str:
+        is_own = node.schema == self._path
+        return self._reader(node) + (self._writer(node) if is_own else "")
 
-    def _reader(self, noun: Noun) -> str:
-        cls, reads = self._coded(noun), [self._read(noun, field) for field in noun.fields]
+    def _reader(self, node: Declaration) -> str:
+        cls, reads = self._coded(node), [self._read(node, field) for field in node.fields]
         has = ["    has = reader._has_by_field"] if any("has(" in each for each in reads) else []
         return "\n".join(
             [
-                f"def read_{snake(noun.name)}(reader: Any) -> {cls}:",
+                f"def read_{snake(node.name)}(reader: Any) -> {cls}:",
                 "    get = reader._get_by_field",
                 *has,
                 f"    return {cls}(",
@@ -236,9 +244,9 @@ class Renderer:
             ]
         )
 
-    def _writer(self, noun: Noun) -> str:
-        name, cls = snake(noun.name), self._coded(noun)
-        writes = [line for field in noun.fields for line in self._write(noun, field)]
+    def _writer(self, node: Declaration) -> str:
+        name, cls = snake(node.name), self._coded(node)
+        writes = [line for field in node.fields for line in self._write(node, field)]
         if any("put(" in line for line in writes):
             writes.insert(0, "put = builder._set_by_field")
         return "\n".join(
@@ -249,47 +257,49 @@ class Renderer:
             ]
         )
 
-    def _read(self, noun: Noun, field: Field) -> str:
-        shape, got = field.shape, f"get({_cached(noun, field)})"
+    def _read(self, node: Declaration, field: Field) -> str:
+        shape, got = field.shape, f"get({_cached(node, field)})"
         if shape.plain:
             return f"tuple({got})" if shape.is_list else got
-        part = self._nouns[shape.noun]
+        part = self._declarations[shape.node]
         if shape.is_list and part.is_enum:
             return f"tuple([{self._read_part(part, 'item')} for item in {got}])"
         if shape.is_list:
             return f"loader.read_structs({got}, {self._coder('read', part)}, {self._words(part)})"
-        if part.is_enum or part.name in _BY_HAND:
+        if part.is_enum or part.name in _HANDWRITTEN:
             return self._read_part(part, got)
         return (
-            f"{self._read_part(part, got)} if has({_cached(noun, field)}) else {self._unset(part)}"
+            f"{self._read_part(part, got)} if has({_cached(node, field)}) else {self._unset(part)}"
         )
 
-    def _read_part(self, part: Noun, got: str) -> str:
+    def _read_part(self, part: Declaration, got: str) -> str:
         if not part.is_enum:
             return f"{self._coder('read', part)}({got})"
         return f"{_members(part)}[{got}.raw]"
 
-    def _words(self, noun: Noun) -> int:
-        """Return the words that reading one such struct looks at, lists and arms aside."""
-        structs = [field.shape for field in noun.fields if not field.is_arm]
-        return noun.words + sum(
-            self._words(self._nouns[shape.noun])
+    def _words(self, node: Declaration) -> int:
+        """Return the size in words of one such struct and its nested structs, without lists or
+        arms.
+        """
+        structs = [field.shape for field in node.fields if not field.is_arm]
+        return node.words + sum(
+            self._words(self._declarations[shape.node])
             for shape in structs
-            if shape.noun and not shape.is_list
+            if shape.node and not shape.is_list
         )
 
-    def _write(self, noun: Noun, field: Field) -> Iterator[str]:
-        shape, cached, value = field.shape, _cached(noun, field), f"message.{field.name}"
-        part = self._nouns[shape.noun] if shape.noun else None
+    def _write(self, node: Declaration, field: Field) -> Iterator[str]:
+        shape, cached, value = field.shape, _cached(node, field), f"message.{field.name}"
+        part = self._declarations[shape.node] if shape.node else None
         if part and not part.is_enum and not shape.is_list:
-            if part.name in _BY_HAND:
+            if part.name in _HANDWRITTEN:
                 yield f"if {value}:"
                 yield f"    {self._coder('write', part)}({value}, builder._init_by_field({cached}))"
             else:
                 yield f"if {value} is not {self._unset(part)}:"
                 yield f"    {self._coder('write', part)}({value}, builder._init_by_field({cached}))"
             return
-        yield f"if {value}:"  # what equals the default needs no room on the wire
+        yield f"if {value}:"  # A default value is left off the wire.
         if shape.is_list and part and part.is_enum:
             yield f"    loader.write_values(builder, {cached}, [int(item) for item in {value}])"
         elif shape.is_list and part:
@@ -300,17 +310,17 @@ class Renderer:
         else:
             yield f"    put({cached}, {f'int({value})' if part else value})"
 
-    def _sum_codec(self, noun: Noun) -> str:
-        name, cls, constant = snake(noun.name), self._coded(noun), snake(noun.name).upper()
+    def _sum_codec(self, node: Declaration) -> str:
+        name, cls, constant = snake(node.name), self._coded(node), snake(node.name).upper()
         callable_ = self._imports.need("collections.abc", "Callable")
         readers, writers = [], []
-        for arm in noun.arms:
-            part, cached = self._nouns[arm.shape.noun], _cached(noun, arm)
+        for arm in node.arms:
+            part, cached = self._declarations[arm.shape.node], _cached(node, arm)
             read = f"{self._coder('read', part)}, {self._words(part)}"
             readers.append(f'    "{arm.wire_name}": ({cached}, {read}),')
             writers.append(f"    {self._coded(part)}: ({cached}, {self._coder('write', part)}),")
-        if len({arm.shape.noun for arm in noun.arms}) != len(noun.arms):
-            raise ValueError(f"{self._path}: two arms of {noun.name} have one type")
+        if len({arm.shape.node for arm in node.arms}) != len(node.arms):
+            raise ValueError(f"{self._path}: two arms of {node.name} have the same type")
         return "\n".join(
             [
                 f"_{constant}_READERS: dict[str, loader.Arm[{cls}]] = {{",
@@ -332,9 +342,9 @@ class Renderer:
             ]
         )
 
-    def _root_codec(self, noun: Noun) -> str:
-        name, cls = snake(noun.name), noun.name
-        root = f"{_constant(noun.schema)}.{noun.name}"
+    def _root_codec(self, node: Declaration) -> str:
+        name, cls = snake(node.name), node.name
+        root = f"{_constant(node.schema)}.{node.name}"
         decode = "decode_logged" if self._is_log else "decode_root"
         return "\n".join(
             [
@@ -354,9 +364,9 @@ def _constant(path: str) -> str:
     return "_" + path.rpartition("/")[2].removesuffix(".capnp").upper()
 
 
-def _members(enum: Noun) -> str:
+def _members(enum: Declaration) -> str:
     return f"_{snake(enum.name).upper()}_MEMBERS"
 
 
-def _cached(noun: Noun, field: Field) -> str:
-    return f"_{snake(noun.name).upper()}__{field.name.upper()}"
+def _cached(node: Declaration, field: Field) -> str:
+    return f"_{snake(node.name).upper()}__{field.name.upper()}"

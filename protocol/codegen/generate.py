@@ -1,4 +1,4 @@
-"""The generator of messages and codecs: writes them, or checks that they match the schemas.
+"""Generate message classes and codecs from the Cap'n Proto schemas, or check that they are current.
 
 Run as `python -m protocol.codegen.generate [--check]`.
 """
@@ -11,17 +11,18 @@ from pathlib import Path
 
 from protocol.codecs import loader as schema
 from protocol.codegen import emitter, reflection
+from protocol.codegen.schema_comments import read_docstrings
 
 
 @dataclass(frozen=True, slots=True)
 class Target:
-    """What one schema becomes."""
+    """A schema and the modules that are generated from it."""
 
     schema: str
     messages: str
     codec: str
     roots: tuple[str, ...] = ()
-    is_log: bool = False  # read back by other versions of the same daemon: unknown means stop
+    is_log: bool = False  # Stored data, for which an unknown enum member is an error.
 
 
 def _wire(name: str, *roots: str) -> Target:
@@ -64,24 +65,28 @@ TARGETS = (
 
 def render_all() -> dict[Path, str]:
     """Return the text of every generated file by its path."""
-    places = {target.schema: emitter.Place(target.messages, target.codec) for target in TARGETS}
-    nouns = reflection.reflect(tuple(places))
+    modules = {target.schema: emitter.Modules(target.messages, target.codec) for target in TARGETS}
+    declarations = reflection.reflect(tuple(modules))
     files: dict[Path, str] = {}
     for target in TARGETS:
         renderer = emitter.Renderer(
-            target.schema, nouns, places, frozenset(target.roots), target.is_log
+            target.schema, declarations, modules, frozenset(target.roots), target.is_log
         )
-        files[_file_of(target.messages)] = renderer.messages()
+        # Only wire messages are public, so stored events get no docstrings.
+        schema_text = "" if target.is_log else (schema.ROOT / target.schema).read_text()
+        files[_file_of(target.messages)] = renderer.messages(read_docstrings(schema_text))
         files[_file_of(target.codec)] = renderer.codec()
     return {path: _formatted(path, text) for path, text in files.items()}
 
 
 def main() -> None:
-    """Write the files; with --check only compare, and fail when one is stale."""
+    """Write the generated files. With --check, only fail if one is stale."""
     parser = argparse.ArgumentParser(
         prog="python -m protocol.codegen.generate", description=__doc__
     )
-    parser.add_argument("--check", action="store_true", help="compare instead of writing")
+    parser.add_argument(
+        "--check", action="store_true", help="Fail if a file is stale; write nothing."
+    )
     is_check = parser.parse_args().check
     texts = render_all()
     stale = [path for path, text in texts.items() if not path.is_file() or path.read_text() != text]
@@ -97,7 +102,7 @@ def _file_of(module: str) -> Path:
 
 
 def _formatted(path: Path, text: str) -> str:
-    """Return the text as the project's linter and formatter have it: no two checks can disagree."""
+    """Sort imports and format with ruff, so that generated files pass the project's lint."""
     sorted_imports = _ruff(path, text, "check", "--fix", "--select=I")
     return _ruff(path, sorted_imports, "format")
 

@@ -1,1 +1,1 @@
-"""Messages as plain values: one generated module per schema, free of any I/O."""
+"""Message classes without any I/O, with one generated module per schema."""

@@ -1,0 +1,1 @@
+"""Value types and validation rules that the master, the agent and clients share."""

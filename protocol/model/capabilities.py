@@ -1,6 +1,6 @@
-"""The parts of root's power, by the names that the kernel gives them without CAP_."""
+"""The names of the Linux capabilities, without the CAP_ prefix."""
 
-CAPABILITIES = (  # in the kernel's order
+CAPABILITIES = (  # The index is the kernel's capability number.
     *("CHOWN", "DAC_OVERRIDE", "DAC_READ_SEARCH", "FOWNER", "FSETID", "KILL", "SETGID", "SETUID"),
     *("SETPCAP", "LINUX_IMMUTABLE", "NET_BIND_SERVICE", "NET_BROADCAST", "NET_ADMIN", "NET_RAW"),
     *("IPC_LOCK", "IPC_OWNER", "SYS_MODULE", "SYS_RAWIO", "SYS_CHROOT", "SYS_PTRACE", "SYS_PACCT"),

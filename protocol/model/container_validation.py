@@ -1,4 +1,4 @@
-"""What a task may ask of the files around it; masters check it, and agents again."""
+"""Validate a task's image name, secrets and volume mounts. Both masters and agents do this."""
 
 from protocol.messages.values import Container, TaskDescription
 from protocol.model.ids import check_id
@@ -6,28 +6,30 @@ from protocol.model.ids import check_id
 IMAGE_CHARACTERS_MAX = 4096
 PATH_CHARACTERS_MAX = 256
 SECRETS_MAX = 16
-SECRETS = "secrets"  # where a task finds them in its sandbox
+SECRETS = "secrets"  # The sandbox directory that holds a task's secrets.
 
 
-def fault_of_container(container: Container) -> str:
-    """Return why no task can run so; empty when one can, where the agent's operator allows it."""
+def validate_container(container: Container) -> str:
+    """Return an error message if the container is invalid, otherwise the empty string."""
     name = container.image.name
     if len(name) > IMAGE_CHARACTERS_MAX:
-        return f"the name of its image has more than {IMAGE_CHARACTERS_MAX} characters"
+        return f"the image name has more than {IMAGE_CHARACTERS_MAX} characters"
     if not name.isprintable() or name != name.strip():
-        return f"{name[:80]!r} is no name of an image"
+        return f"invalid image name {name[:80]!r}"
     if len(container.secrets) > SECRETS_MAX:
-        return f"it wants {len(container.secrets)} secrets, at most {SECRETS_MAX} are allowed"
+        return (
+            f"the task requests {len(container.secrets)} secrets; at most {SECRETS_MAX} are allowed"
+        )
     for secret in container.secrets:
-        if fault := check_id(secret):
-            return f"secret {secret[:80]!r}: {fault}"
+        if error_text := check_id(secret):
+            return f"secret {secret[:80]!r}: {error_text}"
     if len(dict.fromkeys(container.secrets)) < len(container.secrets):
-        return "it names a secret twice"
+        return "a secret is listed twice"
     return ""
 
 
-def fault_of_places(description: TaskDescription) -> str:
-    """Return which directory cannot be where the task wants it in its sandbox; empty: none."""
+def validate_mount_paths(description: TaskDescription) -> str:
+    """Return an error message if a volume's mount path is invalid or in use, otherwise ""."""
     taken: list[tuple[str, ...]] = [("stdout",), ("stderr",)]
     if description.group.size:
         taken.append(("group",))
@@ -35,13 +37,13 @@ def fault_of_places(description: TaskDescription) -> str:
         taken.append((SECRETS,))
     for volume, path in ((each.volume, each.path) for each in description.volumes):
         parts = tuple(path.split("/"))
-        fault = next((fault for part in parts if (fault := check_id(part))), None)
+        error_text = next((error_text for part in parts if (error_text := check_id(part))), None)
         if len(path) > PATH_CHARACTERS_MAX:
-            fault = f"it has more than {PATH_CHARACTERS_MAX} characters"
+            error_text = f"it has more than {PATH_CHARACTERS_MAX} characters"
         if any(parts[: len(other)] == other or other[: len(parts)] == parts for other in taken):
-            fault = "something else is there"
-        if fault:
-            where = f"{path[:80]!r}, which is no path in its sandbox"
-            return f"volume {volume[:140]!r} at {where}: {fault}"
+            error_text = "it overlaps another mount or a reserved name"
+        if error_text:
+            where = f"invalid sandbox path {path[:80]!r}"
+            return f"volume {volume[:140]!r} has the {where}: {error_text}"
         taken.append(parts)
     return ""

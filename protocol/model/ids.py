@@ -1,4 +1,4 @@
-"""Identities: what a good one looks like, and how a task's is made of two."""
+"""Id types, id validation, and the cluster-wide key of a task."""
 
 import re
 from typing import NewType
@@ -9,25 +9,25 @@ OfferId = NewType("OfferId", str)
 TaskId = NewType("TaskId", str)
 TaskKey = NewType("TaskKey", str)
 
-ID_CHARACTERS_MAX = 128  # a directory name together with a launch number
-_GOOD = re.compile(r"[A-Za-z0-9._:-]+")
+ID_CHARACTERS_MAX = 128  # Leaves room for a launch number in a directory name.
+_VALID_ID = re.compile(r"[A-Za-z0-9._:-]+")
 
 
 def task_key(framework: str, task: str) -> TaskKey:
-    """Return the name of a task that is unique in the cluster."""
+    """Return a task's key, which is unique in the cluster."""
     return TaskKey(f"{framework}/{task}")
 
 
 def split_key(key: TaskKey) -> tuple[FrameworkId, TaskId]:
-    """Return the two ids that `task_key` joined."""
+    """Split a task key into its framework id and task id."""
     framework, _, task = key.partition("/")
     return FrameworkId(framework), TaskId(task)
 
 
 def check_id(text: str) -> str | None:
-    """Return why `text` cannot be an id, None when it can.
+    """Return an error message if `text` is not a valid id, otherwise None.
 
-    Ids name directories, so nothing that a path could interpret is allowed.
+    Ids are used as directory names, so characters with a meaning in paths are not allowed.
     """
     if not text:
         return "it is empty"
@@ -35,6 +35,6 @@ def check_id(text: str) -> str | None:
         return f"it has {len(text)} characters, at most {ID_CHARACTERS_MAX} are allowed"
     if text in (".", ".."):
         return "it names a directory"
-    if not _GOOD.fullmatch(text):
+    if not _VALID_ID.fullmatch(text):
         return "only letters, digits and . _ : - are allowed"
     return None

@@ -1,4 +1,4 @@
-"""Changes: what operators ask of the cluster that leaves it different."""
+"""Classify operator requests as changes to the cluster or read-only queries."""
 
 from typing import TypeAlias
 
@@ -38,7 +38,7 @@ from protocol.messages.operator import (
     UnreserveByOperator,
 )
 
-DutyChange: TypeAlias = DeactivateAgent | ActivateAgent | DrainAgent | DeclareGone
+DrainStateChange: TypeAlias = DeactivateAgent | ActivateAgent | DrainAgent | DeclareGone
 Change: TypeAlias = (
     KillTaskByOperator
     | ResizeTaskByOperator
@@ -54,7 +54,7 @@ Change: TypeAlias = (
     | LiftGuard
     | ScheduleWindow
     | EndWindow
-    | DutyChange
+    | DrainStateChange
 )
 
 
@@ -72,4 +72,4 @@ List: TypeAlias = (
     | ListBookings
     | ListOperations
 )
-Look: TypeAlias = List | Explain | ShowGuard | ShowNeed
+ReadRequest: TypeAlias = List | Explain | ShowGuard | ShowNeed

@@ -1,4 +1,4 @@
-"""Published ports: at which ports of a machine the task on it is reached."""
+"""Validate and resolve the mappings from host ports to a container's ports."""
 
 from collections.abc import Iterator
 from itertools import islice
@@ -7,32 +7,32 @@ from protocol.messages.values import Network, PublishedPort
 from protocol.resources import Resources
 
 PROTOCOLS = ("tcp", "udp")
-PUBLISHED_MAX = 64  # that a task may name; its ports under their own numbers may be more
-BITS_MIN = 8_000  # a second: with less hardly a connection is made in time
+PUBLISHED_MAX = 64  # Limits explicit mappings only, not the default of publishing every port.
+BITS_MIN = 8_000  # Bits per second. At a lower rate, connections time out.
 
 
-def fault_of_network(network: Network, resources: Resources) -> str:
-    """Return why a task cannot have such a network; empty when it can."""
+def validate_network(network: Network, resources: Resources) -> str:
+    """Return an error message if the task's network is invalid, otherwise ""."""
     if not network.is_own:
         is_plain = network == Network()
-        return "" if is_plain else "only a network of its own has published ports and limits"
+        return "" if is_plain else "published ports and rate limits need a bridge network"
     if len(network.published) > PUBLISHED_MAX:
-        return f"{len(network.published)} published ports are more than {PUBLISHED_MAX}"
+        return f"{len(network.published)} ports are published; the limit is {PUBLISHED_MAX}"
     for limit in (network.receive_bits_max, network.send_bits_max):
         if 0 < limit < BITS_MIN:
-            return f"a limit of {limit} bits a second is less than {BITS_MIN}"
+            return f"the rate limit of {limit} bit/s is below the minimum of {BITS_MIN}"
     try:
-        settle_published(network, resources)
+        resolve_published(network, resources)
     except ValueError as error:
         return str(error)
     return ""
 
 
-def settle_published(network: Network, resources: Resources) -> tuple[PublishedPort, ...]:
-    """Return what a network of its own publishes, with nothing left open.
+def resolve_published(network: Network, resources: Resources) -> tuple[PublishedPort, ...]:
+    """Return the port mappings of a bridge network, with every default filled in.
 
-    Who names no port has all of its ports published under their own numbers.
-    Raises: ValueError saying what does not fit.
+    A task that lists no mappings publishes each of its ports under the same number.
+    Raises: ValueError if the mappings do not fit the task's ports.
     """
     if not network.published:
         ports = _ports_of(resources)
@@ -45,37 +45,37 @@ def settle_published(network: Network, resources: Resources) -> tuple[PublishedP
         protocol = each.protocol or PROTOCOLS[0]
         host_port = each.host_port or next(free, 0)
         if not each.number or protocol not in PROTOCOLS:
-            text = f"{each.number}/{protocol[:40]} is no port of {' or '.join(PROTOCOLS)}"
+            text = f"{each.number}/{protocol[:40]} is not a valid {' or '.join(PROTOCOLS)} port"
             raise ValueError(text)
         if not host_port:
-            text = f"{len(network.published)} ports are to be published, it was given {len(given)}"
+            text = f"the task publishes {len(network.published)} ports but has only {len(given)}"
             raise ValueError(text)
         if host_port not in given:
-            raise ValueError(f"port {host_port} of the machine was not given to it")
+            raise ValueError(f"host port {host_port} is not among the task's resources")
         found.append(PublishedPort(each.number, host_port, protocol))
     if len({(each.host_port, each.protocol) for each in found}) < len(found):
-        raise ValueError("one port of the machine is to lead to two of its own")
+        raise ValueError("one host port is mapped to two container ports")
     return tuple(found)
 
 
 def find_published(
     network: Network, resources: Resources, count_max: int
 ) -> tuple[PublishedPort, ...]:
-    """Return at which ports of its machine a task is reached, at most so many; for people to read.
+    """Return up to `count_max` host ports at which a task is reachable, for display.
 
-    An empty protocol: any that the task speaks.
+    An empty protocol means any protocol that the task uses.
     """
     if network.is_own and network.published:
         try:
-            return settle_published(network, resources)[:count_max]
-        except ValueError:  # it never ran
+            return resolve_published(network, resources)[:count_max]
+        except ValueError:  # An invalid task never ran.
             return ()
     ports = islice(_ports_of(resources), count_max)
     return tuple(PublishedPort(port, port) for port in ports)
 
 
 def format_published(port: PublishedPort) -> str:
-    """Return `31000`, or `31000 (80/tcp)` where the task knows it by another number."""
+    """Return `31000`, or `31000 (80/tcp)` for a port that is mapped into a container."""
     if port.protocol:
         return f"{port.host_port} ({port.number}/{port.protocol})"
     return str(port.host_port)

@@ -1,6 +1,6 @@
-"""Quantities: how much of each resource, whichever parts; of ranges and sets, how many.
+"""Resource quantities: amounts by name, with ranges and sets reduced to a count.
 
-In thousandths, of mem and disk in bytes, as `Resources.quantities`.
+The units are those of `Resources.quantities`: thousandths, or bytes for memory and disk.
 """
 
 from collections.abc import Iterable, Mapping
@@ -11,9 +11,9 @@ from protocol.resources import parse_resources as parse_parts
 
 
 def parse_quantities(text: str) -> dict[str, int]:
-    """Return what a text such as `cpus:4;mem:8GiB;ports:100` says.
+    """Parse text such as `cpus:4;mem:8GiB;ports:100`.
 
-    Raises: ValueError whose sentence names the item that is wrong.
+    Raises: ValueError, which names the invalid item.
     """
     found: dict[str, int] = {}
     for item in filter(None, (part.strip() for part in text.split(";"))):
@@ -22,42 +22,42 @@ def parse_quantities(text: str) -> dict[str, int]:
             raise ValueError(f"resource {name} is given twice")
         if kind_of(name) == "ranges":
             if not value.isdecimal():
-                raise ValueError(f"resource {item!r}: a number of {name} is expected")
+                raise ValueError(f"resource {item!r}: expected a number of {name}")
             found[name] = 1000 * int(value)
             continue
         parts = parse_parts(item)
         if parts.ranges or parts.sets:
-            raise ValueError(f"resource {item!r}: an amount is expected, not which ones")
+            raise ValueError(f"resource {item!r}: expected an amount, not ranges or a set")
         found[name] = parts.scalars.get(name, 0)
-    if fault := check_quantities(found):
-        raise ValueError(fault)
+    if error_text := check_quantities(found):
+        raise ValueError(error_text)
     return found
 
 
 def format_quantities(quantities: Mapping[str, int]) -> str:
-    """Return the text that `parse_quantities` reads back as the same."""
-    known = {name: place for place, name in enumerate(("cpus", "mem", "disk", "gpus", "ports"))}
+    """Format quantities as text that `parse_quantities` reads back as the same value."""
+    known = {name: index for index, name in enumerate(("cpus", "mem", "disk", "gpus", "ports"))}
     names = sorted(quantities, key=lambda name: (known.get(name, 9), name))
     return ";".join(f"{name}:{format_amount(name, quantities[name])}" for name in names)
 
 
 def check_quantities(quantities: Mapping[str, int]) -> str | None:
-    """Return why quantities that came from outside are none, None when they are."""
+    """Validate untrusted quantities. Return an error message, or None if they are valid."""
     if len(quantities) > ENTRIES_MAX:
-        return f"{len(quantities)} resources are named, at most {ENTRIES_MAX} are allowed"
+        return f"{len(quantities)} resources are given; at most {ENTRIES_MAX} are allowed"
     for name, amount in quantities.items():
-        if fault := check_name(name):
-            return f"{name[:40]!r} cannot name a resource: {fault}"
+        if error_text := check_name(name):
+            return f"invalid resource name {name[:40]!r}: {error_text}"
         if not 0 <= amount <= AMOUNT_MAX:
-            return f"{name} is {amount}, it must be 0 to {AMOUNT_MAX}"
+            return f"{name} is {amount}; it must be 0 to {AMOUNT_MAX}"
     return None
 
 
 def listed_quantities(quantities: Mapping[str, int]) -> tuple[Quantity, ...]:
-    """Return them as messages carry them."""
+    """Convert quantities to the sorted list that messages use."""
     return tuple(Quantity(name, quantities[name]) for name in sorted(quantities))
 
 
 def amounts_of(listed: Iterable[Quantity]) -> dict[str, int]:
-    """Return what a message carries by name; of a name that is given twice, the last."""
+    """Convert a message's quantities to a dictionary. For a repeated name, the last one wins."""
     return {each.name: each.amount for each in listed}

@@ -17,9 +17,9 @@ def merge_ranges(spans: Iterable[tuple[int, int]]) -> Ranges:
 
 
 def arrange_ranges(spans: Iterable[tuple[int, int]]) -> Ranges:
-    """Return ranges sorted, neighbours joined; those that overlap or are reversed stay visible.
+    """Sort ranges and join adjacent ones, but keep overlapping or reversed ranges as they are.
 
-    For what a peer sent: overlapping ranges are a mistake that must not pass as fewer numbers.
+    Use this for untrusted input, so that validation can still reject such ranges.
     """
     arranged: list[tuple[int, int]] = []
     for first, last in sorted(spans):
@@ -42,7 +42,7 @@ def has_ranges(spans: Ranges, wanted: Ranges) -> bool:
 
 
 def remove_ranges(spans: Ranges, taken: Ranges) -> Ranges:
-    """Return the spans without the taken numbers, all of which they have."""
+    """Return the spans without the numbers in `taken`, which they must contain."""
     rest: list[tuple[int, int]] = []
     position = 0
     for first, last in spans:
@@ -57,8 +57,8 @@ def remove_ranges(spans: Ranges, taken: Ranges) -> Ranges:
     return tuple(rest)
 
 
-def meet_ranges(spans: Ranges, others: Ranges) -> Ranges:
-    """Return the numbers that are in both."""
+def intersect_ranges(spans: Ranges, others: Ranges) -> Ranges:
+    """Return the intersection of two sets of ranges."""
     both: list[tuple[int, int]] = []
     position = 0
     for first, last in spans:
@@ -72,7 +72,7 @@ def meet_ranges(spans: Ranges, others: Ranges) -> Ranges:
 
 
 def first_of_ranges(spans: Ranges, count: int) -> Ranges:
-    """Return the lowest numbers, at most so many."""
+    """Return the lowest `count` numbers, or all of them if there are fewer."""
     kept: list[tuple[int, int]] = []
     for first, last in spans:
         if count <= 0:

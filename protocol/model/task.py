@@ -1,4 +1,4 @@
-"""Which states of a task are terminal, the same for whoever speaks of tasks."""
+"""Helpers for tasks: terminal states, descriptions of checks, and task group membership."""
 
 from protocol.messages.values import Check, Group, TaskState, TaskStatus, Verdict
 
@@ -15,7 +15,7 @@ TERMINAL = frozenset(
 
 
 def is_ended(state: TaskState) -> bool:
-    """Whether a task in this state can never change again."""
+    """Return whether the state is terminal, so that the task's state can never change again."""
     return state in TERMINAL
 
 
@@ -25,13 +25,13 @@ COMMAND_CHARACTERS_MAX = 100
 
 
 def describe_checks(status: TaskStatus) -> str:
-    """Return what its checks say of a task, nothing where there is no word of any."""
+    """Return a task's health and readiness as text, or "" if no check has a result."""
     words = (HEALTH.get(status.health), READINESS.get(status.readiness))
     return ", ".join(word for word in words if word)
 
 
 def describe_check(check: Check) -> str:
-    """Return a check as the command line writes it."""
+    """Format a check in the syntax of the command line."""
     if check.command:
         is_shell = check.command[:2] == ("/bin/sh", "-c")
         return f"command:{' '.join(check.command[2 * is_shell :])[:COMMAND_CHARACTERS_MAX]}"
@@ -40,10 +40,10 @@ def describe_check(check: Check) -> str:
     return text.removesuffix(":")
 
 
-GROUP_MAX = 64  # tasks
+GROUP_MAX = 64  # Tasks per group.
 
 
 def members_of(launch: int, group: Group) -> range:
-    """Return the launches of a task's group: they follow each other."""
+    """Return the launch numbers of a task's group, which are consecutive."""
     first = launch - group.place
     return range(first, first + max(1, group.size))

@@ -1,16 +1,17 @@
-"""Permissions: what tasks may ask of their isolation, in words that agents' operators allow.
+"""Validate a task's isolation options and check them against an agent's permissions.
 
-| permission | lets a task |
-|---|---|
-| `capability:NET_ADMIN` | have that capability of the machine's root |
-| `unfiltered` | make any system call |
-| `writable-root` | change the machine's files |
-| `pinned` | have cpus that no other pinned task runs on |
-| `path:/data`, `path:/data:ro` | see what is there or below, run in it; change it, unless `ro` |
-| `device:/dev/fuse` | use that device |
-| `user:web` | run as that user of the machine; the agent's default needs none |
+The agent's operator grants these permissions:
 
-`*` at the end stands for anything: `capability:*`, `path:/*`, `device:/dev/nvidia*`.
+- `capability:NET_ADMIN`: hold that Linux capability on the host.
+- `unfiltered`: run without the seccomp filter.
+- `writable-root`: modify the host's file system.
+- `pinned`: run on CPUs that no other pinned task uses.
+- `path:/data`: mount that path or one below it, or use it as the root. `path:/data:ro` allows only
+  read-only use.
+- `device:/dev/fuse`: use that device.
+- `user:web`: run as that host user. The agent's default user needs no permission.
+
+A trailing `*` is a wildcard: `capability:*`, `path:/*`, `device:/dev/nvidia*`.
 """
 
 import posixpath
@@ -23,110 +24,117 @@ PROCESS_LIMITS = (
     *("AS", "CORE", "CPU", "DATA", "FSIZE", "MEMLOCK", "MSGQUEUE", "NICE", "NOFILE", "NPROC"),
     *("RTPRIO", "RTTIME", "SIGPENDING", "STACK"),
 )
-ALLOWS = "allows:"  # begins each permission in what an agent registers of its isolation
-ITEMS_MAX = 64  # of each kind
-PATH_CHARACTERS_MAX = 240  # with its kind it is one word of an agent's registration
+ALLOWS = "allows:"  # The prefix of a permission in the `isolation` list of an agent's registration.
+ITEMS_MAX = 64  # Per list in `Isolation`.
+# With its prefix, a path must fit in one item of an agent's registration.
+PATH_CHARACTERS_MAX = 240
 IO_WEIGHT_MAX = 1000
-WORDS = ("unfiltered", "writable-root", "pinned")
+FLAG_PERMISSIONS = ("unfiltered", "writable-root", "pinned")
 USER = "user:"
 KINDS = ("capability:", "path:/", "device:/dev/", USER)
 
 
-def fault_of_isolation(isolation: Isolation) -> str:
-    """Return why nobody can have such an isolation; empty when somebody may."""
+def validate_isolation(isolation: Isolation) -> str:
+    """Return an error message if the options are invalid on any agent, otherwise ""."""
     if isolation == Isolation():
         return ""
     for name in isolation.capabilities:
         if name not in CAPABILITIES:
-            return f"{name[:40]!r} is no capability; they are called NET_ADMIN, SYS_PTRACE, …"
+            return f"unknown capability {name[:40]!r}; use names such as NET_ADMIN or SYS_PTRACE"
     for limit in isolation.process_limits:
         if limit.name not in PROCESS_LIMITS:
-            return f"{limit.name[:40]!r} is no limit of processes: {', '.join(PROCESS_LIMITS)}"
+            return f"unknown process limit {limit.name[:40]!r}; use {', '.join(PROCESS_LIMITS)}"
         if limit.soft > limit.hard:
             return f"the soft limit {limit.name} is above the hard one"
     paths = [*isolation.devices]
     for bind in isolation.host_paths:
         paths += (bind.source, bind.path or bind.source)
     for path in paths:
-        if fault := _fault_of_path(path):
-            return f"{path[:80]!r}: {fault}"
+        if error_text := _validate_path(path):
+            return f"{path[:80]!r}: {error_text}"
     if other := [path for path in isolation.devices if not path.startswith("/dev/")]:
         return f"device {other[0]!r} is not below /dev"
     sizes = map(len, (isolation.capabilities, isolation.process_limits, isolation.host_paths))
     if max(*sizes, len(isolation.devices)) > ITEMS_MAX:
-        return f"it asks for more than {ITEMS_MAX} things of one kind"
+        return (
+            f"at most {ITEMS_MAX} each of capabilities, limits, host paths and devices are allowed"
+        )
     if not 0 <= isolation.io_weight <= IO_WEIGHT_MAX:
-        return f"the weight of its io is {isolation.io_weight}, not 1 to {IO_WEIGHT_MAX}"
+        return f"the I/O weight is {isolation.io_weight}; it must be 1 to {IO_WEIGHT_MAX}"
     return ""
 
 
-def _fault_of_path(path: str) -> str:
+def _validate_path(path: str) -> str:
     if not path.startswith("/") or posixpath.normpath(path) != path or path.startswith("//"):
-        return "it is no plain path from the root"
+        return "the path must be absolute and normalized"
     if path == "/" or not path.isprintable():
-        return "it cannot be shown to a task"
+        return "the path cannot be mounted in a task"
     return "it is too long" if len(path) > PATH_CHARACTERS_MAX else ""
 
 
 def directory_of(image: str) -> str:
-    """Return the directory of the agent's machine that `dir:/PATH` means; empty: another image."""
+    """Return the host directory of a `dir:/PATH` image, or "" for any other image."""
     kind, _, path = image.partition("@")[0].partition(":")
     return posixpath.normpath(path) if kind == "dir" and path.startswith("/") else ""
 
 
 def find_forbidden(container: Container, allowed: Collection[str], user: str = "") -> str:
-    """Return the first permission that a task needs and that is not allowed; empty: none.
+    """Return the first permission that a task needs and `allowed` lacks, or "" if there is none.
 
-    `user`: whom it names; in an image it means one of the image's, who is nobody on the machine.
+    With an image, `user` is a user of the image and needs no permission, because a user namespace
+    maps it to an unprivileged host UID.
     """
-    if not container.image.name and not may_be(user, allowed):
+    if not container.image.name and not may_run_as(user, allowed):
         return USER + user
     isolation = container.isolation
     needed = [f"capability:{name}" for name in isolation.capabilities]
     flags = (isolation.is_unfiltered, isolation.is_root_writable, isolation.is_pinned)
-    needed += [word for word, is_asked in zip(WORDS, flags, strict=True) if is_asked]
+    needed += [
+        required for required, is_asked in zip(FLAG_PERMISSIONS, flags, strict=True) if is_asked
+    ]
     needed += [f"device:{path}" for path in isolation.devices]
     for path in isolation.host_paths:
         needed.append(f"path:{path.source}" + (":ro" if path.is_read_only else ""))
     if root := directory_of(container.image.name):
         needed.append(f"path:{root}:ro")
-    return next((word for word in needed if not _is_allowed(word, allowed)), "")
+    return next((required for required in needed if not _is_allowed(required, allowed)), "")
 
 
-def may_be(user: str, allowed: Collection[str]) -> bool:
-    """Whether a task may be a user of the machine.
+def may_run_as(user: str, allowed: Collection[str]) -> bool:
+    """Return whether a task may run as the given host user.
 
-    Agents that are root allow at least one. Others, and old ones, allow none and look themselves.
+    An agent that runs as root grants at least one `user:` permission. Unprivileged and older agents
+    grant none, and check the user themselves at launch.
     """
     users = [permission for permission in allowed if permission.startswith(USER)]
     return not user or not users or _is_allowed(USER + user, users)
 
 
-def _is_allowed(word: str, allowed: Collection[str]) -> bool:
-    return any(_covers(permission, word) for permission in allowed)
+def _is_allowed(required: str, allowed: Collection[str]) -> bool:
+    return any(_covers(permission, required) for permission in allowed)
 
 
-def _covers(permission: str, word: str) -> bool:
-    is_path = word.startswith("path:")
+def _covers(permission: str, required: str) -> bool:
+    is_path = required.startswith("path:")
     if is_path and permission.endswith(":ro"):
-        if not word.endswith(":ro"):
+        if not required.endswith(":ro"):
             return False
         permission = permission.removesuffix(":ro")
     if is_path:
-        word = word.removesuffix(":ro")
+        required = required.removesuffix(":ro")
     if permission.endswith("*"):
-        return word.startswith(permission[:-1])
-    return word == permission or (is_path and word.startswith(f"{permission}/"))
+        return required.startswith(permission[:-1])
+    return required == permission or (is_path and required.startswith(f"{permission}/"))
 
 
 def permissions_of(enforced: Iterable[str]) -> tuple[str, ...]:
-    """Return what an agent allows, as it tells with what it enforces."""
-    told = (each.removeprefix(ALLOWS) for each in enforced if each.startswith(ALLOWS))
-    return tuple(told)
+    """Extract an agent's permissions from the `isolation` list of its registration."""
+    permissions = (each.removeprefix(ALLOWS) for each in enforced if each.startswith(ALLOWS))
+    return tuple(permissions)
 
 
 def texts_of(isolation: Isolation) -> list[str]:
-    """Return all texts of an isolation, for who must know how large it is."""
+    """Return every string in the isolation options, for size checks."""
     texts = [*isolation.capabilities, *isolation.devices]
     texts += [limit.name for limit in isolation.process_limits]
     for bind in isolation.host_paths:
@@ -134,10 +142,10 @@ def texts_of(isolation: Isolation) -> list[str]:
     return texts
 
 
-def fault_of_permission(permission: str) -> str:
-    """Return why an operator cannot mean this; empty when it is a permission."""
-    if permission in WORDS or len(permission) > PATH_CHARACTERS_MAX:
-        return "" if permission in WORDS else "it is too long"
+def validate_permission(permission: str) -> str:
+    """Return an error message if the text is not a valid permission, otherwise ""."""
+    if permission in FLAG_PERMISSIONS or len(permission) > PATH_CHARACTERS_MAX:
+        return "" if permission in FLAG_PERMISSIONS else "it is too long"
     kind = next((kind for kind in KINDS if permission.startswith(kind)), "")
     name = permission.removeprefix("capability:")
     if (
@@ -146,5 +154,5 @@ def fault_of_permission(permission: str) -> str:
         or (kind == "capability:" and name not in (*CAPABILITIES, "*"))
     ):
         names = "capability:NAME, path:/PATH, device:/dev/NAME, user:NAME"
-        return f"it is none of {', '.join(WORDS)}, {names}"
+        return f"expected one of {', '.join(FLAG_PERMISSIONS)}, {names}"
     return ""

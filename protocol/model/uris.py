@@ -1,15 +1,16 @@
-"""URIs: how they are shown to others than who gave them."""
+"""Redact credentials from URIs before they are logged or displayed."""
 
 import re
 
-# Users and passwords before the host; queries and fragments, which may be signed. Schemes are not
-# looked for: that takes the square of a text's length, and whoever is shown it may be a master.
+# Matches a user and password before the host, and a query or fragment, which may hold a signature.
+# The scheme is not matched, because that would take quadratic time and this also runs in the
+# master.
 _URI = re.compile(r"""(://)(?:[^\s/?#]*@)?([^\s?#'"]*)([?#](?:[^\s'"]*[^\s'":,.])?)?""")
-# The same where a scheme was forgotten; images have digests there.
+# Matches credentials in a URI without a scheme, but not an image's `name:tag@sha256:`.
 _LOGIN = re.compile(r"(?<![^\s'\"])[^\s/@:'\"]+:[^\s/@'\"]+@(?!sha256:)")
 
 
-def conceal_secrets(text: str) -> str:
-    """Return a text whose URIs no longer hold what may let others in."""
+def redact_secrets(text: str) -> str:
+    """Return the text with credentials, queries and fragments removed from its URIs."""
     shown = _URI.sub(lambda found: f"{found[1]}{found[2]}{'?…' if found[3] else ''}", text)
     return _LOGIN.sub("", shown)

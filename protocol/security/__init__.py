@@ -1,0 +1,1 @@
+"""Authentication of connections: the handshake and SCRAM-SHA-256."""

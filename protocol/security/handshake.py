@@ -1,4 +1,4 @@
-"""The greeting of a link, both its sides, without I/O: hello, challenge, proof, welcome."""
+"""Both sides of the connection handshake, without I/O: Hello, Challenge, Proof, Welcome."""
 
 import hmac
 import secrets
@@ -9,7 +9,7 @@ from protocol.credentials import PRINCIPAL_CHARS_MAX, Credentials
 from protocol.errors import BadFrame, Denied, UnknownMessage
 from protocol.messages.link import Challenge, Hello, LinkRefused, LinkRole, Proof, Welcome
 from protocol.security import scram
-from protocol.transport.framing import FRAME_BYTES_HARD_MAX, FRAME_BYTES_MAX, GREETING_BYTES_MAX
+from protocol.transport.framing import FRAME_BYTES_HARD_MAX, FRAME_BYTES_MAX, HANDSHAKE_BYTES_MAX
 
 PROTOCOL_MIN = 1
 PROTOCOL_MAX = 1
@@ -23,17 +23,17 @@ Admit = Callable[[Hello], LinkRefused | None]
 
 
 def admit_all(hello: Hello) -> None:
-    """Let in whoever has proven the right to the role."""
+    """Admit every client that has authenticated for its role."""
 
 
 def no_id() -> str:
-    """Return the id of those who need none."""
+    """Return the empty cluster id, for clients that are not replicas."""
     return ""
 
 
 @dataclass(frozen=True, slots=True)
 class Agreement:
-    """What both sides know once a link is welcomed; name and principal are the other side's."""
+    """The result of a completed handshake. `name` and `principal` are those of the remote side."""
 
     role: LinkRole
     name: str
@@ -46,11 +46,10 @@ class Agreement:
 
 @dataclass(frozen=True, slots=True)
 class LinkIdentity:
-    """Who opens a link, and what it proves that with; an empty cluster accepts any.
+    """A client's role, name and credentials for the handshake.
 
-    `expects` is the name that the server must give; empty accepts any.
-
-    Raises: ValueError when the credentials hold no secret of the principal.
+    If `cluster` or `expects` is not empty, the server must report that cluster or that name.
+    Raises: ValueError if the credentials have no secret for the principal.
     """
 
     role: LinkRole
@@ -59,7 +58,8 @@ class LinkIdentity:
     credentials: Credentials = field(repr=False)
     cluster: str = ""
     expects: str = ""
-    cluster_id: Callable[[], str] = no_id  # asked at each call: replicas learn it late
+    # Called for each connection, because a replica learns its cluster id after it starts.
+    cluster_id: Callable[[], str] = no_id
     log_version: int = 0
     token_bytes: TokenBytes = field(default=secrets.token_bytes, repr=False)
 
@@ -67,14 +67,16 @@ class LinkIdentity:
         if self.credentials.is_insecure or self.credentials.secret_of(self.principal) is not None:
             return
         known = ", ".join(self.credentials.principals) or "none"
-        raise ValueError(f"the credentials hold no secret of {self.principal!r}; they name {known}")
+        raise ValueError(
+            f"no secret for principal {self.principal!r}; the credentials have: {known}"
+        )
 
 
 @dataclass(frozen=True, slots=True)
-class ServerTerms:
-    """What a server tells and demands in every greeting; `roles` are those it receives.
+class HandshakeConfig:
+    """A server's handshake parameters. `roles` are the client roles that it accepts.
 
-    `admit` is asked last, of a caller that has proven itself.
+    `admit` is the last check and runs only for an authenticated client.
     """
 
     name: str
@@ -90,32 +92,32 @@ class ServerTerms:
 
 
 class ServerHandshake:
-    """The answering side: takes hello and proof, gives challenge, welcome or a refusal."""
+    """The server side: receives Hello and Proof, and sends Challenge, Welcome or a refusal."""
 
-    __slots__ = ("_challenge", "_hello", "_terms", "_verifier", "agreement")
+    __slots__ = ("_challenge", "_config", "_hello", "_verifier", "agreement")
 
-    def __init__(self, terms: ServerTerms) -> None:
-        self.agreement: Agreement | None = None  # set once the welcome is given
-        self._terms = terms
+    def __init__(self, config: HandshakeConfig) -> None:
+        self.agreement: Agreement | None = None  # Set when the Welcome is sent.
+        self._config = config
         self._hello: Hello | None = None
         self._challenge: Challenge | None = None
         self._verifier: scram.Verifier | None = None
 
     def first(self) -> Hello | None:
-        """Nothing: the caller speaks first."""
+        """Return None, because the client sends the first message."""
         return None
 
     def receive(self, body: object) -> Challenge | Welcome | LinkRefused:
-        """The answer to a greeting message.
+        """Return the response to a handshake message.
 
-        Raises: Malformed when it is not the next one, or breaks a bound.
+        Raises: Malformed if the message is out of order or exceeds a limit.
         """
         assert self.agreement is None
         if isinstance(body, Hello) and self._hello is None:
             return self._receive_hello(body)
         if isinstance(body, Proof) and self._challenge is not None:
             return self._receive_proof(body)
-        raise UnknownMessage(f"{type(body).__name__} is not the next word of a greeting")
+        raise UnknownMessage(f"unexpected {type(body).__name__} during the handshake")
 
     def _receive_hello(self, hello: Hello) -> Challenge | Welcome | LinkRefused:
         _check_hello(hello)
@@ -124,13 +126,13 @@ class ServerHandshake:
             return refusal
         self._hello = hello
         if hello.mechanism == NO_MECHANISM:
-            return self._terms.admit(hello) or self._welcome(hello, principal="")
-        verifier = self._terms.verifiers.of(hello.principal)
+            return self._config.admit(hello) or self._welcome(hello, principal="")
+        verifier = self._config.verifiers.of(hello.principal)
         self._verifier = verifier
         self._challenge = Challenge(
-            nonce=self._terms.token_bytes(scram.NONCE_BYTES),
+            nonce=self._config.token_bytes(scram.NONCE_BYTES),
             salt=verifier.salt,
-            iterations=self._terms.verifiers.iterations,
+            iterations=self._config.verifiers.iterations,
         )
         return self._challenge
 
@@ -139,77 +141,79 @@ class ServerHandshake:
         assert hello is not None
         assert challenge is not None
         assert verifier is not None
-        self._challenge = None  # one proof per challenge
-        transcript = scram.greeting_transcript(hello, challenge)
-        if not scram.is_proven(verifier, transcript, proof.proof):
+        self._challenge = None  # Each challenge accepts only one proof.
+        transcript = scram.handshake_transcript(hello, challenge)
+        if not scram.verify_proof(verifier, transcript, proof.proof):
             return LinkRefused("WRONG_SECRET", "the principal or its secret is wrong")
-        if not self._terms.credentials.may(hello.principal, hello.role):
+        if not self._config.credentials.may(hello.principal, hello.role):
             return LinkRefused(
                 "WRONG_ROLE",
                 f"principal {hello.principal} may not act as {hello.role.name.lower()}",
             )
-        refusal = self._terms.admit(hello)
+        refusal = self._config.admit(hello)
         if refusal is not None:
             return refusal
         welcome = self._welcome(hello, hello.principal)
         return replace(welcome, signature=scram.sign(verifier.server, transcript, welcome))
 
     def _refusal_of(self, hello: Hello) -> LinkRefused | None:
-        terms = self._terms
+        config = self._config
         if hello.protocol_min > PROTOCOL_MAX or hello.protocol_max < PROTOCOL_MIN:
             return LinkRefused(
                 "PROTOCOL_VERSION",
-                f"{terms.name} speaks protocol {PROTOCOL_MIN} to {PROTOCOL_MAX}, "
-                f"the caller {hello.protocol_min} to {hello.protocol_max}",
+                f"{config.name} supports protocol {PROTOCOL_MIN} to {PROTOCOL_MAX}, "
+                f"but the client supports {hello.protocol_min} to {hello.protocol_max}",
             )
-        if hello.cluster and hello.cluster != terms.cluster:
+        if hello.cluster and hello.cluster != config.cluster:
             return LinkRefused(
                 "WRONG_CLUSTER",
-                f"{terms.name} belongs to cluster {terms.cluster!r}, not {hello.cluster!r}",
+                f"{config.name} belongs to cluster {config.cluster!r}, not {hello.cluster!r}",
             )
-        if hello.role not in terms.roles:
+        if hello.role not in config.roles:
             return LinkRefused(
-                "ROLE_NOT_SERVED", f"{terms.name} takes no {hello.role.name.lower()} links"
+                "ROLE_NOT_SERVED", f"{config.name} accepts no {hello.role.name.lower()} connections"
             )
-        if hello.mechanism == NO_MECHANISM and not terms.is_insecure:
-            return LinkRefused("SECRET_NEEDED", f"{terms.name} asks for a principal and its secret")
-        if hello.mechanism != NO_MECHANISM and terms.is_insecure:
+        if hello.mechanism == NO_MECHANISM and not config.is_insecure:
+            return LinkRefused(
+                "SECRET_NEEDED", f"{config.name} requires a principal and its secret"
+            )
+        if hello.mechanism != NO_MECHANISM and config.is_insecure:
             return LinkRefused(
                 "SERVER_INSECURE",
-                f"{terms.name} runs insecure and checks no secrets; start the caller insecure too",
+                f"{config.name} has authentication disabled; run the client with --insecure too",
             )
         if hello.mechanism not in (NO_MECHANISM, scram.MECHANISM):
-            return LinkRefused("WRONG_MECHANISM", f"{terms.name} knows only {scram.MECHANISM}")
+            return LinkRefused("WRONG_MECHANISM", f"{config.name} supports only {scram.MECHANISM}")
         return None
 
     def _welcome(self, hello: Hello, principal: str) -> Welcome:
-        terms = self._terms
+        config = self._config
         protocol = min(PROTOCOL_MAX, hello.protocol_max)
         self.agreement = Agreement(
             role=hello.role,
             name=hello.name,
             principal=principal,
-            cluster=terms.cluster,
+            cluster=config.cluster,
             protocol=protocol,
-            heartbeat_s=terms.heartbeat_s,
-            frame_bytes_max=terms.frame_bytes_max,
+            heartbeat_s=config.heartbeat_s,
+            frame_bytes_max=config.frame_bytes_max,
         )
         return Welcome(
             protocol=protocol,
-            heartbeat_ns=round(terms.heartbeat_s * 1e9),
-            frame_bytes_max=terms.frame_bytes_max,
-            name=terms.name,
-            cluster=terms.cluster,
+            heartbeat_ns=round(config.heartbeat_s * 1e9),
+            frame_bytes_max=config.frame_bytes_max,
+            name=config.name,
+            cluster=config.cluster,
         )
 
 
 class ClientHandshake:
-    """The calling side: gives hello and proof, takes challenge and welcome."""
+    """The client side: sends Hello and Proof, and receives Challenge and Welcome."""
 
     __slots__ = ("_hello", "_identity", "_keys", "_transcript", "agreement")
 
     def __init__(self, identity: LinkIdentity) -> None:
-        self.agreement: Agreement | None = None  # set once the welcome is taken
+        self.agreement: Agreement | None = None  # Set when the Welcome is accepted.
         self._identity = identity
         is_insecure = identity.credentials.is_insecure
         self._hello = Hello(
@@ -228,14 +232,14 @@ class ClientHandshake:
         self._transcript = b""
 
     def first(self) -> Hello | None:
-        """The hello that opens the greeting."""
+        """Return the Hello that starts the handshake."""
         return self._hello
 
     def receive(self, body: object) -> Proof | None:
-        """The answer to a greeting message, None once welcomed.
+        """Return the response to a handshake message, or None after the Welcome.
 
-        Raises: Denied when the server refuses or cannot prove itself; Malformed when the message
-        is not the next one, or breaks a bound.
+        Raises: Denied if the server fails authentication or is not the expected one; Malformed if
+        the message is out of order or exceeds a limit.
         """
         assert self.agreement is None
         if isinstance(body, Challenge) and self._keys is None:
@@ -243,19 +247,19 @@ class ClientHandshake:
         if isinstance(body, Welcome):
             self._receive_welcome(body)
             return None
-        raise UnknownMessage(f"{type(body).__name__} is not the next word of a greeting")
+        raise UnknownMessage(f"unexpected {type(body).__name__} during the handshake")
 
     def _receive_challenge(self, challenge: Challenge) -> Proof:
         secret = self._identity.credentials.secret_of(self._identity.principal)
         if secret is None:
-            raise UnknownMessage("a challenge to a caller without a secret")
+            raise UnknownMessage("received a challenge, but the client has no secret")
         _check_nonce(challenge.nonce)
         if not scram.ITERATIONS_MIN <= challenge.iterations <= scram.ITERATIONS_MAX:
-            raise BadFrame(f"a challenge of {challenge.iterations} iterations")
+            raise BadFrame(f"invalid iteration count in challenge: {challenge.iterations}")
         if not 8 <= len(challenge.salt) <= scram.NONCE_BYTES_MAX:
-            raise BadFrame(f"a salt of {len(challenge.salt)} bytes")
+            raise BadFrame(f"invalid salt length: {len(challenge.salt)} bytes")
         self._keys = scram.derive_keys(secret, challenge.salt, challenge.iterations)
-        self._transcript = scram.greeting_transcript(self._hello, challenge)
+        self._transcript = scram.handshake_transcript(self._hello, challenge)
         return Proof(scram.prove(self._keys, self._transcript))
 
     def _receive_welcome(self, welcome: Welcome) -> None:
@@ -271,7 +275,7 @@ class ClientHandshake:
         if self._identity.expects not in ("", welcome.name):
             raise Denied(
                 "WRONG_NAME",
-                f"{self._identity.expects} calls itself {welcome.name}; use that name for it",
+                f"{self._identity.expects} advertises itself as {welcome.name}; use that address",
             )
         self.agreement = Agreement(
             role=self._identity.role,
@@ -285,15 +289,17 @@ class ClientHandshake:
 
     def _verify_server(self, welcome: Welcome) -> None:
         if self._keys is None:
-            raise Denied("WRONG_SERVER", "the server asked for no proof; it may be a false one")
+            raise Denied("WRONG_SERVER", "the server skipped authentication; it may be an impostor")
         expected = scram.sign(self._keys.server, self._transcript, welcome)
         if not hmac.compare_digest(expected, welcome.signature):
-            raise Denied("WRONG_SERVER", "the server does not know the secret; it may be false")
+            raise Denied(
+                "WRONG_SERVER", "the server does not know the secret; it may be an impostor"
+            )
 
 
 def _check_hello(hello: Hello) -> None:
     if hello.role == LinkRole.UNSET or hello.protocol_min > hello.protocol_max:
-        raise BadFrame("a hello without a role or with an empty protocol range")
+        raise BadFrame("the hello has no role or an empty protocol range")
     _check_text(hello.name, NAME_CHARS_MAX)
     _check_text(hello.principal, PRINCIPAL_CHARS_MAX)
     _check_text(hello.cluster, NAME_CHARS_MAX)
@@ -303,19 +309,19 @@ def _check_hello(hello: Hello) -> None:
 
 def _check_welcome(welcome: Welcome) -> None:
     if not PROTOCOL_MIN <= welcome.protocol <= PROTOCOL_MAX:
-        raise BadFrame(f"a welcome to protocol {welcome.protocol}")
-    if welcome.frame_bytes_max < GREETING_BYTES_MAX:
-        raise BadFrame(f"a welcome to frames of {welcome.frame_bytes_max} bytes")
+        raise BadFrame(f"the server chose unsupported protocol {welcome.protocol}")
+    if welcome.frame_bytes_max < HANDSHAKE_BYTES_MAX:
+        raise BadFrame(f"the server's frame limit is too low: {welcome.frame_bytes_max} bytes")
     _check_text(welcome.name, NAME_CHARS_MAX)
     _check_text(welcome.cluster, NAME_CHARS_MAX)
 
 
 def _check_text(text: str, chars_max: int) -> None:
-    # Names go into logs and screens: nothing unprintable may reach them.
+    # Names appear in logs and terminals, so they must be printable.
     if len(text) > chars_max or not text.isprintable():
-        raise BadFrame(f"a name over {chars_max} characters or with unprintable ones")
+        raise BadFrame(f"a name is unprintable or longer than {chars_max} characters")
 
 
 def _check_nonce(nonce: bytes) -> None:
     if not scram.NONCE_BYTES_MIN <= len(nonce) <= scram.NONCE_BYTES_MAX:
-        raise BadFrame(f"a nonce of {len(nonce)} bytes")
+        raise BadFrame(f"invalid nonce length: {len(nonce)} bytes")

@@ -1,6 +1,7 @@
-"""SCRAM-SHA-256: how a secret is proven over a link without ever crossing it.
+"""SCRAM-SHA-256: mutual authentication that never sends the secret over the connection.
 
-Source: RFC 5802 §3, RFC 7677; the auth message is our own, over every field of hello and challenge.
+This follows RFC 5802 §3 and RFC 7677, except that the auth message is built from the fields of
+Hello and Challenge.
 """
 
 import hashlib
@@ -13,9 +14,10 @@ from protocol.credentials import Credentials
 from protocol.messages.link import Challenge, Hello, Welcome
 
 MECHANISM = "SCRAM-SHA-256"
-ITERATIONS = 4096  # a millisecond for whoever knows the secret, RFC 7677's minimum
-ITERATIONS_MIN = 4096  # a client refuses less: a false server must not make guessing cheap
-ITERATIONS_MAX = 200_000  # a client refuses more: about 60 ms in which its loop stands still
+ITERATIONS = 4096  # The minimum of RFC 7677; takes about 1 ms.
+ITERATIONS_MIN = 4096  # Clients refuse fewer, so that a fake server cannot make guessing cheap.
+# Clients refuse more, because this already blocks the event loop for 60 ms.
+ITERATIONS_MAX = 200_000
 SALT_BYTES = 16
 NONCE_BYTES = 24
 NONCE_BYTES_MIN = 16
@@ -25,7 +27,7 @@ KEYS_CACHED_MAX = 4096
 
 @dataclass(frozen=True, slots=True)
 class Keys:
-    """What a secret becomes with one salt: enough to prove it and to check a server."""
+    """The keys derived from a secret and a salt, to make a proof and to verify the server."""
 
     client: bytes = field(repr=False)
     server: bytes = field(repr=False)
@@ -33,7 +35,7 @@ class Keys:
 
 @dataclass(frozen=True, slots=True)
 class Verifier:
-    """What a server keeps of a secret: enough to check a proof, not to make one."""
+    """The server's record of a secret. It can verify a proof but cannot produce one."""
 
     salt: bytes
     stored: bytes = field(repr=False)
@@ -41,7 +43,7 @@ class Verifier:
 
 
 class Verifiers:
-    """A verifier for every principal, known or not, so that an answer tells nobody who exists."""
+    """Verifiers by principal. Unknown principals get a fake one, to prevent user enumeration."""
 
     __slots__ = ("_by_principal", "_fake_key", "iterations")
 
@@ -58,8 +60,8 @@ class Verifiers:
             self._by_principal[principal] = self._derive(principal, secret)
 
     def of(self, principal: str) -> Verifier:
-        """The principal's verifier; one that no proof satisfies when it is unknown."""
-        # Both are looked up and made every time, so both cases take the same time.
+        """Return the principal's verifier, or one that rejects every proof if it is unknown."""
+        # Always compute the fake, so that known and unknown principals take the same time.
         fake = Verifier(
             salt=self._salt(principal),
             stored=hmac.digest(self._fake_key, b"stored" + principal.encode(), "sha256"),
@@ -78,7 +80,7 @@ class Verifiers:
 
 @lru_cache(maxsize=KEYS_CACHED_MAX)
 def derive_keys(secret: str, salt: bytes, iterations: int) -> Keys:
-    """The keys of a secret; slow on purpose, hence kept."""
+    """Derive the keys of a secret. PBKDF2 is deliberately slow, so the result is cached."""
     salted = hashlib.pbkdf2_hmac("sha256", secret.encode(), salt, iterations)
     return Keys(
         client=hmac.digest(salted, b"Client Key", "sha256"),
@@ -86,10 +88,10 @@ def derive_keys(secret: str, salt: bytes, iterations: int) -> Keys:
     )
 
 
-def greeting_transcript(hello: Hello, challenge: Challenge) -> bytes:
-    """The auth message: what both sides said so far, so that nothing of it can be changed.
+def handshake_transcript(hello: Hello, challenge: Challenge) -> bytes:
+    """Return the auth message, which protects the Hello and the Challenge from tampering.
 
-    Later fields of a hello do not belong to it, or no older server could tell who calls.
+    Do not add new Hello fields to it: older servers could no longer authenticate the client.
     """
     return _joined(
         b"quorate link",
@@ -109,13 +111,13 @@ def greeting_transcript(hello: Hello, challenge: Challenge) -> bytes:
 
 
 def prove(keys: Keys, transcript: bytes) -> bytes:
-    """The client's proof that it knows the secret."""
+    """Return the client's proof that it knows the secret."""
     stored = hashlib.sha256(keys.client).digest()
     return _xor(keys.client, hmac.digest(stored, transcript, "sha256"))
 
 
-def is_proven(verifier: Verifier, transcript: bytes, proof: bytes) -> bool:
-    """Whether the proof was made with the secret behind the verifier."""
+def verify_proof(verifier: Verifier, transcript: bytes, proof: bytes) -> bool:
+    """Return whether the proof was made with the verifier's secret."""
     signature = hmac.digest(verifier.stored, transcript, "sha256")
     if len(proof) != len(signature):
         return False
@@ -124,7 +126,7 @@ def is_proven(verifier: Verifier, transcript: bytes, proof: bytes) -> bool:
 
 
 def sign(server_key: bytes, transcript: bytes, welcome: Welcome) -> bytes:
-    """The server's own proof, over the welcome that carries it too."""
+    """Return the server's signature, which covers the transcript and the Welcome."""
     terms = _joined(
         transcript,
         _number(welcome.protocol),
@@ -137,7 +139,7 @@ def sign(server_key: bytes, transcript: bytes, welcome: Welcome) -> bytes:
 
 
 def _joined(*fields: bytes) -> bytes:
-    # Lengths first: no two different lists of fields may give the same bytes.
+    # Length prefixes make the encoding unambiguous.
     return b"".join(len(field).to_bytes(4, "big") + field for field in fields)
 
 

@@ -1,0 +1,1 @@
+"""Shared utilities: settings, flags, logging, record types and terminal output."""

@@ -1,4 +1,4 @@
-"""What a core answers to a command: a decision with its consequences, or a refusal."""
+"""The result of a core's `decide`: a decision with its consequences, or a refusal."""
 
 from dataclasses import dataclass
 from enum import Enum
@@ -13,17 +13,17 @@ ReplyT_co = TypeVar("ReplyT_co", covariant=True)
 
 @record
 class Decision(Generic[EventT_co, EffectT_co, ReplyT_co]):
-    """What follows from a command, in the order in which it takes hold."""
+    """The consequences of a command, in the order in which they take effect."""
 
-    events: tuple[EventT_co, ...] = ()  # logged; the state of every replica
-    soft: tuple[object, ...] = ()  # the leader's head only, never logged
-    effects: tuple[EffectT_co, ...] = ()  # performed once the events are committed
+    events: tuple[EventT_co, ...] = ()  # Logged, and applied on every replica.
+    soft: tuple[object, ...] = ()  # Changes to leader-local state; never logged.
+    effects: tuple[EffectT_co, ...] = ()  # Performed after the events are committed.
     reply: ReplyT_co | None = None
 
 
 @dataclass(frozen=True, slots=True)
 class Refused:
-    """The domain says no: nothing changes."""
+    """A rejected command. The state is unchanged."""
 
     reason: Enum
     text: str = ""

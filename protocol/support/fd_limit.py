@@ -1,27 +1,27 @@
-"""How many descriptors a daemon may hold: a soft limit made for small programs must not bind it."""
+"""Raise a daemon's limit on open file descriptors and size its connection limit to fit."""
 
 import resource
 
 from protocol.support.library_logging import log
 
-NEEDED = 20_480  # for as many connections as a server takes, and all else
-FEW = 16_384  # with less, a large cluster is turned away
+NEEDED = 20_480  # The default connection limit of 16,384, plus room for files.
+WARN_BELOW = 16_384  # A lower limit refuses connections in a large cluster.
 
 
 def raise_descriptor_limit() -> None:
-    """Raise the soft limit as far as it goes and is needed; say so when that is not far."""
+    """Raise the soft RLIMIT_NOFILE to `NEEDED` or the hard limit, and warn if that is low."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     wanted = NEEDED if hard == resource.RLIM_INFINITY else min(NEEDED, hard)
     if soft != resource.RLIM_INFINITY and soft < wanted:
         resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
-    if wanted < FEW:
-        log.warning("few descriptors are allowed; raise the hard limit", nofile=wanted)
+    if wanted < WARN_BELOW:
+        log.warning("the file descriptor limit is low; raise the hard limit", nofile=wanted)
 
 
 def bound_connections(wanted: int) -> int:
-    """Return how many connections a server may have, of those wanted.
+    """Return `wanted`, capped at 80% of the descriptor limit.
 
-    A fifth of all descriptors is never theirs: who runs tasks or keeps a log needs files.
+    The other 20% stay available for the log's files and for running tasks.
     """
     soft, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
     return wanted if soft == resource.RLIM_INFINITY else min(wanted, soft * 4 // 5)

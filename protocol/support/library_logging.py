@@ -1,7 +1,7 @@
-"""Where the log lines go of what others use as a library.
+"""The logger for code that other programs use as a library.
 
-They go through structlog once the program has configured it, as ours do. Any other program has them
-in the standard library's log as `quorate`: warnings on stderr, unless it wants more or less.
+If the program has configured structlog, as Quorate's daemons do, log lines go there. Otherwise they
+go to the standard library's logger `quorate`, which by default prints warnings to stderr.
 """
 
 import logging
@@ -16,7 +16,7 @@ _PLAIN = structlog.wrap_logger(
         structlog.dev.ConsoleRenderer(
             colors=False,
             pad_event_to=0,
-            # The default prints local variables, secrets among them.
+            # The default formatter prints local variables, which may include secrets.
             exception_formatter=structlog.dev.plain_traceback,
         ),
     ],
@@ -25,7 +25,7 @@ _PLAIN = structlog.wrap_logger(
 
 
 class _Log:
-    """A structlog logger that never begins to print by itself, as one does by default."""
+    """A proxy for structlog that avoids its default of printing to stdout when unconfigured."""
 
     def __init__(self) -> None:
         self._configured = structlog.get_logger()

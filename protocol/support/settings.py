@@ -1,6 +1,6 @@
-"""Settings of a daemon: a TOML file, changed by flags, changed by `key=value` arguments.
+"""Load a daemon's settings from a TOML file, then flags, then `--set key=value` arguments.
 
-Unknown keys are refused with their path.
+A later source overrides an earlier one. An unknown key is an error that names the key's path.
 """
 
 import difflib
@@ -17,15 +17,15 @@ S = TypeVar("S", bound=msgspec.Struct)
 
 
 class ConfigError(QuorateError):
-    """A setting that cannot be used; its text is one line for the operator."""
+    """A setting is invalid. The message is one line for the operator."""
 
 
 def load_settings(
     kind: type[S], path: str, flags: Mapping[str, object], settings: Sequence[str]
 ) -> S:
-    """Return settings of this kind; lists may be given as one word with commas.
+    """Return the merged settings as a `kind`. A list may be given as a comma-separated string.
 
-    Raises: ConfigError, naming the file, the key and what would be right.
+    Raises: ConfigError, which names the file, the key and the expected value.
     """
     tree = _read_toml(path) if path else {}
     tree.update(flags)
@@ -47,7 +47,7 @@ def _read_toml(path: str) -> dict[str, Any]:
     except OSError as error:
         raise ConfigError(f"{path}: {error.strerror}") from None
     except (tomllib.TOMLDecodeError, UnicodeDecodeError) as error:
-        raise ConfigError(f"{path}: not TOML: {error}") from None
+        raise ConfigError(f"{path}: invalid TOML: {error}") from None
 
 
 def _put(tree: dict[str, Any], setting: str) -> None:
@@ -64,12 +64,12 @@ def _put(tree: dict[str, Any], setting: str) -> None:
 
 
 def _explain(error: str, kind: type[msgspec.Struct], path: str, given: Sequence[str]) -> str:
-    """Turn msgspec's text into one that names the key as the operator wrote it.
+    """Rewrite a msgspec error so that it names the key as the operator wrote it.
 
-    `given` are the keys, or `key=value`, that stood on the command line and not in the file.
+    `given` holds the keys or `key=value` pairs that came from the command line and not the file.
     """
-    text, _, place = error.partition(" - at `$")
-    key = place.strip("`.")
+    text, _, location = error.partition(" - at `$")
+    key = location.strip("`.")
     if text.startswith("Object contains unknown field"):
         name = text.split("`")[1]
         near = difflib.get_close_matches(name, kind.__struct_fields__, 1)

@@ -1,4 +1,4 @@
-"""Remarks: how far work has come; it is done to its end whether anybody reads them or not."""
+"""Write to stdout and detect that its reader has gone, as in `quorate ... | head`."""
 
 import asyncio
 import contextlib
@@ -7,32 +7,32 @@ import sys
 from collections.abc import Coroutine
 from typing import Any, TextIO
 
-LOOK_S = 0.25  # between two looks whether somebody reads on
+POLL_S = 0.25  # Interval between checks for a closed pipe.
 
 
-def say(line: str, stream: TextIO | None = None) -> None:
-    """Write a line to stdout, or to another stream."""
+def print_line(line: str, stream: TextIO | None = None) -> None:
+    """Write and flush a line, ignoring a closed pipe so that the work in progress continues."""
     stream = stream or sys.stdout
     with contextlib.suppress(BrokenPipeError):
         stream.write(f"{line}\n")
         stream.flush()
 
 
-def check_reader() -> None:
-    """For who waits for something to write. Raises: BrokenPipeError once nobody reads stdout."""
+def check_stdout_open() -> None:
+    """Raise BrokenPipeError if stdout's reader has closed the pipe."""
     poll = select.poll()
     poll.register(1, 0)
     if poll.poll(0):
         raise BrokenPipeError
 
 
-async def do_while_read(work: Coroutine[Any, Any, None]) -> None:
-    """Do what prints whatever comes. Raises: BrokenPipeError once nobody reads stdout."""
+async def run_until_stdout_closes(work: Coroutine[Any, Any, None]) -> None:
+    """Run a coroutine that streams output. Raises: BrokenPipeError when stdout is closed."""
     working = asyncio.create_task(work)
     try:
         while not working.done():
-            check_reader()
-            await asyncio.wait([working], timeout=LOOK_S)
+            check_stdout_open()
+            await asyncio.wait([working], timeout=POLL_S)
         working.result()
     finally:
         working.cancel()

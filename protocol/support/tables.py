@@ -1,4 +1,4 @@
-"""Lists as tables that stay readable in 80 columns, for every command line."""
+"""Render command-line tables that stay readable in 80 columns."""
 
 import shutil
 from collections.abc import Callable, Mapping, Sequence
@@ -11,29 +11,29 @@ from rich.text import Text
 
 from protocol.support.text import escape
 
-GAP = 2  # blank columns between two columns
-SHRUNK_MIN = 9  # a shrunk cell keeps enough to be recognised
-PIPED_COLUMNS = 1000  # who reads through a pipe wants whole ids
+GAP = 2  # Spaces between columns.
+SHRUNK_MIN = 9  # A shortened cell stays recognizable at this width.
+PIPED_COLUMNS = 1000  # Width for piped output, so that ids are not shortened.
 
 
 @dataclass(frozen=True, slots=True)
 class Column:
-    """A heading and how its cell is made; `shrinks` where an id may lose its middle."""
+    """A column's heading and cell formatter. If `shrinks`, its cells may be shortened."""
 
     title: str
-    cell: Callable[[Any, int], str]  # of a view and the time now
+    cell: Callable[[Any, int], str]  # Called with the row's view and the current time.
     is_number: bool = False
     shrinks: bool = False
 
 
 def open_console() -> Console:
-    """Return a console as wide as the terminal, or wide enough for everything in a pipe."""
+    """Return a console as wide as the terminal, or very wide if stdout is a pipe."""
     width = shutil.get_terminal_size((PIPED_COLUMNS, 25)).columns
     return Console(width=width, highlight=False)
 
 
 def shorten(text: str, width: int) -> str:
-    """Return `text` within `width` columns; ids differ at their ends, so the middle goes."""
+    """Shorten `text` to `width` columns, keeping both ends, where ids differ."""
     if len(text) <= width:
         return text
     tail = (width - 1) // 2
@@ -46,9 +46,9 @@ def tabulate(
     width: int,
     styles: Mapping[str, str] | None = None,
 ) -> Table:
-    """Return a table no wider than `width` where only ids were shortened to reach that.
+    """Return a table that fits `width` if possible, shortening only columns that may shrink.
 
-    `styles` says how cells with these words look.
+    `styles` maps a cell's text to its style.
     """
     rows = [["\n".join(map(escape, cell.split("\n"))) for cell in row] for row in rows]
     widths = _fit(columns, rows, width)
@@ -71,19 +71,19 @@ def tabulate(
 
 
 def _fit(columns: Sequence[Column], rows: Sequence[Sequence[str]], width: int) -> list[int]:
-    """Return column widths, taking what is too much from the widest column that may shrink."""
+    """Return the column widths, narrowing the widest shrinkable column until the table fits."""
     widths = [
-        max(len(column.title), *(len(line) for row in rows for line in row[place].splitlines()), 0)
-        for place, column in enumerate(columns)
+        max(len(column.title), *(len(line) for row in rows for line in row[index].splitlines()), 0)
+        for index, column in enumerate(columns)
     ]
     while sum(widths) + GAP * (len(columns) - 1) > width:
         free = [
-            place
-            for place, column in enumerate(columns)
-            if column.shrinks and widths[place] > max(SHRUNK_MIN, len(column.title))
+            index
+            for index, column in enumerate(columns)
+            if column.shrinks and widths[index] > max(SHRUNK_MIN, len(column.title))
         ]
         if not free:
             break
-        widest = max(free, key=lambda place: widths[place])
+        widest = max(free, key=lambda index: widths[index])
         widths[widest] -= 1
     return widths

@@ -1,0 +1,1 @@
+"""TCP transport: framing, connections, keepalive, servers and leader tracking."""

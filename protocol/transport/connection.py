@@ -1,4 +1,4 @@
-"""One link: its greeting, frames both ways, heartbeats, and its end."""
+"""One TCP connection: its handshake, incoming frames, heartbeats and shutdown."""
 
 import asyncio
 from collections.abc import Callable
@@ -19,21 +19,23 @@ from protocol.transport.frames import (
     decode_payload,
     encode_frame,
 )
-from protocol.transport.framing import Splitter
-from protocol.transport.read_budget import Turns
-from protocol.transport.sender import FRAME_OVERHEAD_BYTES, Flushes, Sender
+from protocol.transport.framing import FrameSplitter
+from protocol.transport.read_budget import ReadBudget
+from protocol.transport.sender import FRAME_OVERHEAD_BYTES, FlushQueue, Sender
 from protocol.transport.sockets import name_remote, tune
 
-ASKED_BYTES_MAX = 4 << 20  # the same of an operator, who need not ask for more than it reads
-WRITE_HIGH_BYTES = 256 << 10  # above this a peer is not writable; below, nothing waits for it
-FRAMES_PER_TURN_MAX = 64  # one peer must not hold the loop
-LINGER_S = 1.0  # after a refusal: the other side reads it and closes
-CLOSE_S = 5.0  # after a close: what is still queued may leave
+# The send queue limit for an operator, which can wait for one response before requesting more.
+OPERATOR_QUEUED_BYTES_MAX = 4 << 20
+WRITE_HIGH_BYTES = 256 << 10  # Above this many buffered bytes, `is_writable` is false.
+# Frames per event-loop iteration, so that one peer cannot starve the rest.
+FRAMES_PER_TURN_MAX = 64
+LINGER_S = 1.0  # After a refusal, the time for the remote side to read it and close.
+CLOSE_S = 5.0  # After `close`, the time for queued data to be sent.
 REASON_CHARS_MAX = 200
 
 
 class Receiver(Protocol):
-    """Takes what comes over welcomed links."""
+    """Callbacks for connections that have completed the handshake."""
 
     def connected(self, peer: "Peer") -> None: ...
 
@@ -44,8 +46,8 @@ class Receiver(Protocol):
     def disconnected(self, peer: "Peer", reason: str) -> None: ...
 
 
-class Greeter(Protocol):
-    """One side of a greeting: `ServerHandshake` or `ClientHandshake`."""
+class Handshake(Protocol):
+    """One side of a handshake: `ServerHandshake` or `ClientHandshake`."""
 
     @property
     def agreement(self) -> Agreement | None: ...
@@ -55,8 +57,11 @@ class Greeter(Protocol):
     def receive(self, body: Body) -> Body | None: ...
 
 
+Greeter = Handshake  # Alias for programs that use the earlier name.
+
+
 class PeerOwner(Protocol):
-    """Keeps peers: told when a connection stands, is welcomed, and is gone."""
+    """Callbacks for a connection's lifecycle: TCP established, handshake complete, closed."""
 
     def opened(self, peer: "Peer") -> None: ...
 
@@ -66,66 +71,71 @@ class PeerOwner(Protocol):
 
 
 class Peer(Sender):
-    """The other end of one link; becomes open at the welcome and ends once.
+    """One connection to a remote process. It opens after the handshake and cannot be reopened.
 
-    Every fault of the other side ends this link with one log line and nothing else.
+    Any protocol violation by the remote side is logged once and closes only this connection.
     """
 
     def __init__(
         self,
-        greeter: Greeter,
+        greeter: Handshake,
         owner: PeerOwner,
         silence_s: float,
-        turns: Turns | None = None,
-        flushes: Flushes | None = None,
+        turns: ReadBudget | None = None,
+        flushes: FlushQueue | None = None,
     ) -> None:
-        """`turns`, `flushes`: shared with the owner's other peers, unless this is one of few."""
+        """A server shares `turns` and `flushes` among its connections; a client omits them."""
         super().__init__(flushes)
         self.name = ""
         self.principal = ""
         self.role = LinkRole.UNSET
-        self.host = ""  # remote ip
-        self.address = ""  # remote ip:port
+        self.host = ""  # The remote IP address.
+        self.address = ""  # The remote ip:port.
         self.cluster = ""
-        self.refusal: LinkRefused | None = None  # what the other side, or our check of it, said
-        self._greeter = greeter
-        self._hello = greeter.first()  # the caller's; None on the answering side
+        # Set if the server refused, or failed the client's checks.
+        self.refusal: LinkRefused | None = None
+        self._handshake = greeter
+        self._hello = greeter.first()  # None on the server side.
         self._owner = owner
         self._receiver: Receiver | None = None
-        self._splitter = Splitter()
-        self._turns = turns
+        self._splitter = FrameSplitter()
+        self._read_budget = turns
         self._heartbeat_s = silence_s
         self._silence_s = silence_s
-        self._heard_s = 0.0
-        self._stepped_s = 0.0  # when the greeting got on: it has few steps, each in its time
+        self._last_received_s = 0.0
+        self._handshake_step_s = (
+            0.0  # Time of the last handshake step; each step has its own timeout.
+        )
         self._is_draining = False
-        self._ends_s: float | None = None  # set once ending: when the connection is cut
+        self._ends_s: float | None = None  # While closing, the time at which to abort.
         self._reason = ""
 
-    def tell_leader(self, leader: Leader) -> None:
-        """Queue who leads; nothing happens once the link is not open."""
+    def send_leader(self, leader: Leader) -> None:
+        """Queue a leader announcement. Does nothing if the connection is not open."""
         if self.is_open:
             self._post(_encode_leader(leader))
 
+    tell_leader = send_leader  # Alias for programs that use the earlier name.
+
     def refuse(self, code: str, text: str, is_retryable: bool = False) -> None:
-        """End the link, telling the other side why."""
+        """Send a refusal and close the connection."""
         if self._ends_s is not None or self._transport is None:
             return
         self._post(encode_frame(Frame(0, LinkRefused(code, text[:REASON_CHARS_MAX], is_retryable))))
         if self._ends_s is None:
-            # The other side closes once it has read this; a close now could discard it there.
+            # Let the remote side close first: closing now could discard the refusal unread.
             self._end(f"refused: {text or code}", LINGER_S)
 
     def close(self, reason: str = "") -> None:
-        """End the link after what is queued has left."""
+        """Close the connection after the queued data is sent."""
         if self._ends_s is not None or self._transport is None:
             return
         self.flush()
-        self._end(reason or "closed here", CLOSE_S)
+        self._end(reason or "closed locally", CLOSE_S)
         self._transport.close()
 
     def drop(self, reason: str) -> None:
-        """End the link at once; what is queued is lost."""
+        """Abort the connection and discard the queued data."""
         if self._transport is None:
             return
         if self._ends_s is None:
@@ -135,23 +145,23 @@ class Peer(Sender):
         self._transport.abort()
 
     def check(self, now_s: float, greeting_s: float) -> None:
-        """Do what time asks for: end what overstays, drop who is silent, ping who is idle."""
+        """Enforce the close, handshake and silence timeouts, and ping an idle connection."""
         if self._ends_s is not None:
             if now_s >= self._ends_s:
                 self.drop(self._reason)
         elif not self.is_open:
-            if now_s - self._stepped_s > greeting_s and not self._is_draining:
-                self._drop_logged("greeting not finished in time")
-        elif now_s - self._heard_s > self._silence_s:
-            self._drop_logged(f"silent for {self._silence_s:g} s")
-        elif now_s - self._spoke_s >= self._heartbeat_s:
+            if now_s - self._handshake_step_s > greeting_s and not self._is_draining:
+                self._drop_logged("handshake timed out")
+        elif now_s - self._last_received_s > self._silence_s:
+            self._drop_logged(f"nothing received for {self._silence_s:g} s")
+        elif now_s - self._last_sent_s >= self._heartbeat_s:
             self._post(_PING)
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        # uvloop's transports are stream transports without being asyncio's.
+        # uvloop's transports implement the interface but do not subclass asyncio's.
         transport = cast(asyncio.Transport, transport)
         self._transport = transport
-        self._heard_s = self._spoke_s = self._stepped_s = self._loop.time()
+        self._last_received_s = self._last_sent_s = self._handshake_step_s = self._loop.time()
         transport.set_write_buffer_limits(high=WRITE_HIGH_BYTES)
         self.host, self.address = name_remote(transport.get_extra_info("peername"))
         tune(transport.get_extra_info("socket"))
@@ -161,9 +171,9 @@ class Peer(Sender):
 
     def connection_lost(self, exc: Exception | None) -> None:
         if self._transport is None:
-            return  # the owner said so before
+            return  # The owner has already called this.
         if self._ends_s is None:
-            self._reason = str(exc) if exc is not None else "closed by the other side"
+            self._reason = str(exc) if exc is not None else "closed by the peer"
         self._ends_s = 0.0
         self.is_open = False
         self._transport = None
@@ -174,28 +184,28 @@ class Peer(Sender):
             try:
                 receiver.disconnected(self, self._reason)
             except Exception:
-                log.exception("handling of a lost link failed", peer=self.name)
+                log.exception("the disconnect handler failed", peer=self.name)
         self._owner.closed(self, self._reason)
 
     def eof_received(self) -> bool:
-        # The transport closes once it has written what is queued, which may be never.
+        # The transport closes only after its buffer drains, which may never happen.
         if self._ends_s is None:
-            self._end("closed by the other side", CLOSE_S)
+            self._end("closed by the peer", CLOSE_S)
         return False
 
     def data_received(self, data: bytes) -> None:
         if self._ends_s is not None:
             return
-        self._heard_s = self._loop.time()
+        self._last_received_s = self._loop.time()
         if self.is_open and self._splitter.is_empty:
             if data in _HEARTBEATS:
                 if data == _PING:
                     self._post(_PONG)
                 return
-            if self._turns is None or self._turns.has_room:
-                payload = decode_payload(data)  # mostly one is all that comes
+            if self._read_budget is None or self._read_budget.has_room:
+                payload = decode_payload(data)  # Fast path: a read usually holds exactly one frame.
                 if payload is not None and len(data) <= self._splitter.frame_bytes_max:
-                    self._handle_safely(self._hand_on, *payload, len(data))
+                    self._handle_safely(self._deliver, *payload, len(data))
                     return
         self._splitter.feed(data)
         if not self._is_draining:
@@ -204,31 +214,31 @@ class Peer(Sender):
     def _drain(self) -> None:
         self._handle_safely(self._handle_frames)
 
-    def _handle_safely(self, handle: Callable[..., None], *what: object) -> None:
-        """Let whatever is wrong with a message, or with what we do about it, end this link only."""
+    def _handle_safely(self, handle: Callable[..., None], *args: object) -> None:
+        """Call a handler. Any error in the message or the handler closes only this connection."""
         try:
-            handle(*what)
+            handle(*args)
         except Malformed as error:
             self._drop_logged(f"malformed message: {error}")
         except Exception:
-            log.exception("handling of a message failed", peer=self.name, address=self.address)
-            self.drop("handling of a message failed")
+            log.exception("the message handler failed", peer=self.name, address=self.address)
+            self.drop("the message handler failed")
 
-    def _hand_on(self, epoch: int, content: bytes, size_bytes: int) -> None:
-        if self._turns is not None:
-            self._turns.charge(size_bytes)
+    def _deliver(self, epoch: int, content: bytes, size_bytes: int) -> None:
+        if self._read_budget is not None:
+            self._read_budget.charge(size_bytes)
         assert self._receiver is not None
         self._receiver.received(self, content, epoch)
 
     def _handle_frames(self) -> None:
-        """Handle the frames that are whole, at most FRAMES_PER_TURN_MAX of them in this turn."""
-        turns = self._turns
+        """Handle complete frames, at most `FRAMES_PER_TURN_MAX` in this event-loop iteration."""
+        turns = self._read_budget
         for _ in range(FRAMES_PER_TURN_MAX):
             if turns is not None and not turns.has_room:
                 break
             segments = None if self._ends_s is not None else self._splitter.next_frame()
             if segments is None:
-                self._hear_again()
+                self._resume_reading()
                 return
             if turns is not None:
                 turns.charge(sum(map(len, segments)))
@@ -239,12 +249,12 @@ class Peer(Sender):
         if not self._is_draining and self._transport is not None:
             self._is_draining = True
             self._transport.pause_reading()
-        if self._turns is None:
+        if self._read_budget is None:
             self._loop.call_soon(self._drain)
         else:
-            self._turns.wait(self._drain)
+            self._read_budget.wait(self._drain)
 
-    def _hear_again(self) -> None:
+    def _resume_reading(self) -> None:
         if self._is_draining and self._transport is not None:
             self._transport.resume_reading()
         self._is_draining = False
@@ -254,7 +264,7 @@ class Peer(Sender):
         if isinstance(body, LinkRefused):
             self._take_refusal(body)
         elif self._receiver is None:
-            self._greet(body)
+            self._handle_handshake(body)
         elif isinstance(body, Payload):
             self._receiver.received(self, body.content, frame.epoch)
         elif isinstance(body, Ping):
@@ -262,22 +272,24 @@ class Peer(Sender):
         elif isinstance(body, Leader) and self._hello is not None:
             self._receiver.leader_changed(self, body)
         elif not isinstance(body, Pong):
-            raise UnknownMessage(f"{type(body).__name__} after the welcome")
+            raise UnknownMessage(f"unexpected {type(body).__name__} after the handshake")
 
-    def _greet(self, body: Body) -> None:
-        self._stepped_s = self._loop.time()
+    def _handle_handshake(self, body: Body) -> None:
+        self._handshake_step_s = self._loop.time()
         try:
-            answer = self._greeter.receive(body)
+            answer = self._handshake.receive(body)
         except Denied as denied:
             self._take_refusal(LinkRefused(denied.code, denied.text))
             return
         if isinstance(answer, LinkRefused):
-            log.warning("link refused", address=self.address, code=answer.code, reason=answer.text)
+            log.warning(
+                "handshake refused", address=self.address, code=answer.code, reason=answer.text
+            )
             self.refuse(answer.code, answer.text, answer.is_retryable)
             return
         if answer is not None:
             self._post(encode_frame(Frame(0, answer)))
-        agreement = self._greeter.agreement
+        agreement = self._handshake.agreement
         if agreement is not None:
             self._open(agreement)
 
@@ -288,9 +300,10 @@ class Peer(Sender):
         self._splitter.frame_bytes_max = agreement.frame_bytes_max
         self.payload_bytes_max = agreement.frame_bytes_max - FRAME_OVERHEAD_BYTES
         if self.role == LinkRole.REPLICA:
-            self._turns = None  # who leads must be heard however many others speak
+            # Raft traffic is exempt from the read budget, so that heartbeats are not delayed.
+            self._read_budget = None
         elif self.role == LinkRole.OPERATOR:
-            self._queued_bytes_max = ASKED_BYTES_MAX
+            self._queued_bytes_max = OPERATOR_QUEUED_BYTES_MAX
         self.is_open = True
         self._receiver = self._owner.welcomed(self)
         self._receiver.connected(self)
@@ -299,7 +312,7 @@ class Peer(Sender):
         text = "".join(c for c in refusal.text[:REASON_CHARS_MAX] if c.isprintable())
         code = "".join(c for c in refusal.code[:REASON_CHARS_MAX] if c.isprintable())
         self.refusal = LinkRefused(code, text, refusal.is_retryable)
-        self.close(f"refused by the other side: {text or code}")
+        self.close(f"refused by the peer: {text or code}")
 
     def _drop_logged(self, reason: str) -> None:
         log.warning("peer dropped", peer=self.name, address=self.address, reason=reason)
@@ -317,4 +330,5 @@ def _encode_leader(leader: Leader) -> bytes:
 
 
 _PING, _PONG = encode_frame(Frame(0, Ping(0))), encode_frame(Frame(0, Pong(0)))
-_HEARTBEATS = (_PONG, _PING)  # known by their bytes: with 10,000 links they are most of what comes
+# Recognized by their bytes without decoding: with 10,000 connections, most frames are heartbeats.
+_HEARTBEATS = (_PONG, _PING)

@@ -1,53 +1,55 @@
-"""The byte stream of a link, cut into frames of the standard Cap'n Proto stream format."""
+"""Split a connection's byte stream into frames of the standard Cap'n Proto stream format."""
 
 import struct
 from collections.abc import Sequence
 
 from protocol.errors import TooLarge
 
-GREETING_BYTES_MAX = 4 << 10  # before welcome: a greeting is a few hundred bytes
-FRAME_BYTES_MAX = 1 << 20  # the usual limit after welcome; bulk content goes in 64–256 KiB chunks
-FRAME_BYTES_HARD_MAX = 4 << 20  # no configuration allows more: one peer must not own the memory
-SEGMENTS_MAX = 64  # builders of other languages start a new segment about every 8 KiB
-CHUNKS_MAX = 1024  # tiny reads of one big frame are joined early: each chunk costs an object
+# The limit during the handshake, whose messages are a few hundred bytes.
+HANDSHAKE_BYTES_MAX = 4 << 10
+# The default limit afterwards. Bulk data is sent in chunks of 64–256 KiB.
+FRAME_BYTES_MAX = 1 << 20
+FRAME_BYTES_HARD_MAX = 4 << 20  # The highest configurable limit, which bounds memory per peer.
+SEGMENTS_MAX = 64  # Other languages' builders start a new segment about every 8 KiB.
+CHUNKS_MAX = 1024  # Join many tiny reads early, because each chunk costs an object.
 
-_FIRST = struct.Struct("<II")  # segments - 1, words of the first segment
+_FIRST = struct.Struct("<II")  # Segment count minus 1, and words in the first segment.
 
 Segments = Sequence[bytes | memoryview]
 
 
-class Splitter:
-    """Holds what has been received of a stream and gives its frames one by one.
+class FrameSplitter:
+    """Buffer received bytes and return complete frames one at a time.
 
-    A frame's size is known from its header, so nothing over the limit is ever buffered beyond the
-    chunk that brought the header; the chunks of a partial frame are joined once, when it is whole.
+    A frame's header gives its size, so an oversized frame is rejected before more of it is
+    buffered. The chunks of a partial frame are joined once, when the frame is complete.
     """
 
     __slots__ = ("_chunks", "_held_bytes", "_position", "_wanted_bytes", "frame_bytes_max")
 
-    def __init__(self, frame_bytes_max: int = GREETING_BYTES_MAX) -> None:
+    def __init__(self, frame_bytes_max: int = HANDSHAKE_BYTES_MAX) -> None:
         self.frame_bytes_max = frame_bytes_max
         self._chunks: list[bytes] = []
-        self._position = 0  # what the first chunk has already given
-        self._held_bytes = 0  # received and not yet given
-        self._wanted_bytes = _FIRST.size  # held bytes below which no frame can be whole
+        self._position = 0  # Bytes of the first chunk that are already consumed.
+        self._held_bytes = 0  # Bytes received and not yet consumed.
+        self._wanted_bytes = _FIRST.size  # The next frame needs at least this many bytes.
 
     @property
     def is_empty(self) -> bool:
-        """Whether nothing was received that was not given."""
+        """Whether no bytes are buffered."""
         return self._held_bytes == 0
 
     def feed(self, chunk: bytes) -> None:
-        """Add the next bytes of the stream; the caller takes frames before it feeds much more."""
+        """Buffer received bytes. The caller must consume frames before feeding much more."""
         self._chunks.append(chunk)
         self._held_bytes += len(chunk)
         if len(self._chunks) >= CHUNKS_MAX:
             self._join()
 
     def next_frame(self) -> Segments | None:
-        """The segments of the next whole frame, or None until more bytes come.
+        """Return the segments of the next complete frame, or None if more bytes are needed.
 
-        Raises: TooLarge over `frame_bytes_max` or SEGMENTS_MAX.
+        Raises: TooLarge if the frame exceeds `frame_bytes_max` or `SEGMENTS_MAX`.
         """
         if self._held_bytes < self._wanted_bytes:
             return None
@@ -60,7 +62,7 @@ class Splitter:
             header_bytes = _FIRST.size
         else:
             if others >= SEGMENTS_MAX:
-                raise TooLarge(f"a frame of {others + 1} segments; at most {SEGMENTS_MAX}")
+                raise TooLarge(f"the frame has {others + 1} segments; the limit is {SEGMENTS_MAX}")
             header_bytes = (4 * (others + 2) + 7) & ~7
             if self._held_bytes < header_bytes:
                 self._wanted_bytes = header_bytes
@@ -69,7 +71,9 @@ class Splitter:
             sizes = [count << 3 for count in counts]
         frame_bytes = header_bytes + sum(sizes)
         if frame_bytes > self.frame_bytes_max:
-            raise TooLarge(f"a frame of {frame_bytes} bytes; at most {self.frame_bytes_max}")
+            raise TooLarge(
+                f"the frame has {frame_bytes} bytes; the limit is {self.frame_bytes_max}"
+            )
         if self._held_bytes < frame_bytes:
             self._wanted_bytes = frame_bytes
             return None
@@ -77,7 +81,7 @@ class Splitter:
         return _cut(content, start + header_bytes, sizes)
 
     def clear(self) -> None:
-        """Forget everything held: the stream has ended."""
+        """Discard the buffer after the stream has ended."""
         self._chunks.clear()
         self._position = self._held_bytes = 0
         self._wanted_bytes = _FIRST.size

@@ -1,27 +1,27 @@
-"""Time for links: one coarse timer that checks all the peers of a server or caller."""
+"""Run the keepalive and timeout checks of many connections from one coarse timer."""
 
 import asyncio
 from itertools import islice
 
 from protocol.transport.connection import Peer
 
-CHECKED_AT_ONCE = 256  # of more peers a part is checked at a time: all would be pinged at once
+CHECKED_AT_ONCE = 256  # Larger sets of peers are checked in parts, to spread out the pings.
 PARTS_MAX = 16
 
 
-class Watch:
-    """Checks its peers once per period: one timer for all of them, and none per frame."""
+class KeepaliveMonitor:
+    """Check each peer once per period, with one timer for all peers and none per frame."""
 
     def __init__(self, period_s: float, greeting_s: float) -> None:
         self.peers: dict[Peer, None] = {}
         self._period_s = period_s
-        self._greeting_s = greeting_s
+        self._handshake_timeout_s = greeting_s
         self._loop = asyncio.get_running_loop()
         self._timer: asyncio.TimerHandle | None = None
         self._due_s = 0.0
-        self._part = 0  # the next to be checked
+        self._part = 0  # The part to check next.
         self._parts = 1
-        self._emptied: asyncio.Future[None] | None = None  # what `end_all` waits for
+        self._emptied: asyncio.Future[None] | None = None  # Awaited by `end_all`.
 
     def add(self, peer: Peer) -> None:
         self.peers[peer] = None
@@ -39,7 +39,7 @@ class Watch:
             self._emptied.set_result(None)
 
     async def end_all(self, reason: str, within_s: float) -> None:
-        """Close all peers and return when they are gone, cut off after a time if need be."""
+        """Close all connections and wait for them. Abort any that remain after `within_s`."""
         for peer in tuple(self.peers):
             if peer.is_open:
                 peer.close(reason)
@@ -59,11 +59,11 @@ class Watch:
 
     def _scan(self) -> None:
         now_s = self._loop.time()
-        # A late scan means that this process stood still: what peers sent meanwhile waits unread,
-        # so nobody is judged by it before the loop has read.
+        # A late scan means that this process was stalled and the peers' data is still unread. Skip
+        # the scan, so that no peer is wrongly timed out.
         if now_s - self._due_s < self._period_s:
             for peer in tuple(islice(self.peers, self._part, None, self._parts)):
-                peer.check(now_s, self._greeting_s)
+                peer.check(now_s, self._handshake_timeout_s)
             self._part += 1
         if self._part >= self._parts:
             self._part, self._parts = 0, min(1 + len(self.peers) // CHECKED_AT_ONCE, PARTS_MAX)

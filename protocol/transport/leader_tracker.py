@@ -1,86 +1,110 @@
-"""Who leads, as told by several masters whose words arrive in any order."""
+"""Determine the leader from the masters' announcements, which arrive in any order."""
 
 from protocol.messages.link import Leader
 from protocol.transport.connection import Peer
 
 
-class Leadership:
-    """Keeps each master's last word; the highest epoch that has a leader is what counts.
+class LeaderTracker:
+    """Keep each master's latest announcement and follow the highest epoch that has a leader.
 
-    The first leader found says which cluster this is; from then on no other cluster's masters are
-    believed, whatever their epoch: a master that founded one of its own by mistake leads there.
-    That first one must be named by most of the masters, or `trust` must have been called.
+    The first leader that is found fixes the cluster's `origin`. After that, masters of another
+    origin are ignored whatever their epoch, because a master that bootstrapped its own cluster by
+    mistake is the leader of that cluster. The first leader must be named by a majority of the
+    masters, unless `trust` is called.
     """
 
-    __slots__ = ("_is_trusting", "_words", "address", "epoch", "leader", "masters", "origin")
+    __slots__ = (
+        "_announcements",
+        "_is_trusting",
+        "address",
+        "epoch",
+        "leader",
+        "masters",
+        "origin",
+    )
 
     def __init__(self, origin: str = "", masters: int = 1) -> None:
-        """`masters` is how many there are to be heard."""
-        self.origin = origin  # empty: not known yet
-        self.epoch = 0  # highest ever heard of; never falls
-        self.address = ""  # of its leader, as masters know it
-        self.leader: Peer | None = None  # the open link to it
+        """`masters` is the number of masters, from which the majority is computed."""
+        self.origin = origin  # Empty until the first leader is found.
+        self.epoch = 0  # The highest epoch seen; it never decreases.
+        self.address = ""  # The advertised address of that epoch's leader.
+        self.leader: Peer | None = None  # The open connection to the leader.
         self.masters = masters
         self._is_trusting = False
-        self._words: dict[Peer, Leader] = {}
+        self._announcements: dict[Peer, Leader] = {}
 
     @property
-    def is_in_doubt(self) -> bool:
-        """Whether masters say that they lead, and too few others name them to believe one."""
-        return not self.origin and any(w.is_me and w.origin for w in self._words.values())
+    def is_unconfirmed(self) -> bool:
+        """Whether a master claims to be the leader but no majority has confirmed one."""
+        return not self.origin and any(w.is_me and w.origin for w in self._announcements.values())
 
-    def hear(self, peer: Peer, word: Leader) -> bool:
-        """Take in what a master says about who leads; return whether it is of our cluster."""
-        if not self._is_foreign(word):
-            self._words[peer] = word
+    def record(self, peer: Peer, announcement: Leader) -> bool:
+        """Record a master's announcement. Return whether the master belongs to this cluster."""
+        if not self._is_foreign(announcement):
+            self._announcements[peer] = announcement
             self._settle()
-        if self._is_foreign(word):
+        if self._is_foreign(announcement):
             self.forget(peer)
             return False
         return True
 
     def trust(self) -> None:
-        """Believe who says that it leads, though most other masters stay silent."""
+        """Accept a master's claim to be the leader without confirmation by a majority."""
         self._is_trusting = True
         self._settle()
 
     def forget(self, peer: Peer) -> None:
-        """Drop the word of a master whose link is gone."""
-        self._words.pop(peer, None)
+        """Discard the announcement of a master whose connection has closed."""
+        self._announcements.pop(peer, None)
         self._choose()
 
     def _settle(self) -> None:
         self._find_origin()
-        for word in self._words.values():
-            # A master without a leader may be a lone candidate: its term fences nobody.
-            is_ours = bool(self.origin) or not word.origin
-            if word.address and word.epoch >= self.epoch and is_ours:
-                self.epoch, self.address = word.epoch, word.address
+        for announcement in self._announcements.values():
+            # A master without a leader may be an isolated candidate, so its term is ignored.
+            is_ours = bool(self.origin) or not announcement.origin
+            if announcement.address and announcement.epoch >= self.epoch and is_ours:
+                self.epoch, self.address = announcement.epoch, announcement.address
         self._choose()
 
     def _find_origin(self) -> None:
         if self.origin:
             return
-        leading = [word for word in self._words.values() if word.is_me and word.origin]
-        believed = [word for word in leading if self._is_trusting or self._is_named_by_most(word)]
-        if believed:
-            self.origin = max(believed, key=lambda word: word.epoch).origin
-            self._words = {p: word for p, word in self._words.items() if not self._is_foreign(word)}
+        leading = [
+            announcement
+            for announcement in self._announcements.values()
+            if announcement.is_me and announcement.origin
+        ]
+        confirmed = [
+            announcement
+            for announcement in leading
+            if self._is_trusting or self._is_named_by_most(announcement)
+        ]
+        if confirmed:
+            self.origin = max(confirmed, key=lambda announcement: announcement.epoch).origin
+            self._announcements = {
+                p: announcement
+                for p, announcement in self._announcements.items()
+                if not self._is_foreign(announcement)
+            }
 
     def _is_named_by_most(self, leading: Leader) -> bool:
         named = (leading.address, leading.epoch)
-        count = sum((word.address, word.epoch) == named for word in self._words.values())
+        count = sum(
+            (announcement.address, announcement.epoch) == named
+            for announcement in self._announcements.values()
+        )
         return 2 * count > self.masters
 
-    def _is_foreign(self, word: Leader) -> bool:
-        return bool(word.origin and self.origin) and word.origin != self.origin
+    def _is_foreign(self, announcement: Leader) -> bool:
+        return bool(announcement.origin and self.origin) and announcement.origin != self.origin
 
     def _choose(self) -> None:
         if self.leader is None or not self._leads(self.leader):
-            self.leader = next((peer for peer in self._words if self._leads(peer)), None)
+            self.leader = next((peer for peer in self._announcements if self._leads(peer)), None)
 
     def _leads(self, peer: Peer) -> bool:
-        word = self._words.get(peer)
-        if word is None or not word.is_me or word.epoch != self.epoch:
+        announcement = self._announcements.get(peer)
+        if announcement is None or not announcement.is_me or announcement.epoch != self.epoch:
             return False
-        return bool(self.origin) or not word.origin
+        return bool(self.origin) or not announcement.origin

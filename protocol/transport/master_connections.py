@@ -1,4 +1,4 @@
-"""Links to all masters, with the one of them that leads."""
+"""Keep connections to all masters and follow the current leader."""
 
 import asyncio
 import random
@@ -9,15 +9,15 @@ from protocol.messages.link import Leader
 from protocol.security.handshake import LinkIdentity
 from protocol.support.library_logging import log
 from protocol.transport.connection import Peer
-from protocol.transport.leader_tracker import Leadership
-from protocol.transport.reconnecting_client import ConnectionTimeouts, Link
+from protocol.transport.leader_tracker import LeaderTracker
+from protocol.transport.reconnecting_client import ConnectionTimeouts, ReconnectingClient
 
-LINKS_MAX = 32  # to masters, those given and those told of
-DOUBT_S = 3.0  # a leader that too few masters name is believed after so long
+CONNECTIONS_MAX = 32  # Counts both configured and discovered masters.
+CONFIRMATION_S = 3.0  # After this time, follow a leader that no majority has confirmed.
 
 
-class LinksReceiver(Protocol):
-    """Takes what the leading master sends, and who that is; found and lost alternate."""
+class LeaderReceiver(Protocol):
+    """Callbacks for the leader's messages. `leader_found` and `leader_lost` alternate."""
 
     def leader_found(self, peer: Peer, epoch: int) -> None: ...
 
@@ -28,173 +28,187 @@ class LinksReceiver(Protocol):
     def refused(self, address: str, code: str, text: str) -> None: ...
 
 
-class MasterLinks:
-    """Warm links to all masters; only what the leader says under the highest epoch is passed on.
+class MasterConnections:
+    """Standing connections to all masters. Only the current leader's messages are delivered.
 
-    Masters come and go: those of which ours tell are linked to as well, until they tell otherwise.
+    Masters announce the cluster's membership. Newly announced masters are connected to as well, and
+    are disconnected when they are no longer announced.
     """
 
     def __init__(
         self,
         addresses: tuple[str, ...],
         identity: LinkIdentity,
-        receiver: LinksReceiver,
+        receiver: LeaderReceiver,
         rng: random.Random,
-        pace: ConnectionTimeouts | None = None,
+        timeouts: ConnectionTimeouts | None = None,
         *,
         origin: str = "",
     ) -> None:
-        """Raises ValueError when there is no address or one is not `host:port`.
+        """Follow only the cluster with this `origin`; by default, that of the first leader found.
 
-        With an `origin` only that cluster's masters are followed; else the first leader's.
+        Raises: ValueError if there is no address or one is not `host:port`.
         """
         if not addresses:
             raise ValueError("no address is given")
         self._receiver = receiver
-        self._leadership = Leadership(origin, len(dict.fromkeys(addresses)))
-        self._doubt: asyncio.TimerHandle | None = None
+        self._tracker = LeaderTracker(origin, len(dict.fromkeys(addresses)))
+        self._confirmation_timer: asyncio.TimerHandle | None = None
         self._is_stopped = False
-        self._foreign: dict[str, str] = {}  # origin by the name of a master of another one
-        self._told: tuple[Peer, int] | None = None  # the leader and epoch the receiver knows
+        # The origins of other clusters' masters, by master name.
+        self._foreign: dict[str, str] = {}
+        # The leader and epoch last reported to the receiver.
+        self._reported: tuple[Peer, int] | None = None
         self._refused: dict[str, tuple[str, str]] = {}
-        self._make_link = partial(
-            Link, identity=identity, receiver=self, rng=rng, pace=pace, on_ended=self._note_end
+        self._make_connection = partial(
+            ReconnectingClient,
+            identity=identity,
+            receiver=self,
+            rng=rng,
+            timeouts=timeouts,
+            on_ended=self._on_attempt_ended,
         )
         self._given = tuple(dict.fromkeys(addresses))
-        self._links = {address: self._make_link(address) for address in self._given}
+        self._connections = {address: self._make_connection(address) for address in self._given}
         self._leaving: set[asyncio.Task[None]] = set()
 
     @property
     def leader(self) -> Peer | None:
-        """The open link to the leader of the highest epoch announced."""
-        return self._leadership.leader
+        """The open connection to the leader of the highest announced epoch."""
+        return self._tracker.leader
 
     @property
     def epoch(self) -> int:
-        """The highest epoch heard of."""
-        return self._leadership.epoch
+        """The highest epoch seen."""
+        return self._tracker.epoch
 
     @property
     def origin(self) -> str:
-        """Which cluster is followed, empty while none was found."""
-        return self._leadership.origin
+        """The identity of the cluster that is followed, or "" if no leader has been found."""
+        return self._tracker.origin
 
     @property
     def silent(self) -> dict[str, str]:
-        """The masters without an open link, and what the last try of each said."""
-        return {link.address: link.failure for link in self._links.values() if link.peer is None}
+        """The masters without an open connection, each with the reason for its last failure."""
+        return {
+            connection.address: connection.failure
+            for connection in self._connections.values()
+            if connection.peer is None
+        }
 
     def start(self) -> None:
-        """Begin to keep the links."""
-        for link in self._links.values():
-            link.start()
+        """Start connecting to all masters."""
+        for connection in self._connections.values():
+            connection.start()
 
     async def stop(self) -> None:
-        """Close the links and try no more."""
+        """Close all connections and stop reconnecting."""
         self._is_stopped = True
-        if self._doubt is not None:
-            self._doubt.cancel()
-        for link in self._links.values():
-            await link.stop()
+        if self._confirmation_timer is not None:
+            self._confirmation_timer.cancel()
+        for connection in self._connections.values():
+            await connection.stop()
         if self._leaving:
             await asyncio.wait(self._leaving)
 
     def connected(self, peer: Peer) -> None:
-        """Nothing yet: a master says who leads right after its welcome."""
+        """Do nothing: the master announces the leader right after the handshake."""
 
     def received(self, peer: Peer, payload: bytes, epoch: int) -> None:
-        """Pass on what the leader says; what was decided under an earlier epoch is dropped."""
-        if peer is not self._leadership.leader or epoch < self._leadership.epoch:
+        """Deliver a message from the leader. Drop one from another master or an earlier epoch."""
+        if peer is not self._tracker.leader or epoch < self._tracker.epoch:
             log.debug("stale message dropped", peer=peer.name, epoch=epoch, newest=self.epoch)
             return
         self._receiver.received(payload, epoch)
 
     def leader_changed(self, peer: Peer, leader: Leader) -> None:
-        """Take in a master's word about who leads."""
-        if not self._leadership.hear(peer, leader):
-            self._note_foreign(peer, leader)
+        """Handle a master's leader announcement."""
+        if not self._tracker.record(peer, leader):
+            self._log_foreign(peer, leader)
         elif leader.is_me and leader.epoch < self.epoch:
             log.warning(
-                "a master that leads in an earlier term is not followed; if it was restored, was a "
-                "clock wrong?",
+                "ignoring a leader of an earlier term; if it was restored from a backup, "
+                "check the clocks",
                 master=peer.name,
                 its_epoch=leader.epoch,
                 epoch=self.epoch,
             )
         elif leader.epoch >= self.epoch:
-            self._learn(leader.masters)
-        if self._leadership.is_in_doubt and self._doubt is None:
-            self._doubt = asyncio.get_running_loop().call_later(DOUBT_S, self._end_doubt)
-        self._tell()
+            self._update_masters(leader.masters)
+        if self._tracker.is_unconfirmed and self._confirmation_timer is None:
+            self._confirmation_timer = asyncio.get_running_loop().call_later(
+                CONFIRMATION_S, self._on_confirmation_timeout
+            )
+        self._report_leader()
 
-    def _learn(self, masters: tuple[str, ...]) -> None:
-        """Link to the masters that there are now, and let go of those that are no more.
+    def _update_masters(self, masters: tuple[str, ...]) -> None:
+        """Connect to newly announced masters and drop discovered ones that were removed.
 
-        None is let go before a leader was found: whoever is told of may know the way to it.
+        No master is dropped before a leader is found, because any of them may know the leader.
         """
         if not masters or self._is_stopped:
             return
         for address in masters:
-            if address in self._links or len(self._links) >= LINKS_MAX:
+            if address in self._connections or len(self._connections) >= CONNECTIONS_MAX:
                 continue
             try:
-                link = self._make_link(address)
+                connection = self._make_connection(address)
             except ValueError:
-                continue  # a master told nonsense
-            self._links[address] = link
-            link.start()
-        self._leadership.masters = len(self._links)
-        gone = set(self._links) - {*masters, *self._given} if self.origin else ()
+                continue  # Ignore an invalid announced address.
+            self._connections[address] = connection
+            connection.start()
+        self._tracker.masters = len(self._connections)
+        gone = set(self._connections) - {*masters, *self._given} if self.origin else ()
         for address in gone:
-            task = asyncio.get_running_loop().create_task(self._links.pop(address).stop())
+            task = asyncio.get_running_loop().create_task(self._connections.pop(address).stop())
             self._leaving.add(task)
             task.add_done_callback(self._leaving.discard)
 
-    def _end_doubt(self) -> None:
-        """Follow who leads: the list of masters may be old, and most of them gone for good."""
-        self._doubt = None
-        if self._leadership.is_in_doubt:
-            self._leadership.trust()
+    def _on_confirmation_timeout(self) -> None:
+        """Follow an unconfirmed leader: most of the listed masters may have been removed."""
+        self._confirmation_timer = None
+        if self._tracker.is_unconfirmed:
+            self._tracker.trust()
             log.warning(
-                "a leader is followed that most of the masters listed do not name",
-                leader=self._leadership.address,
+                "following a leader that no majority of the listed masters has confirmed",
+                leader=self._tracker.address,
                 origin=self.origin,
             )
-            self._tell()
+            self._report_leader()
 
-    def _note_foreign(self, peer: Peer, leader: Leader) -> None:
-        """Say once that a master is not followed: it may go on to announce itself."""
+    def _log_foreign(self, peer: Peer, leader: Leader) -> None:
+        """Log once that a master of another cluster is ignored; its announcements may repeat."""
         if self._foreign.get(peer.name) != leader.origin:
             self._foreign[peer.name] = leader.origin
             log.error(
-                "a master of another cluster is not followed; was it started without its peers?",
+                "ignoring a master of another cluster; check its --peers",
                 master=peer.name,
                 its_origin=leader.origin,
                 origin=self.origin,
             )
 
     def disconnected(self, peer: Peer, reason: str) -> None:
-        """Count without a master whose link is gone."""
-        self._leadership.forget(peer)
-        self._tell()
+        """Forget a master whose connection has closed."""
+        self._tracker.forget(peer)
+        self._report_leader()
 
-    def _tell(self) -> None:
-        leader, epoch = self._leadership.leader, self._leadership.epoch
+    def _report_leader(self) -> None:
+        leader, epoch = self._tracker.leader, self._tracker.epoch
         now = None if leader is None else (leader, epoch)
-        if now == self._told:
+        if now == self._reported:
             return
-        if self._told is not None:
-            self._told = None
-            for link in self._links.values():
-                link.hurry()  # the next leader may be one that was away for long
+        if self._reported is not None:
+            self._reported = None
+            for connection in self._connections.values():
+                connection.retry_soon()  # The next leader may be in a long backoff.
             self._receiver.leader_lost()
         if leader is not None:
-            self._told = (leader, epoch)
+            self._reported = (leader, epoch)
             self._receiver.leader_found(leader, epoch)
 
-    def _note_end(self, link: Link) -> None:
-        if link.refusal is None:
-            self._refused.pop(link.address, None)
-        elif self._refused.get(link.address) != link.refusal:
-            self._refused[link.address] = link.refusal
-            self._receiver.refused(link.address, *link.refusal)
+    def _on_attempt_ended(self, connection: ReconnectingClient) -> None:
+        if connection.refusal is None:
+            self._refused.pop(connection.address, None)
+        elif self._refused.get(connection.address) != connection.refusal:
+            self._refused[connection.address] = connection.refusal
+            self._receiver.refused(connection.address, *connection.refusal)

@@ -1,4 +1,4 @@
-"""Operators' questions: one request, one answer, from the leading master or from one agent."""
+"""Request/response client for the operator API of the leader or of an agent."""
 
 import asyncio
 import random
@@ -9,50 +9,51 @@ from protocol.codecs.operator import decode_operator_message, encode_operator_me
 from protocol.errors import Denied, Disconnected, Overloaded, TimedOut, Unavailable
 from protocol.messages.link import Leader
 from protocol.messages.operator import AskMember, ChangeOnce, Failed, OperatorMessage, ToldByMember
-from protocol.model.operator_calls import Change, Look
+from protocol.model.operator_calls import Change, ReadRequest
 from protocol.security.handshake import LinkIdentity
 from protocol.transport.connection import Peer
-from protocol.transport.leader_tracker import Leadership
-from protocol.transport.reconnecting_client import Link
+from protocol.transport.leader_tracker import LeaderTracker
+from protocol.transport.reconnecting_client import ReconnectingClient
 
 DEADLINE_S = 10.0
-LEADER_WAIT_S = 1.0  # a leader announces itself at once; without one any master may answer
-FAILURES_PATIENT = 3  # tries of every address before a connect gives up early, about a second
+LEADER_WAIT_S = 1.0  # How long to wait for a leader announcement before using any master.
+CONNECT_FAILURES_MAX = 3  # Failed attempts per address before `connect` gives up; about a second.
 RETRY_S = 0.2
-OLD_AFTER_S = 2.0  # without a leader: longer than it takes to elect one
-LINKS_MAX = 16  # leaders at unknown addresses are followed up to this many links
+STALE_AFTER_S = 2.0  # Time without a leader before a stale read; longer than an election.
+CONNECTIONS_MAX = 16  # Limits the connections opened by following leaders at new addresses.
 PENDING_MAX = 1024
 RETRIED = frozenset({"NOT_LEADER", "OVERLOADED", "UNAVAILABLE"})
 
 
-class Conversation:
-    """One request that is answered in parts, over one link to its end."""
+class ResponseStream:
+    """A streaming request, bound to one connection for its whole lifetime."""
 
     def __init__(self, peer: Peer, call: int) -> None:
         self.peer = peer
         self._call = call
-        self._heard: asyncio.Queue[OperatorMessage | str] = asyncio.Queue()  # bounded by credit
+        # Bounded by the stream's flow control.
+        self._messages: asyncio.Queue[OperatorMessage | str] = asyncio.Queue()
 
     def take(self, part: OperatorMessage | str) -> None:
-        """Queue what was heard, or why nothing more will be."""
-        self._heard.put_nowait(part)
+        """Queue a received message, or the reason why the connection closed."""
+        self._messages.put_nowait(part)
 
-    def say(self, message: OperatorMessage) -> None:
-        """Send more that belongs to the request."""
+    def send(self, message: OperatorMessage) -> None:
+        """Send a further message of this request."""
         self.peer.send(encode_operator_message(replace(message, call=self._call)))
 
-    async def hear(self) -> OperatorMessage:
-        """The next part of the answer. Raises: Disconnected."""
-        part = await self._heard.get()
+    async def receive(self) -> OperatorMessage:
+        """Return the next message of the response. Raises: Disconnected."""
+        part = await self._messages.get()
         if isinstance(part, str):
-            raise Disconnected(f"the link to {self.peer.name} broke: {part}")
+            raise Disconnected(f"the connection to {self.peer.name} was lost: {part}")
         return part
 
 
 class OperatorClient:
-    """Asks the leading master, wherever leadership moves, or one agent.
+    """Send operator requests to the leader, following failovers, or to one agent.
 
-    Made by `connect` or `connect_agent`; closed by `close`.
+    Create a client with `connect` or `connect_agent`, and close it with `close`.
     """
 
     def __init__(
@@ -65,17 +66,18 @@ class OperatorClient:
         self._identity = identity
         self._deadline_s = deadline_s
         self._asks_leader = asks_leader
-        self._rng = rng or random.Random()  # jitter, and tokens
-        self._links: dict[str, Link] = {}
-        self._leadership = Leadership()
+        self._rng = rng or random.Random()  # For jitter and idempotency tokens.
+        self._connections: dict[str, ReconnectingClient] = {}
+        self._tracker = LeaderTracker()
         self._open: dict[Peer, None] = {}
         self._calls = 0
         self._pending: dict[int, tuple[Peer, asyncio.Future[OperatorMessage]]] = {}
-        self._conversations: dict[int, Conversation] = {}
-        self._changed = asyncio.Event()  # a link, a leader or a failure is new
-        self._trouble = ""  # why the last try of an ask came to nothing
-        self._is_old_told = False
-        self.on_old: Callable[[ToldByMember], None] | None = None  # called with the first old view
+        self._streams: dict[int, ResponseStream] = {}
+        self._changed = asyncio.Event()  # Set when a connection or the leader changes.
+        self._last_error = ""  # Why the last attempt of a request failed.
+        self._is_stale_reported = False
+        # If set, enables stale reads while there is no leader, and is called for the first one.
+        self.on_stale_read: Callable[[ToldByMember], None] | None = None
 
     @classmethod
     async def connect(
@@ -85,94 +87,94 @@ class OperatorClient:
         deadline_s: float = DEADLINE_S,
         rng: random.Random | None = None,
     ) -> "OperatorClient":
-        """A client of the masters at these addresses, with at least one link open.
+        """Return a client for these masters as soon as one connection is open.
 
-        Raises: Unavailable when none answers, Denied when all that answer refuse, ValueError when
-        an address is none.
+        Raises: Unavailable if no master responds; Denied if all of them refuse; ValueError if an
+        address is invalid.
         """
         client = cls(identity, deadline_s, asks_leader=True, rng=rng)
-        client._leadership = Leadership(masters=len(dict.fromkeys(addresses)))
-        await client._open_links(addresses)
+        client._tracker = LeaderTracker(masters=len(dict.fromkeys(addresses)))
+        await client._open_connections(addresses)
         return client
 
     @classmethod
     async def connect_agent(
         cls, address: str, identity: LinkIdentity, deadline_s: float = DEADLINE_S
     ) -> "OperatorClient":
-        """A client of the agent at this address, with its link open. Raises: as `connect`."""
+        """Return a connected client for the agent at `address`. Raises: the errors of `connect`."""
         client = cls(identity, deadline_s, asks_leader=False)
-        await client._open_links((address,))
+        await client._open_connections((address,))
         return client
 
     async def ask(
         self, message: OperatorMessage, deadline_s: float | None = None
     ) -> OperatorMessage:
-        """The answer to a request; asked again while leadership moves and links break.
+        """Send a request and return its response, retrying across failovers and reconnections.
 
-        A change is made once all the same: it has a token, by which masters know it again.
-        Raises: TimedOut when none came by the deadline, Unavailable when the answer cannot be sent,
-        Overloaded over PENDING_MAX requests.
+        A change carries an idempotency token, so retries apply it only once.
+        Raises: TimedOut at the deadline; Unavailable if the response cannot be sent; Overloaded if
+        `PENDING_MAX` requests are pending.
         """
-        patience_s = self._deadline_s if deadline_s is None else deadline_s
+        timeout_s = self._deadline_s if deadline_s is None else deadline_s
         if len(self._pending) >= PENDING_MAX:
-            raise Overloaded(f"{PENDING_MAX} requests are waiting for answers already")
-        self._trouble = ""
+            raise Overloaded(f"{PENDING_MAX} requests are already pending")
+        self._last_error = ""
         if isinstance(message, Change):
             token = f"{self._rng.getrandbits(128):032x}"
             message = ChangeOnce(token=token, change=encode_operator_message(message))
         try:
-            async with asyncio.timeout(patience_s):
+            async with asyncio.timeout(timeout_s):
                 return await self._ask_until_answered(message)
         except TimeoutError:
-            doubt = "; the change may be made all the same: look before you ask for it again"
-            text = f"{self._explain()}{doubt if isinstance(message, ChangeOnce) else ''}"
-            raise TimedOut(f"no answer in {patience_s:g} s: {text}") from None
+            hint = "; the change may still be applied: check before you retry"
+            text = f"{self._explain()}{hint if isinstance(message, ChangeOnce) else ''}"
+            raise TimedOut(f"no response in {timeout_s:g} s: {text}") from None
 
-    async def begin(self, message: OperatorMessage) -> Conversation:
-        """Send a request that is answered in parts, until the client is closed."""
+    async def begin(self, message: OperatorMessage) -> ResponseStream:
+        """Send a streaming request. The stream lasts until the client is closed."""
         peer = await self._find_peer()
         self._calls += 1
-        conversation = self._conversations[self._calls] = Conversation(peer, self._calls)
-        conversation.say(message)
-        return conversation
+        stream = self._streams[self._calls] = ResponseStream(peer, self._calls)
+        stream.send(message)
+        return stream
 
     async def close(self) -> None:
-        """Close all links; what waits for an answer fails."""
+        """Close all connections and fail the pending requests."""
         for _, answer in self._pending.values():
             if not answer.done():
                 answer.set_exception(Unavailable("the client was closed"))
-        for link in self._links.values():
-            await link.stop()
+        for connection in self._connections.values():
+            await connection.stop()
 
     def connected(self, peer: Peer) -> None:
-        """Count a link as open."""
+        """Record an open connection."""
         self._open[peer] = None
         self._changed.set()
 
     def received(self, peer: Peer, payload: bytes, epoch: int) -> None:
-        """Give an answer to who asked for it."""
+        """Deliver a response to its stream or pending request."""
         answer = decode_operator_message(payload)
-        conversation = self._conversations.get(answer.call)
-        if conversation is not None and conversation.peer is peer:
-            conversation.take(answer)
+        stream = self._streams.get(answer.call)
+        if stream is not None and stream.peer is peer:
+            stream.take(answer)
             return
         asked = self._pending.get(answer.call)
         if asked is not None and asked[0] is peer and not asked[1].done():
             asked[1].set_result(answer)
 
     def leader_changed(self, peer: Peer, leader: Leader) -> None:
-        """Take in a master's word about who leads."""
-        if self._leadership.hear(peer, leader):
+        """Handle a master's leader announcement."""
+        if self._tracker.record(peer, leader):
             self._follow(leader.address)
         self._changed.set()
 
     def disconnected(self, peer: Peer, reason: str) -> None:
-        """Fail what was asked over a link that is gone."""
+        """Fail the requests and streams of a closed connection."""
         self._open.pop(peer, None)
-        self._leadership.forget(peer)
-        for conversation in self._conversations.values():
-            if conversation.peer is peer:
-                conversation.take(reason)
+        self._tracker.forget(peer)
+        for stream in self._streams.values():
+            if stream.peer is peer:
+                stream.take(reason)
         for asked, answer in self._pending.values():
             if asked is peer and not answer.done():
                 answer.set_exception(
@@ -180,17 +182,17 @@ class OperatorClient:
                 )
         self._changed.set()
 
-    async def _open_links(self, addresses: tuple[str, ...]) -> None:
+    async def _open_connections(self, addresses: tuple[str, ...]) -> None:
         if not addresses:
             raise ValueError("no address is given")
         for address in dict.fromkeys(addresses):
-            self._links[address] = self._make_link(address)
-        for link in self._links.values():
-            link.start()
+            self._connections[address] = self._make_connection(address)
+        for connection in self._connections.values():
+            connection.start()
         try:
             async with asyncio.timeout(self._deadline_s):
                 while not self._open:
-                    self._give_up_if_hopeless()
+                    self._raise_if_all_failed()
                     await self._await_change()
         except TimeoutError:
             await self.close()
@@ -199,33 +201,35 @@ class OperatorClient:
             await self.close()
             raise
 
-    def _make_link(self, address: str) -> Link:
-        return Link(address, self._identity, self, self._rng, on_ended=self._note_end)
+    def _make_connection(self, address: str) -> ReconnectingClient:
+        return ReconnectingClient(
+            address, self._identity, self, self._rng, on_ended=self._on_attempt_ended
+        )
 
-    def _note_end(self, link: Link) -> None:
+    def _on_attempt_ended(self, connection: ReconnectingClient) -> None:
         self._changed.set()
 
     def _follow(self, address: str) -> None:
-        """Open a link to a leader that was not among the addresses given."""
-        if not address or address in self._links or self._leadership.leader is not None:
+        """Connect to a leader that is not among the configured addresses."""
+        if not address or address in self._connections or self._tracker.leader is not None:
             return
-        if not self._asks_leader or len(self._links) >= LINKS_MAX:
+        if not self._asks_leader or len(self._connections) >= CONNECTIONS_MAX:
             return
         try:
-            link = self._make_link(address)
+            connection = self._make_connection(address)
         except ValueError:
-            return  # a master told nonsense; others may know better
-        self._links[address] = link
-        link.start()
+            return  # Ignore an invalid address; another master may announce a valid one.
+        self._connections[address] = connection
+        connection.start()
 
-    def _give_up_if_hopeless(self) -> None:
-        links = self._links.values()
-        refused = [link for link in links if link.refusal is not None]
-        if len(refused) == len(links):
+    def _raise_if_all_failed(self) -> None:
+        connections = self._connections.values()
+        refused = [connection for connection in connections if connection.refusal is not None]
+        if len(refused) == len(connections):
             assert refused[0].refusal is not None
             code, text = refused[0].refusal
-            raise Denied(code, f"{text} (said {refused[0].address})")
-        if all(link.failures >= FAILURES_PATIENT for link in links):
+            raise Denied(code, f"{text} (from {refused[0].address})")
+        if all(connection.failures >= CONNECT_FAILURES_MAX for connection in connections):
             raise Unavailable(self._explain())
 
     async def _ask_until_answered(self, message: OperatorMessage) -> OperatorMessage:
@@ -236,31 +240,31 @@ class OperatorClient:
             try:
                 answer = await self._ask_once(peer, message)
             except Disconnected as gone:
-                self._trouble = f"the link to {peer.name} broke ({gone})"
+                self._last_error = f"the connection to {peer.name} was lost ({gone})"
                 continue
             if not isinstance(answer, Failed) or answer.reason not in RETRIED:
                 return answer
-            self._trouble = f"{peer.name} said {answer.reason} {answer.text}".rstrip()
+            self._last_error = f"{peer.name} replied {answer.reason} {answer.text}".rstrip()
             self._follow(answer.leader)
-            is_late = loop.time() - began_s > OLD_AFTER_S and self._leadership.leader is None
-            if is_late and self.on_old is not None and isinstance(message, Look):
-                known = await self._ask_for_old(message)
+            is_late = loop.time() - began_s > STALE_AFTER_S and self._tracker.leader is None
+            if is_late and self.on_stale_read is not None and isinstance(message, ReadRequest):
+                known = await self._read_stale(message)
                 if known is not None:
                     return known
             await asyncio.sleep(self._rng.uniform(0, RETRY_S))
 
-    async def _ask_for_old(self, message: Look) -> OperatorMessage | None:
-        """Return the answer of the master that knows most, though it may be old."""
+    async def _read_stale(self, message: ReadRequest) -> OperatorMessage | None:
+        """Return the possibly stale response of the master with the highest applied index."""
         question = AskMember(question=encode_operator_message(message))
         asked = [self._ask_once(peer, question) for peer in tuple(self._open)]
-        told = await asyncio.gather(*asked, return_exceptions=True)
-        known = [answer for answer in told if isinstance(answer, ToldByMember)]
+        responses = await asyncio.gather(*asked, return_exceptions=True)
+        known = [answer for answer in responses if isinstance(answer, ToldByMember)]
         if not known:
             return None
         newest = max(known, key=lambda answer: answer.index)
-        if self.on_old is not None and not self._is_old_told:
-            self._is_old_told = True
-            self.on_old(newest)
+        if self.on_stale_read is not None and not self._is_stale_reported:
+            self._is_stale_reported = True
+            self.on_stale_read(newest)
         return decode_operator_message(newest.answer)
 
     async def _ask_once(self, peer: Peer, message: OperatorMessage) -> OperatorMessage:
@@ -275,14 +279,14 @@ class OperatorClient:
             del self._pending[call]
 
     async def _find_peer(self) -> Peer:
-        """The leader's link; when nobody leads for a while, any open one.
+        """Return the leader's connection or, if no leader appears in time, any open connection.
 
-        That one may be the very one that knows nothing, so each is asked in turn.
+        The fallback is round-robin, because any one master may be cut off from the others.
         """
         if self._asks_leader and not await self._is_leader_found():
-            self._leadership.trust()  # the masters listed may be mostly gone
+            self._tracker.trust()  # Most of the configured masters may have been removed.
         while True:
-            leader = self._leadership.leader
+            leader = self._tracker.leader
             peer = leader if leader is not None else next(iter(self._open), None)
             if peer is not None:
                 if peer in self._open:
@@ -293,7 +297,7 @@ class OperatorClient:
     async def _is_leader_found(self) -> bool:
         try:
             async with asyncio.timeout(LEADER_WAIT_S):
-                while self._leadership.leader is None:
+                while self._tracker.leader is None:
                     await self._await_change()
         except TimeoutError:
             return False
@@ -304,18 +308,21 @@ class OperatorClient:
         await self._changed.wait()
 
     def _explain(self) -> str:
-        """What stands in the way, and what to do about it."""
+        """Describe why no response arrived, and the remedy."""
         if not self._open:
             tried = ", ".join(
-                f"{link.address} ({link.failure or 'no answer'})" for link in self._links.values()
+                f"{connection.address} ({connection.failure or 'no response'})"
+                for connection in self._connections.values()
             )
             if not self._asks_leader:
-                return f"the agent at {tried} does not answer; is it running and reachable?"
+                return (
+                    f"the agent at {tried} does not respond; check that it is running and reachable"
+                )
             return (
-                f"no master answered at {tried}; is `quorate master` running? "
-                f"name others with --masters"
+                f"no master responded at {tried}; check that `quorate master` is running, "
+                f"or pass other addresses with --masters"
             )
         names = ", ".join(peer.name for peer in self._open)
-        if self._asks_leader and self._leadership.leader is None:
-            return f"no master leads; {names} answered: are a majority of the masters running?"
-        return self._trouble or f"{names} took the request and is silent; try again"
+        if self._asks_leader and self._tracker.leader is None:
+            return f"no leader; {names} responded: check that a majority of masters is running"
+        return self._last_error or f"{names} received the request but has not responded; try again"

@@ -1,18 +1,18 @@
-"""Turns: how much of what arrives is handled before the event loop does something else."""
+"""Limit how much incoming data is handled in one event-loop iteration."""
 
 import asyncio
 from collections import deque
 from collections.abc import Callable
 
-TURN_BYTES = 64 << 10  # of frames handled in one turn: some 20 ms of a master's work
-FRAME_BYTES_MIN = 256  # what a frame counts at least: a small one takes its time too
+TURN_BYTES = 64 << 10  # Bytes of frames per iteration; about 20 ms of a master's work.
+FRAME_BYTES_MIN = 256  # The minimum charge per frame, which covers its fixed cost.
 
 
-class Turns:
-    """Shares each turn of the event loop among many peers, in the order in which they came.
+class ReadBudget:
+    """Share a per-iteration budget among many connections, first come, first served.
 
-    Thousands of agents speak at once when they meet a new leader. It must go on telling the other
-    masters that it leads in between, or they elect the next one, and all agents speak again.
+    Thousands of agents re-register at once with a new leader. The leader must keep sending Raft
+    heartbeats meanwhile; otherwise another election follows and all agents re-register again.
     """
 
     def __init__(self, turn_bytes: int = TURN_BYTES) -> None:
@@ -22,16 +22,16 @@ class Turns:
 
     @property
     def has_room(self) -> bool:
-        """Whether another frame may be handled in this turn."""
+        """Whether another frame may be handled in this iteration."""
         return self._left > 0
 
     def charge(self, size_bytes: int) -> None:
-        """Count a frame that was handled."""
+        """Charge a handled frame to the budget."""
         self._left -= max(size_bytes, FRAME_BYTES_MIN)
         self._want_next()
 
     def wait(self, go_on: Callable[[], None]) -> None:
-        """Call back in a later turn that has room."""
+        """Call `go_on` in a later iteration that has budget left."""
         self._waiting.append(go_on)
         self._want_next()
 
@@ -49,3 +49,6 @@ class Turns:
             self._waiting.popleft()()
         if self._waiting:
             self._want_next()
+
+
+Turns = ReadBudget  # Alias for programs that use the earlier name.

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from protocol.security.handshake import ClientHandshake, LinkIdentity
 from protocol.support.library_logging import log
 from protocol.transport.connection import Peer, Receiver
-from protocol.transport.keepalive import Watch
+from protocol.transport.keepalive import KeepaliveMonitor
 
 STEADY_S = 1.0  # A connection that lasted this long resets the backoff.
 STOP_S = 1.0  # How long `stop` waits for queued data to be sent.
@@ -39,7 +39,7 @@ class ConnectionTimeouts:
         return rng.uniform(self.retry_first_s, min(bound_s, self.retry_max_s))
 
 
-class Link:
+class ReconnectingClient:
     """One outgoing connection that is reopened whenever it closes, until `stop` is called."""
 
     def __init__(
@@ -48,9 +48,9 @@ class Link:
         identity: LinkIdentity,
         receiver: Receiver,
         rng: random.Random,
-        pace: ConnectionTimeouts | None = None,
+        timeouts: ConnectionTimeouts | None = None,
         *,
-        on_ended: Callable[["Link"], None] | None = None,
+        on_ended: Callable[["ReconnectingClient"], None] | None = None,
     ) -> None:
         """`on_ended` is called after each attempt, whether it failed or connected and later closed.
 
@@ -65,20 +65,22 @@ class Link:
         self._identity = identity
         self._receiver = receiver
         self._rng = rng
-        self._pace = pace or ConnectionTimeouts()
+        self._timeouts = timeouts or ConnectionTimeouts()
         self._on_ended = on_ended
         self._task: asyncio.Task[None] | None = None
-        self._watch: Watch | None = None
+        self._keepalive: KeepaliveMonitor | None = None
         self._gone: asyncio.Future[str] | None = None
         self._opened_s: float | None = None  # When the current attempt completed its handshake.
-        self._rest: asyncio.Future[None] | None = None  # Pending during the backoff delay.
+        self._backoff: asyncio.Future[None] | None = None  # Pending during the backoff delay.
         self._reported: set[str] = set()  # Kinds of failure logged since the last connection.
 
     def start(self) -> None:
         """Start connecting in the background."""
         assert self._task is None
-        self._watch = Watch(min(1.0, self._pace.silence_s / 4), self._pace.connect_s)
-        self._task = asyncio.get_running_loop().create_task(self._keep())
+        self._keepalive = KeepaliveMonitor(
+            min(1.0, self._timeouts.silence_s / 4), self._timeouts.connect_s
+        )
+        self._task = asyncio.get_running_loop().create_task(self._run())
 
     async def stop(self) -> None:
         """Close the connection and stop reconnecting."""
@@ -87,20 +89,20 @@ class Link:
             return
         task.cancel()
         await asyncio.wait([task])
-        assert self._watch is not None
-        await self._watch.end_all("closed here", STOP_S)
+        assert self._keepalive is not None
+        await self._keepalive.end_all("closed locally", STOP_S)
 
-    def hurry(self) -> None:
+    def retry_soon(self) -> None:
         """Cut the current backoff short, because the server is now likely to be reachable."""
-        if self._rest is not None and self.refusal is None:
+        if self._backoff is not None and self.refusal is None:
             self.failures = 0
-            delay_s = self._rng.uniform(0.0, self._pace.retry_first_s)
-            asyncio.get_running_loop().call_later(delay_s, _settle, self._rest)
+            delay_s = self._rng.uniform(0.0, self._timeouts.retry_first_s)
+            asyncio.get_running_loop().call_later(delay_s, _settle, self._backoff)
 
     def opened(self, peer: Peer) -> None:
         """Start keepalive checks on a new TCP connection."""
-        assert self._watch is not None
-        self._watch.add(peer)
+        assert self._keepalive is not None
+        self._keepalive.add(peer)
 
     def welcomed(self, peer: Peer) -> Receiver:
         """Mark the connection as open after the handshake."""
@@ -108,49 +110,49 @@ class Link:
         self._opened_s = asyncio.get_running_loop().time()
         if self.refusal is None:  # After a refusal another is likely, so do not log each attempt.
             self._reported.clear()
-            log.info("link open", address=self.address, peer=peer.name)
+            log.info("connection opened", address=self.address, peer=peer.name)
         return self._receiver
 
     def closed(self, peer: Peer, reason: str) -> None:
         """Mark the connection as closed."""
-        assert self._watch is not None
+        assert self._keepalive is not None
         self.peer = None
-        self._watch.discard(peer)
+        self._keepalive.discard(peer)
         if self._gone is not None and not self._gone.done():
             self._gone.set_result(reason)
 
-    async def _keep(self) -> None:
+    async def _run(self) -> None:
         while True:
-            peer = await self._try()
-            self._judge(peer)
+            peer = await self._connect_once()
+            self._update_backoff(peer)
             self._report()
-            delay_s = self._pace.delay_s(max(self.failures, 1), self._rng)
+            delay_s = self._timeouts.delay_s(max(self.failures, 1), self._rng)
             if self.refusal is not None:
-                longest_s = max(self._pace.retry_max_s, self._pace.refused_s)
+                longest_s = max(self._timeouts.retry_max_s, self._timeouts.refused_s)
                 delay_s = max(delay_s, self._rng.uniform(0.5, 1.0) * longest_s)
             await self._wait(delay_s)
 
     async def _wait(self, delay_s: float) -> None:
         loop = asyncio.get_running_loop()
-        self._rest = loop.create_future()
-        timer = loop.call_later(delay_s, _settle, self._rest)
+        self._backoff = loop.create_future()
+        timer = loop.call_later(delay_s, _settle, self._backoff)
         try:
-            await self._rest
+            await self._backoff
         finally:
             timer.cancel()
-            self._rest = None
+            self._backoff = None
 
-    async def _try(self) -> Peer | None:
+    async def _connect_once(self) -> Peer | None:
         """Connect and wait until the connection closes. Return None if connecting failed."""
         loop = asyncio.get_running_loop()
         gone: asyncio.Future[str] = loop.create_future()
         self._gone = gone
         self._opened_s = None
         try:
-            async with asyncio.timeout(self._pace.connect_s):
+            async with asyncio.timeout(self._timeouts.connect_s):
                 _, peer = await loop.create_connection(self._make_peer, self._host, self._port)
         except TimeoutError:
-            self.failure = "no answer"
+            self.failure = "no response"
             # The connection may have been established in the same iteration as the timeout.
             self._drop_all()
             return None
@@ -164,17 +166,17 @@ class Link:
         return peer
 
     def _make_peer(self) -> Peer:
-        return Peer(ClientHandshake(self._identity), self, self._pace.silence_s)
+        return Peer(ClientHandshake(self._identity), self, self._timeouts.silence_s)
 
     def _drop_all(self) -> None:
-        assert self._watch is not None
-        for peer in tuple(self._watch.peers):
+        assert self._keepalive is not None
+        for peer in tuple(self._keepalive.peers):
             peer.drop(self.failure)
             # uvloop does not call `connection_lost` if connecting was cancelled just as it
             # succeeded.
             peer.connection_lost(None)
 
-    def _judge(self, peer: Peer | None) -> None:
+    def _update_backoff(self, peer: Peer | None) -> None:
         """Update the backoff state after an attempt has ended."""
         refusal = None if peer is None else peer.refusal
         is_final = refusal is not None and not refusal.is_retryable
@@ -188,15 +190,15 @@ class Link:
         is_lost = self._opened_s is not None
         kind = "refused" if self.refusal else "lost" if is_lost else "no answer"
         if kind == "lost":
-            log.info("link lost", address=self.address, reason=self.failure)
+            log.info("connection lost", address=self.address, reason=self.failure)
         elif kind not in self._reported:
-            log.warning("no link; trying on", address=self.address, reason=self.failure)
+            log.warning("connection failed; retrying", address=self.address, reason=self.failure)
             self._reported.add(kind)
         if self._on_ended is not None:
             try:
                 self._on_ended(self)
             except Exception:
-                log.exception("handling of an ended link failed", address=self.address)
+                log.exception("the on_ended callback failed", address=self.address)
 
 
 def _settle(rest: "asyncio.Future[None]") -> None:
@@ -221,7 +223,7 @@ def explain_failure(error: OSError | UnicodeError) -> str:
     if isinstance(error, ConnectionRefusedError):
         return "connection refused"
     if isinstance(error, UnicodeError):
-        return "not a host's name"
+        return "invalid host name"
     return (error.strerror or str(error) or type(error).__name__).lower()
 
 

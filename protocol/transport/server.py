@@ -1,4 +1,4 @@
-"""The listening side of links: who is let in, how many, and what all are told."""
+"""The TCP server: accepts connections, enforces connection limits and announces the leader."""
 
 import asyncio
 import errno
@@ -9,27 +9,33 @@ from dataclasses import dataclass, field
 
 from protocol.credentials import Credentials
 from protocol.messages.link import Leader, LinkRole
-from protocol.security.handshake import Admit, ServerHandshake, ServerTerms, TokenBytes, admit_all
+from protocol.security.handshake import (
+    Admit,
+    HandshakeConfig,
+    ServerHandshake,
+    TokenBytes,
+    admit_all,
+)
 from protocol.security.scram import ITERATIONS, Verifiers
 from protocol.support.library_logging import log
 from protocol.transport.connection import Peer, Receiver
-from protocol.transport.framing import FRAME_BYTES_HARD_MAX, FRAME_BYTES_MAX, GREETING_BYTES_MAX
-from protocol.transport.keepalive import Watch
-from protocol.transport.read_budget import Turns
-from protocol.transport.sender import Flushes
+from protocol.transport.framing import FRAME_BYTES_HARD_MAX, FRAME_BYTES_MAX, HANDSHAKE_BYTES_MAX
+from protocol.transport.keepalive import KeepaliveMonitor
+from protocol.transport.read_budget import ReadBudget
+from protocol.transport.sender import FlushQueue
 
-BACKLOG = 4096  # a whole cluster reconnects at once; the default of 100 costs it seconds
-REFUSED_MAX = 256  # connections over the caps that are still told so; more are just cut
-UNDISTURBED_S = 0.25  # to say who one is before others may take the place; it takes milliseconds
-TOLD_AT_ONCE = 64  # who leads; each agent answers with all that it runs
-STOP_S = 2.0  # a stopping server waits this long for what is queued to leave
+BACKLOG = 4096  # A whole cluster can reconnect at once; the default of 100 adds seconds.
+REFUSED_MAX = 256  # Connections over the limit that get a refusal message; more are aborted.
+EVICTABLE_AFTER_S = 0.25  # A handshake takes milliseconds. After this time it can be evicted.
+ANNOUNCEMENT_BATCH = 64  # Announcements per iteration; each agent replies with all its tasks.
+STOP_S = 2.0  # How long `stop` waits for queued data to be sent.
 
 
 @dataclass(frozen=True, slots=True)
 class ServerConfig:
-    """What a server is called, whom it lets in, and its bounds.
+    """A server's identity, credentials, timeouts and limits.
 
-    Raises: ValueError when it would let nobody in, or its frames are out of bounds.
+    Raises: ValueError if a secure server has no credentials or the frame limit is out of range.
     """
 
     name: str
@@ -48,15 +54,15 @@ class ServerConfig:
     def __post_init__(self) -> None:
         if self.credentials.is_insecure and not self.is_insecure:
             raise ValueError("a server needs credentials unless it is configured insecure")
-        if not GREETING_BYTES_MAX <= self.frame_bytes_max <= FRAME_BYTES_HARD_MAX:
+        if not HANDSHAKE_BYTES_MAX <= self.frame_bytes_max <= FRAME_BYTES_HARD_MAX:
             raise ValueError(
                 f"frame_bytes_max is {self.frame_bytes_max}; "
-                f"it must be {GREETING_BYTES_MAX} to {FRAME_BYTES_HARD_MAX}"
+                f"it must be {HANDSHAKE_BYTES_MAX} to {FRAME_BYTES_HARD_MAX}"
             )
 
 
 class Server:
-    """Accepts links on one port and hands each to the receiver of its role."""
+    """Accept connections on one port and route each to the receiver for its role."""
 
     def __init__(
         self,
@@ -68,36 +74,43 @@ class Server:
         self._admit = admit
         self._receivers = dict(receivers)
         self._leader: Leader | None = None
-        self._untold: deque[Peer] = deque()  # they know an older word
-        self._turns, self._flushes = Turns(), Flushes()
+        self._unannounced: deque[Peer] = (
+            deque()
+        )  # Peers that have not received the latest announcement.
+        self._read_budget, self._flushes = ReadBudget(), FlushQueue()
         self._listening: asyncio.Server | None = None
-        self._watch: Watch | None = None
+        self._keepalive: KeepaliveMonitor | None = None
         self._open: dict[Peer, None] = {}
-        self._strangers: dict[Peer, float] = {}  # since when they have not said who they are
+        # Connections still in the handshake, with the time at which each was accepted.
+        self._handshaking: dict[Peer, float] = {}
         self._by_host: Counter[str] = Counter()
         self._is_stopping = False
 
     @property
     def peers(self) -> int:
-        """How many links are open."""
+        """The number of open connections."""
         return len(self._open)
 
     async def start(self, host: str, port: int) -> int:
-        """Listen and return the port, the one chosen where 0 was asked for.
+        """Start listening and return the port, which the kernel chooses if `port` is 0.
 
-        Raises: OSError naming the address and what to do.
+        Raises: OSError, which names the address and the remedy.
         """
         assert self._listening is None
         config = self._config
         period_s = min(1.0, config.heartbeat_s / 2, config.silence_s / 4)
-        self._watch = Watch(period_s, config.greeting_s)
+        self._keepalive = KeepaliveMonitor(period_s, config.greeting_s)
         self._is_stopping = False
-        terms = self._make_terms()
+        handshake_config = self._handshake_config()
         loop = asyncio.get_running_loop()
         try:
             self._listening = await loop.create_server(
                 lambda: Peer(
-                    ServerHandshake(terms), self, config.silence_s, self._turns, self._flushes
+                    ServerHandshake(handshake_config),
+                    self,
+                    config.silence_s,
+                    self._read_budget,
+                    self._flushes,
                 ),
                 host,
                 port,
@@ -106,107 +119,111 @@ class Server:
         except OSError as error:
             raise OSError(error.errno, _explain_refused_port(error, host, port)) from error
         if config.is_insecure:
-            log.warning("links are not authenticated: the server is insecure", server=config.name)
+            log.warning("authentication is disabled: the server is insecure", server=config.name)
         actual_port: int = self._listening.sockets[0].getsockname()[1]
         return actual_port
 
     async def stop(self) -> None:
-        """Stop listening, let what is queued leave, and end every link."""
+        """Stop listening, send the queued data and close every connection."""
         listening, self._listening = self._listening, None
         if listening is None:
             return
-        assert self._watch is not None
+        assert self._keepalive is not None
         self._is_stopping = True
         listening.close()
-        await self._watch.end_all("the server stops", STOP_S)
+        await self._keepalive.end_all("the server is shutting down", STOP_S)
         await listening.wait_closed()
 
     def flush(self) -> None:
-        """Write what is queued for all peers now, rather than in the next turn."""
+        """Write every connection's queued frames now and not in the next iteration."""
         self._flushes.make()
 
     def announce_leader(self, leader: Leader) -> None:
-        """Tell every open link who leads, and each new one right after its welcome.
+        """Announce the leader on every open connection, and on each new one after its handshake.
 
-        Thousands of agents are told some at a time, each time after what those before them said was
-        heard; whoever else is linked goes first.
+        Announcements go out in batches paced by the read budget, because thousands of agents
+        re-register in response. Agents are served after all other peers.
         """
-        is_under_way = bool(self._untold)
+        is_under_way = bool(self._unannounced)
         self._leader = leader
-        self._untold = deque(sorted(self._open, key=lambda peer: peer.role == LinkRole.AGENT))
+        self._unannounced = deque(sorted(self._open, key=lambda peer: peer.role == LinkRole.AGENT))
         if not is_under_way:
-            self._tell_some()
+            self._announce_batch()
 
-    def _tell_some(self) -> None:
+    def _announce_batch(self) -> None:
         assert self._leader is not None
-        for _ in range(min(TOLD_AT_ONCE, len(self._untold))):
-            self._untold.popleft().tell_leader(self._leader)
-        if self._untold:
-            self._turns.wait(self._tell_some)
+        for _ in range(min(ANNOUNCEMENT_BATCH, len(self._unannounced))):
+            self._unannounced.popleft().send_leader(self._leader)
+        if self._unannounced:
+            self._read_budget.wait(self._announce_batch)
 
     def opened(self, peer: Peer) -> None:
-        """Count a connection in, or turn it away."""
-        assert self._watch is not None
-        self._watch.add(peer)
+        """Register a new TCP connection, or refuse it if it exceeds a limit."""
+        assert self._keepalive is not None
+        self._keepalive.add(peer)
         self._by_host[peer.host] += 1
         config = self._config
-        over_total = len(self._watch.peers) - config.connections_max
+        over_total = len(self._keepalive.peers) - config.connections_max
         over_host = self._by_host[peer.host] - config.connections_per_ip_max
-        if max(over_total, over_host) > 0 and self._make_way(peer.host if over_host > 0 else ""):
+        if max(over_total, over_host) > 0 and self._evict_handshaking(
+            peer.host if over_host > 0 else ""
+        ):
             over_total, over_host = over_total - 1, over_host - 1
-        if self._is_stopping:  # accepted in the turn in which the server stopped
-            peer.drop("the server stops")
+        if self._is_stopping:  # Accepted in the iteration in which the server stopped.
+            peer.drop("the server is shutting down")
         elif max(over_total, over_host) > REFUSED_MAX:
             peer.drop("too many connections")
         elif over_total > 0:
-            self._turn_away(peer, f"{config.connections_max} connections")
+            self._refuse_over_limit(peer, f"{config.connections_max} connections")
         elif over_host > 0:
-            self._turn_away(peer, f"{config.connections_per_ip_max} connections from {peer.host}")
+            self._refuse_over_limit(
+                peer, f"{config.connections_per_ip_max} connections from {peer.host}"
+            )
         else:
-            self._strangers[peer] = asyncio.get_running_loop().time()
+            self._handshaking[peer] = asyncio.get_running_loop().time()
 
     def welcomed(self, peer: Peer) -> Receiver:
-        """Count a link as open, tell it who leads, and name its receiver."""
+        """Mark a connection as open, announce the leader to it and return its receiver."""
         self._open[peer] = None
-        self._strangers.pop(peer, None)
+        self._handshaking.pop(peer, None)
         if self._leader is not None:
-            peer.tell_leader(self._leader)
+            peer.send_leader(self._leader)
         return self._receivers[peer.role]
 
     def closed(self, peer: Peer, reason: str) -> None:
-        """Count a connection out."""
-        assert self._watch is not None
-        self._watch.discard(peer)
+        """Unregister a closed connection."""
+        assert self._keepalive is not None
+        self._keepalive.discard(peer)
         self._open.pop(peer, None)
-        self._strangers.pop(peer, None)
+        self._handshaking.pop(peer, None)
         self._by_host[peer.host] -= 1
         if self._by_host[peer.host] == 0:
             del self._by_host[peer.host]
         log.debug("connection closed", peer=peer.name, address=peer.address, reason=reason)
 
-    def _make_way(self, host: str) -> bool:
-        """Drop who has taken longest to say who it is, of this host or, if empty, of all.
+    def _evict_handshaking(self, host: str) -> bool:
+        """Evict the oldest unauthenticated connection from `host`, or from any host if it is empty.
 
-        Anybody can connect and say nothing; nobody who belongs here may be kept out by that.
+        Otherwise idle, unauthenticated connections could lock out legitimate clients.
         """
         now_s = asyncio.get_running_loop().time()
-        for peer, since_s in self._strangers.items():
-            if now_s - since_s < UNDISTURBED_S:
+        for peer, since_s in self._handshaking.items():
+            if now_s - since_s < EVICTABLE_AFTER_S:
                 break
             if not host or peer.host == host:
-                peer.drop("others wait")
-                peer.connection_lost(None)  # counted out now, not in a later turn
+                peer.drop("evicted during the handshake: too many connections")
+                peer.connection_lost(None)  # Free the slot now and not in a later iteration.
                 return True
         return False
 
-    def _turn_away(self, peer: Peer, limit: str) -> None:
-        text = f"{self._config.name} takes at most {limit}"
+    def _refuse_over_limit(self, peer: Peer, limit: str) -> None:
+        text = f"{self._config.name} accepts at most {limit}"
         log.warning("connection refused", address=peer.address, reason=text)
         peer.refuse("TOO_MANY", text, is_retryable=True)
 
-    def _make_terms(self) -> ServerTerms:
+    def _handshake_config(self) -> HandshakeConfig:
         config = self._config
-        return ServerTerms(
+        return HandshakeConfig(
             name=config.name,
             cluster=config.cluster,
             credentials=config.credentials,
@@ -222,7 +239,7 @@ class Server:
 
 def _explain_refused_port(error: OSError, host: str, port: int) -> str:
     if error.errno == errno.EADDRINUSE:
-        return f"cannot listen on {host}:{port}: another process does; choose another port"
+        return f"cannot listen on {host}:{port}: the address is in use; choose another port"
     if error.errno == errno.EACCES:
         return f"cannot listen on {host}:{port}: not permitted; choose a port above 1023"
     return f"cannot listen on {host}:{port}: {error.strerror or error}"

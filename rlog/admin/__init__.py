@@ -1,0 +1,1 @@
+"""Log administration: backup, restore, recovery, compaction and membership."""

@@ -1,8 +1,8 @@
-"""A copy of a log in one file: a header, the snapshot's content, the entries after it, a seal.
+"""Write and read backup files: a header, the snapshot, the entries after it, and a trailer.
 
-The file is a magic line and blocks. Each block is its length and CRC-32 (little-endian, 4 bytes
-each) and its content: one byte for its kind, then MessagePack or, for a chunk, bytes of the state.
-The last block counts what came before, so a file that was cut short is noticed.
+The file is a magic line followed by blocks. Each block is its length and its CRC-32 (4
+little-endian bytes each), then one byte for its kind, then MessagePack or raw snapshot bytes. The
+trailer counts the preceding data, so that a truncated file is detected.
 """
 
 import os
@@ -18,61 +18,61 @@ from rlog.messages import Entry
 from rlog.storage.rows import Snapshot
 
 MAGIC = b"quorate log backup 1\n"
-ENTRIES_MAX = 1000  # of one block
-ENTRIES_BYTES_MIN = 1 << 20  # of their commands, with which a block is full sooner
-BLOCK_BYTES_MAX = 1 << 30  # earlier versions put the most entries into a block, whatever their size
+ENTRIES_MAX = 1000  # Per block.
+ENTRIES_BYTES_MIN = 1 << 20  # A block also ends when its commands reach this size.
+BLOCK_BYTES_MAX = 1 << 30  # Older versions limited a block by entry count only, so it can be large.
 _FRAME = struct.Struct("<II")
-_HEADER, _CHUNK, _ENTRIES, _SEAL = b"HCES"
+_HEADER, _CHUNK, _ENTRIES, _TRAILER = b"HCES"
 
 
 class Header(msgspec.Struct, frozen=True):
-    """What was copied: the log of one cluster, committed up to `committed`, at a wall time."""
+    """Describes the backup: the cluster, the commit index that it reaches, and its wall time."""
 
     cluster: str
-    source: str  # the member that was copied
+    source: str  # The member whose log was copied.
     term: int
     committed: int
     stamp_ns: int
     snapshot: Snapshot
 
 
-class Seal(msgspec.Struct, frozen=True):
-    """What the file must hold before its end."""
+class Trailer(msgspec.Struct, frozen=True):
+    """The last block, with the totals that the file must contain."""
 
     content_bytes: int
     entries: int
 
 
-Block: TypeAlias = Header | bytes | list[Entry] | Seal
+Block: TypeAlias = Header | bytes | list[Entry] | Trailer
 
 
 class BackupWriter:
-    """Writes a backup under another name, and gives it its own when it is whole and on disk."""
+    """Write a backup to `PATH.part`, and rename it to `PATH` when it is complete and on disk."""
 
     def __init__(self, path: str, header: Header) -> None:
-        """Raises: OSError, FileExistsError when `path` is there already."""
+        """Raises: OSError; FileExistsError if `path` already exists."""
         if os.path.exists(path):
-            raise FileExistsError(17, "there is a file of this name already", path)
+            raise FileExistsError(17, "the file already exists", path)
         self._path = path
-        self._file = open(f"{path}.part", "wb")  # noqa: SIM115 – closed by `close` or `abandon`
+        self._file = open(f"{path}.part", "wb")  # noqa: SIM115 - closed by `close` or `abandon`
         self._content_bytes = self._entries = 0
-        self._rows: list[tuple[int, int, bytes]] = []  # of the next block
+        self._rows: list[tuple[int, int, bytes]] = []  # The entries of the next block.
         self._rows_bytes = 0
         self._file.write(MAGIC)
         self._put(_HEADER, msgspec.msgpack.encode(header))
 
     @property
     def size(self) -> int:
-        """How much was written."""
+        """The number of bytes written so far."""
         return self._file.tell()
 
     def add_chunk(self, chunk: bytes) -> None:
-        """Write what comes next of the snapshot's content."""
+        """Write the next chunk of the snapshot."""
         self._content_bytes += len(chunk)
         self._put(_CHUNK, chunk)
 
     def add_entries(self, entries: Sequence[Entry]) -> None:
-        """Write the entries that come next."""
+        """Write the next entries."""
         for entry in entries:
             self._rows.append((entry.index, entry.term, entry.command))
             self._rows_bytes += len(entry.command)
@@ -80,9 +80,9 @@ class BackupWriter:
                 self._end_block()
 
     def close(self) -> None:
-        """Seal the file and make it durable under its name. Raises: OSError."""
+        """Write the trailer, fsync the file and give it its final name. Raises: OSError."""
         self._end_block()
-        self._put(_SEAL, msgspec.msgpack.encode(Seal(self._content_bytes, self._entries)))
+        self._put(_TRAILER, msgspec.msgpack.encode(Trailer(self._content_bytes, self._entries)))
         self._file.flush()
         os.fsync(self._file.fileno())
         self._file.close()
@@ -94,7 +94,7 @@ class BackupWriter:
             os.close(handle)
 
     def abandon(self) -> None:
-        """Leave nothing of an unfinished backup."""
+        """Delete an unfinished backup."""
         self._file.close()
         os.unlink(f"{self._path}.part")
 
@@ -111,32 +111,32 @@ class BackupWriter:
 
 
 def read_backup(file: IO[bytes]) -> Iterator[Block]:
-    """Yield the header, the snapshot's content, the entries, and the seal, in this order.
+    """Yield the header, the snapshot's chunks, the entries and the trailer, in this order.
 
-    Raises: Malformed for a file that is none, is damaged, or was cut short.
+    Raises: Malformed if the file is not a backup, is damaged or is truncated.
     """
     if file.read(len(MAGIC)) != MAGIC:
-        raise Malformed("it is no backup of a log, or of a version not known here")
+        raise Malformed("it is not a log backup, or has an unsupported version")
     content_bytes = entries = 0
     for number, (kind, content) in enumerate(_blocks(file)):
         if (kind == _HEADER) != (number == 0):
             raise Malformed("its blocks are out of order")
         block = _decode(kind, content)
-        if isinstance(block, Seal):
-            if block != Seal(content_bytes, entries) or file.read(1):
-                raise Malformed("its seal does not fit what it holds")
+        if isinstance(block, Trailer):
+            if block != Trailer(content_bytes, entries) or file.read(1):
+                raise Malformed("its trailer does not match its contents")
             yield block
             return
         content_bytes += len(block) if isinstance(block, bytes) else 0
         entries += len(block) if isinstance(block, list) else 0
         yield block
-    raise Malformed("it was cut short: its end is missing")
+    raise Malformed("it is truncated: its trailer is missing")
 
 
 def check_backup(blocks: Iterable[Block]) -> Header:
-    """Read a whole backup and return its header.
+    """Verify a whole backup and return its header.
 
-    Raises: Malformed when the snapshot or the entries are not what the header says.
+    Raises: Malformed if the snapshot or the entries do not match the header.
     """
     header: Header | None = None
     size = crc = 0
@@ -162,13 +162,13 @@ def check_backup(blocks: Iterable[Block]) -> Header:
 def _blocks(file: IO[bytes]) -> Iterator[tuple[int, bytes]]:
     while frame := file.read(_FRAME.size):
         if len(frame) < _FRAME.size:
-            raise Malformed("it was cut short")
+            raise Malformed("it is truncated")
         size, crc = _FRAME.unpack(frame)
         if not 0 < size <= BLOCK_BYTES_MAX:
-            raise Malformed(f"a block of {size} bytes; at most {BLOCK_BYTES_MAX}")
+            raise Malformed(f"a block has {size} bytes; the limit is {BLOCK_BYTES_MAX}")
         block = file.read(size)
         if len(block) < size:
-            raise Malformed("it was cut short")
+            raise Malformed("it is truncated")
         if zlib.crc32(block) != crc:
             raise Malformed("a block fails its checksum")
         yield block[0], block[1:]
@@ -181,10 +181,10 @@ def _decode(kind: int, content: bytes) -> Block:
         if kind == _ENTRIES:
             rows = msgspec.msgpack.decode(content, type=list[tuple[int, int, bytes]])
             return [Entry(*row) for row in rows]
-        if kind == _SEAL:
-            return msgspec.msgpack.decode(content, type=Seal)
+        if kind == _TRAILER:
+            return msgspec.msgpack.decode(content, type=Trailer)
     except msgspec.MsgspecError as error:
         raise Malformed(f"a block cannot be read: {error}") from error
     if kind != _CHUNK:
-        raise Malformed(f"a block of unknown kind {kind}")
+        raise Malformed(f"a block has the unknown kind {kind}")
     return content

@@ -1,6 +1,6 @@
-"""A directory that no process uses made small: a snapshot, nothing before it, a file without gaps.
+"""Compact the log of a stopped member: take a snapshot, drop old entries and shrink the file.
 
-LMDB gives the disk nothing back: what is free within its file waits for later writes.
+LMDB never returns space to the file system; it only reuses free pages. Shrinking needs a copy.
 """
 
 import os
@@ -17,18 +17,19 @@ from rlog.storage.rows import Snapshot
 from rlog.storage.tables import open_tables
 
 
-def compact(directory: str, outline: LogSummary, content: bytes) -> int:
-    """Let `content`, the state at the last committed entry, be the snapshot; drop what it covers.
+def compact(directory: str, summary: LogSummary, content: bytes) -> int:
+    """Store `content`, the state at the commit index, as the snapshot, and drop the covered
+    entries.
 
-    Returns how many entries were dropped. Raises: Broken when the directory is in use, or is not
-    as the outline says any more.
+    Returns: the number of entries dropped.
+    Raises: Broken if the directory is in use or has changed since `summary` was read.
     """
-    store = Store(directory, outline.identity.name, outline.identity.cluster)
+    store = Store(directory, summary.identity.name, summary.identity.cluster)
     try:
         if (store.committed, store.last, store.snapshot) != (
-            outline.position.committed,
-            outline.last,
-            outline.snapshot,
+            summary.position.committed,
+            summary.last,
+            summary.snapshot,
         ):
             raise Broken(f"{directory} has changed since it was read; is its master running?")
         index, before = store.committed, store.first
@@ -60,11 +61,11 @@ def _put_snapshot(store: Store, index: int, content: bytes) -> None:
 
 
 def rewrite(directory: str) -> None:
-    """Put a copy without gaps in place of the data file, once it is whole and on disk.
+    """Replace the data file with a copy that has no free pages, once the copy is verified.
 
-    Raises: Broken, OSError; the file is as it was then.
+    Raises: Broken, OSError. The original file is then unchanged.
     """
-    _settle(directory)
+    _checkpoint_wal(directory)
     guard = LogDirectory(directory)
     small = os.path.join(directory, "small")
     shutil.rmtree(small, ignore_errors=True)
@@ -76,7 +77,7 @@ def rewrite(directory: str) -> None:
         assert owner is not None
         store = Store(small, owner.name, owner.cluster)
         try:
-            # LMDB numbers the transactions of a copy anew, and each header tells of one.
+            # The copy restarts LMDB's transaction ids. Two commits update both meta pages.
             for _ in range(2):
                 store.check_writable()
         finally:
@@ -88,12 +89,12 @@ def rewrite(directory: str) -> None:
         guard.release()
 
 
-def _settle(directory: str) -> None:
-    """Leave nothing beside the pages that LMDB copies."""
-    LogDirectory(directory).release()  # or it is in use
+def _checkpoint_wal(directory: str) -> None:
+    """Checkpoint the WAL, because LMDB's copy does not include it."""
+    LogDirectory(directory).release()  # Raises if the directory is in use.
     with open_tables(directory) as (tables, txn):
-        owner, noted = tables.identity(txn), tables.logged
-    if not noted:
+        owner, wal_records = tables.identity(txn), tables.logged
+    if not wal_records:
         return
     assert owner is not None
     store = Store(directory, owner.name, owner.cluster)

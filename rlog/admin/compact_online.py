@@ -1,4 +1,4 @@
-"""A member's log made short while it works: a snapshot now, and no entries that it covers."""
+"""Compact a running member's log on demand: take a snapshot and drop the entries that it covers."""
 
 import asyncio
 from collections.abc import Callable
@@ -8,60 +8,60 @@ from protocol.errors import Overloaded, QuorateError, TimedOut, Unavailable
 from rlog.raft.node import Raft
 from rlog.replicated_log import ReplicatedLog
 
-POLL_S = 0.05  # between looks whether it is done
-PATIENCE_S = 600.0  # the state is written down beside everything else
+POLL_S = 0.05  # Interval between checks for completion.
+TIMEOUT_S = 600.0  # The snapshot is written in the background and can take minutes.
 
 
 @dataclass(frozen=True, slots=True)
-class Cleared:
-    """What has come of it."""
+class CompactionResult:
+    """The result of a compaction."""
 
-    index: int  # of the snapshot
-    size_bytes: int  # the same
-    dropped: int  # entries
+    index: int  # The snapshot's index.
+    size_bytes: int  # The snapshot's size.
+    dropped: int  # The number of entries dropped.
     kept: int
-    used_bytes: int  # of the file, which keeps its size and fills what has become free
+    used_bytes: int  # Bytes in use within the data file. The file itself does not shrink.
 
 
-Outcome = Cleared | QuorateError
+Outcome = CompactionResult | QuorateError
 
 
-class Clearing:
-    """Makes one member's log short when an operator asks, once at a time."""
+class OnlineCompactor:
+    """Run an operator's compactions of one member's log, one at a time."""
 
     def __init__(self, replicated: ReplicatedLog) -> None:
         self._log = replicated
         self._task: asyncio.Task[None] | None = None
 
     def begin(self, done: Callable[[Outcome], None]) -> None:
-        """Have `done` called with what has come of it, or with why nothing has."""
+        """Start a compaction, and call `done` with its result or error."""
         if self._task is not None:
-            done(Overloaded("the log is being compacted already"))
+            done(Overloaded("the log is already being compacted"))
             return
         self._task = asyncio.get_running_loop().create_task(self._answer(done))
 
     async def _answer(self, done: Callable[[Outcome], None]) -> None:
         outcome: Outcome
         try:
-            outcome = await self._clear()
+            outcome = await self._compact()
         except QuorateError as error:
             outcome = error
         self._task = None
         done(outcome)
 
-    async def _clear(self) -> Cleared:
-        """Raises: Unavailable, TimedOut."""
+    async def _compact(self) -> CompactionResult:
+        """Compact the log and wait until that is on disk. Raises: Unavailable, TimedOut."""
         raft, loop = self._open(), asyncio.get_running_loop()
-        before, until_s = raft.storage.first, loop.time() + PATIENCE_S
+        before, until_s = raft.storage.first, loop.time() + TIMEOUT_S
         index = raft.compact_all()
         self._log.kick()
         while raft.storage.base_index < index or raft.storage.is_flushing:
             if loop.time() > until_s:
-                raise TimedOut(f"no snapshot of entry {index} is on disk after {PATIENCE_S:g} s")
+                raise TimedOut(f"no snapshot of entry {index} is on disk after {TIMEOUT_S:g} s")
             await asyncio.sleep(POLL_S)
             raft = self._open()
         storage, health = raft.storage, self._log.health()
-        return Cleared(
+        return CompactionResult(
             index=storage.snapshot.index,
             size_bytes=storage.snapshot.size,
             dropped=storage.first - before,
@@ -72,5 +72,5 @@ class Clearing:
     def _open(self) -> Raft:
         raft = self._log.raft
         if raft is None:
-            raise Unavailable("the log is closed: the disk is full, or the member stops")
+            raise Unavailable("the log is closed: the disk is full, or the member is shutting down")
         return raft

@@ -1,4 +1,4 @@
-"""What operators ask of a member: who belongs, how its log is, copies of it, changes."""
+"""Handle operator requests about the log: status, membership, copying and compaction."""
 
 from collections.abc import Callable
 from dataclasses import astuple
@@ -25,18 +25,18 @@ from protocol.messages.operator import (
 )
 from protocol.transport.connection import Peer
 from protocol.transport.reconnecting_client import parse_address
-from rlog.admin.compact_online import Cleared
+from rlog.admin.compact_online import CompactionResult
 from rlog.admin.log_tail import Caller
-from rlog.admin.membership import Outcome, Roster
+from rlog.admin.membership import MembershipManager, Outcome
 from rlog.apply.replies import reason_of
 from rlog.log import LogHealth
 from rlog.raft.conf_change import ChangeRefused
 from rlog.replicated_log import ReplicatedLog
 
 MemberChange: TypeAlias = AddMaster | PromoteMaster | RemoveMaster | TransferLeadership
-LogQuestion: TypeAlias = ListMasters | ReadSnapshot | ReadEntries | CompactLog | MemberChange
+LogRequest: TypeAlias = ListMasters | ReadSnapshot | ReadEntries | CompactLog | MemberChange
 
-VERBS = {  # of `rlog.admin.membership.Roster`
+VERBS = {  # The operation names of `rlog.admin.membership.MembershipManager`.
     AddMaster: "add",
     PromoteMaster: "promote",
     RemoveMaster: "remove",
@@ -47,23 +47,23 @@ Send: TypeAlias = Callable[[OperatorMessage], None]
 
 
 class Copier(Protocol):
-    """`rlog.admin.log_stream.LogCopier`."""
+    """The interface of `rlog.admin.log_stream.LogCopier`."""
 
-    def answer(self, request: ReadSnapshot | ReadEntries, caller: Caller, say: Send) -> None: ...
+    def answer(self, request: ReadSnapshot | ReadEntries, caller: Caller, send: Send) -> None: ...
 
     def forget(self, caller: Caller) -> None: ...
 
-    def compact(self, done: Callable[[Cleared | QuorateError], None]) -> None: ...
+    def compact(self, done: Callable[[CompactionResult | QuorateError], None]) -> None: ...
 
 
 class ChangeMembers(Protocol):
-    """`rlog.admin.membership.Roster.begin`."""
+    """The signature of `rlog.admin.membership.MembershipManager.begin`."""
 
     def __call__(self, verb: str, name: str, done: Callable[[Outcome], None]) -> None: ...
 
 
-class LogDesk:
-    """Answers operators' questions about a log, whatever is kept in it."""
+class LogRequestHandler:
+    """Dispatch operator requests about a log, independently of its state machine."""
 
     def __init__(
         self,
@@ -75,8 +75,8 @@ class LogDesk:
         self._change_members = change_members
         self._copier = copier
 
-    def answer(self, request: LogQuestion, caller: Caller, send: Send) -> None:
-        """Send the answer: at once, when a change is final, or when more is committed."""
+    def answer(self, request: LogRequest, caller: Caller, send: Send) -> None:
+        """Handle a request. The response may wait for a commit or a compaction."""
         match request:
             case ListMasters():
                 send(Masters(request.call, self._list_members()))
@@ -88,11 +88,11 @@ class LogDesk:
                 self._change(request, send)
 
     def forget(self, caller: Caller) -> None:
-        """Drop what a link that is gone waits for."""
+        """Drop the pending requests of a closed connection."""
         self._copier.forget(caller)
 
     def _compact(self, request: CompactLog, send: Send) -> None:
-        def answer(outcome: Cleared | QuorateError) -> None:
+        def answer(outcome: CompactionResult | QuorateError) -> None:
             if isinstance(outcome, QuorateError):
                 send(failed(request.call, outcome))
             else:
@@ -114,41 +114,43 @@ class LogDesk:
             self._change_members(verb, request.address, answer)
 
 
-class DeskReceiver:
-    """Receives from operators of a log that has nothing but the log."""
+class LogOperatorReceiver:
+    """Receive operator connections on a standalone log, which serves only log requests."""
 
-    def __init__(self, desk: LogDesk) -> None:
-        self._desk = desk
+    def __init__(self, handler: LogRequestHandler) -> None:
+        self._handler = handler
 
     def connected(self, peer: Peer) -> None:
         return
 
     def disconnected(self, peer: Peer, reason: str) -> None:
-        self._desk.forget(peer)
+        self._handler.forget(peer)
 
     def leader_changed(self, peer: Peer, leader: Leader) -> None:
-        raise Malformed("an operator does not know who leads")
+        raise Malformed("an operator must not send leader announcements")
 
     def received(self, peer: Peer, payload: bytes, epoch: int) -> None:
-        """Take one request. Raises: Malformed."""
+        """Handle one request. Raises: Malformed."""
 
         def send(answer: OperatorMessage) -> None:
             peer.send(encode_operator_message(answer))
 
         request = decode_operator_message(payload)
-        if isinstance(request, LogQuestion):
-            self._desk.answer(request, peer, send)
+        if isinstance(request, LogRequest):
+            self._handler.answer(request, peer, send)
         else:
-            text = "this is a log by itself: it has no agents, no frameworks and no tasks"
+            text = "this is a standalone log: it has no agents, frameworks or tasks"
             send(Failed(request.call, "NO_CLUSTER", text))
 
 
-def list_members(log: ReplicatedLog, roster: Roster, version: str) -> tuple[MasterView, ...]:
-    """Return a member's view: itself first, then the others."""
+def list_members(
+    log: ReplicatedLog, membership: MembershipManager, version: str
+) -> tuple[MasterView, ...]:
+    """Return the members as this one sees them, starting with itself."""
     health = log.health() or LogHealth(0, 0, 0, 0, 0, 0)
     known = log.configuration
     members = dict.fromkeys(known.voters, "voter") | dict.fromkeys(known.learners, "learner")
-    lags = {view.name: view.lag for view in roster.view()}
+    lags = {view.name: view.lag for view in membership.view()}
     own = MasterView(
         address=log.name,
         role=log.role,
@@ -174,7 +176,7 @@ def list_members(log: ReplicatedLog, roster: Roster, version: str) -> tuple[Mast
             is_reachable=name in log.reachable,
             member=member,
             lag=lags.get(name, 0),
-            trouble=log.trouble_of(name),
+            trouble=log.connection_error(name),
         )
         for name, member in members.items()
         if name != log.name
@@ -194,7 +196,7 @@ def _answer_to(call: int, outcome: Outcome) -> Done | Failed:
             return failed(call, outcome)
 
 
-def failed(call: int, fault: QuorateError) -> Failed:
-    """Return how an operator is told of a fault."""
-    leader = fault.leader if isinstance(fault, NotLeader) else ""
-    return Failed(call, *reason_of(fault), leader)
+def failed(call: int, error: QuorateError) -> Failed:
+    """Convert an error into an operator response."""
+    leader = error.leader if isinstance(error, NotLeader) else ""
+    return Failed(call, *reason_of(error), leader)

@@ -1,4 +1,4 @@
-"""The log for operators: its snapshot and committed entries in frames, and made short on demand."""
+"""Serve a log's snapshot and committed entries to operators, and compact the log on request."""
 
 from collections.abc import Callable
 
@@ -11,48 +11,48 @@ from protocol.messages.operator import (
     ReadSnapshot,
     SnapshotPart,
 )
-from rlog.admin.compact_online import Clearing, Outcome
-from rlog.admin.log_tail import Caller, Following, Say
+from rlog.admin.compact_online import OnlineCompactor, Outcome
+from rlog.admin.log_tail import Caller, LogTail, Send
 from rlog.replicated_log import ReplicatedLog
 
-ENTRIES_BYTES = 256 << 10  # per answer, beyond the first entry
+ENTRIES_BYTES = 256 << 10  # Per response. The first entry is always included.
 
 
 class LogCopier:
-    """Answers for one master's log; any replica has what is committed."""
+    """Serve one member's log. Committed data can be read from any replica."""
 
     def __init__(self, log: ReplicatedLog, cluster: str, clock_ns: Callable[[], int]) -> None:
         self._log, self._cluster, self._clock_ns = log, cluster, clock_ns
-        self._clearing = Clearing(log)
-        self._following = Following(self._answer_entries)
-        log.on_committed = self._following.touch
+        self._compactor = OnlineCompactor(log)
+        self._tail = LogTail(self._answer_entries)
+        log.on_committed = self._tail.touch
 
     def compact(self, done: Callable[[Outcome], None]) -> None:
-        """Have a snapshot taken now, and what it covers dropped."""
-        self._clearing.begin(done)
+        """Take a snapshot now and drop the entries that it covers."""
+        self._compactor.begin(done)
 
-    def answer(self, request: ReadSnapshot | ReadEntries, caller: Caller, say: Say) -> None:
-        """Say what was asked for, or why not, now or when there is something new."""
+    def answer(self, request: ReadSnapshot | ReadEntries, caller: Caller, send: Send) -> None:
+        """Respond to a read. A request for entries may wait until more are committed."""
         if isinstance(request, ReadEntries):
-            self._following.answer(request, caller, say)
+            self._tail.answer(request, caller, send)
             return
         try:
-            say(self._answer_snapshot(request))
+            send(self._answer_snapshot(request))
         except CorruptLog as error:
-            say(Failed(request.call, "CORRUPT_LOG", str(error)))
+            send(Failed(request.call, "CORRUPT_LOG", str(error)))
 
     def forget(self, caller: Caller) -> None:
-        """Drop what a link that is gone has asked."""
-        self._following.forget(caller)
+        """Drop the pending requests of a closed connection."""
+        self._tail.forget(caller)
 
     def _answer_snapshot(self, request: ReadSnapshot) -> SnapshotPart | Failed:
         found = self._log.copy_snapshot(request.offset)
         if found is None:
-            text = "a snapshot is being installed; ask another member, or again"
+            text = "a snapshot is being installed; retry or use another member"
             return Failed(request.call, "NOT_NOW", text)
         snapshot, content = found
         if request.index not in (0, snapshot.index):
-            text = f"the snapshot of entry {request.index} was replaced; begin again"
+            text = f"the snapshot of entry {request.index} was replaced; start again"
             return Failed(request.call, "COMPACTED", text)
         return SnapshotPart(
             call=request.call,
@@ -72,13 +72,11 @@ class LogCopier:
     def _answer_entries(self, request: ReadEntries) -> EntriesPart | Failed:
         held = self._log.held
         if held is None:
-            text = "this member takes no part now; ask another, or again"
+            text = "this member is not active; retry or use another member"
             return Failed(request.call, "NOT_NOW", text)
         first, committed = held
         if 0 < request.first < first:
-            text = (
-                f"entries before {first} are not held any more, and {request.first} was asked for"
-            )
+            text = f"entry {request.first} was compacted; the first retained entry is {first}"
             return Failed(request.call, "COMPACTED", text)
         try:
             entries = self._log.copy_entries(request.first, request.last, ENTRIES_BYTES)

@@ -1,4 +1,4 @@
-"""The members' roster: changes of who belongs and leads, each waited for until it is final."""
+"""Change the membership or transfer the leadership, and wait until the change takes effect."""
 
 import asyncio
 from collections.abc import Callable
@@ -10,9 +10,9 @@ from rlog.raft.node import Raft
 from rlog.raft.syncobj_adapter import Role
 from rlog.replicated_log import ReplicatedLog
 
-POLL_S = 0.01  # between looks whether a change is final
-WAITING_MAX = 16  # changes that wait at once
-PATIENCE = 8  # election timeouts that a change may take to be final, or a successor to lead
+POLL_S = 0.01  # Interval between checks for completion.
+WAITING_MAX = 16  # Concurrent changes.
+TIMEOUT_ELECTIONS = 8  # The timeout of a change or transfer, in election timeouts.
 
 Verb = Callable[[Raft, str], int]
 Outcome = ChangeRefused | QuorateError | None
@@ -24,23 +24,23 @@ VERBS: dict[str, Verb] = {
 }
 
 
-class Roster:
-    """Changes the members of one log, from the member that leads."""
+class MembershipManager:
+    """Run membership changes and leadership transfers on the leader."""
 
     def __init__(self, config: LogConfig, replicated: ReplicatedLog) -> None:
         self._log = replicated
-        self._patience_s = PATIENCE * config.election_timeout_s
+        self._timeout_s = TIMEOUT_ELECTIONS * config.election_timeout_s
         self._tasks: set[asyncio.Task[None]] = set()
 
     def view(self) -> tuple[MemberStatus, ...]:
-        """Return what this member knows of all while it leads, nothing otherwise."""
+        """Return the replication status of every member, or nothing if this is not the leader."""
         raft = self._log.raft
         return () if raft is None else raft.member_statuses()
 
     def begin(self, verb: str, name: str, done: Callable[[Outcome], None]) -> None:
-        """Have `done` called once a change is final (None), or with why it is not made."""
+        """Start a change. Call `done` with None when it has taken effect, or with the error."""
         if len(self._tasks) >= WAITING_MAX:
-            done(Overloaded(f"{WAITING_MAX} changes of the members wait already"))
+            done(Overloaded(f"{WAITING_MAX} membership changes are already pending"))
             return
         task = asyncio.get_running_loop().create_task(self._answer(verb, name, done))
         self._tasks.add(task)
@@ -60,9 +60,9 @@ class Roster:
             done(None)
 
     async def change(self, verb: str, name: str) -> None:
-        """Return once the change is committed.
+        """Propose a membership change and wait until it is committed.
 
-        Raises: ChangeRefused, NotLeader, Overloaded; TimedOut: it may still be committed.
+        Raises: ChangeRefused, NotLeader, Overloaded; TimedOut, after which it may still commit.
         """
         raft = self._leading()
         try:
@@ -72,49 +72,51 @@ class Roster:
         if raft.committed >= index:
             if not await self._is_leading():
                 raise NotLeader(self._log.leader)
-            return  # it was made before
+            return  # The change was already committed.
         self._log.kick()
-        until_s = asyncio.get_running_loop().time() + self._patience_s
+        until_s = asyncio.get_running_loop().time() + self._timeout_s
         while raft.committed < index:
             self._check_term(term)
-            self._check_time(until_s, f"to {verb} {name} is not committed yet; look at the masters")
+            self._check_time(
+                until_s, f"`{verb} {name}` is not committed yet; see `quorate masters`"
+            )
             await asyncio.sleep(POLL_S)
         if raft.storage.term_at(index) not in (None, term):
-            raise NotLeader(self._log.leader)  # another leader's entry took its place
+            raise NotLeader(self._log.leader)  # Another leader overwrote the entry.
 
     async def transfer(self, name: str) -> None:
-        """Return once `name` leads; appends wait meanwhile. Raises: as `change`."""
+        """Transfer the leadership to `name`, pausing appends meanwhile. Raises: as `change`."""
         raft = self._leading()
         raft.check_successor(name)
         if name == raft.name:
             return
         loop, term = asyncio.get_running_loop(), raft.term
-        until_s = loop.time() + self._patience_s
+        until_s = loop.time() + self._timeout_s
         raft.is_transferring = True
         try:
             while self._log.is_open and raft.role == Role.LEADER and raft.term == term:
                 raft.transfer_leadership(name)
-                self._check_time(until_s, f"{name} did not take over; is it overloaded?")
+                self._check_time(until_s, f"{name} did not take over; it may be overloaded")
                 await asyncio.sleep(POLL_S)
         finally:
             raft.is_transferring = False
             self._log.kick()
         while raft.leader != name:
-            self._check_time(until_s, f"{name} does not lead yet; look at the masters")
+            self._check_time(until_s, f"{name} is not the leader yet; see `quorate masters`")
             await asyncio.sleep(POLL_S)
 
     def _explained(self, refusal: ChangeRefused, name: str) -> ChangeRefused:
-        """Return why a silent member is silent, if its link knows."""
-        trouble = self._log.trouble_of(name)
+        """Add the connection's error, if any, to a refusal about an unresponsive member."""
+        trouble = self._log.connection_error(name)
         if refusal.reason != "SILENT" or not trouble:
             return refusal
-        return ChangeRefused(f"{name} does not answer the leader: {trouble}", refusal.reason)
+        return ChangeRefused(f"{name} does not respond to the leader: {trouble}", refusal.reason)
 
     async def _is_leading(self) -> bool:
-        """Whether what we know of the members is not of the past, by the word of a majority."""
-        proof: asyncio.Future[bool] = asyncio.get_running_loop().create_future()
-        self._log.read_barrier(proof.set_result)
-        return await proof
+        """Confirm with a read barrier that this member is still the leader."""
+        barrier: asyncio.Future[bool] = asyncio.get_running_loop().create_future()
+        self._log.read_barrier(barrier.set_result)
+        return await barrier
 
     def _leading(self) -> Raft:
         raft = self._log.raft
@@ -129,4 +131,4 @@ class Roster:
 
     def _check_time(self, until_s: float, text: str) -> None:
         if asyncio.get_running_loop().time() > until_s:
-            raise TimedOut(f"{text} (waited {self._patience_s:g} s)")
+            raise TimedOut(f"{text} (waited {self._timeout_s:g} s)")

@@ -1,4 +1,4 @@
-"""A log that lost its majority: what one directory still holds, and a new beginning from it."""
+"""Recover from a permanent loss of quorum by starting a new cluster from one member's directory."""
 
 from dataclasses import dataclass
 
@@ -21,8 +21,8 @@ from rlog.storage.tables import open_tables, require_log
 
 
 @dataclass(frozen=True, slots=True)
-class Holding:
-    """What a directory holds."""
+class DirectorySummary:
+    """A summary of a member's data directory."""
 
     name: str
     cluster: str
@@ -30,37 +30,36 @@ class Holding:
     term: int
     last: int
     last_term: int
-    committed: int  # as this member knew; more may have been, and all it holds may have been
+    committed: int  # As known to this member. Any later entry may also have been committed.
     snapshot: int
     configuration: Configuration
-    is_amnesiac: bool  # it was being filled: it may lack what others held
+    is_amnesiac: bool  # The member was still catching up, so it may lack entries that others had.
 
 
-def inspect(directory: str) -> Holding:
-    """Return what a directory holds that no process uses. Raises: Broken."""
+def inspect(directory: str) -> DirectorySummary:
+    """Summarize the data directory of a stopped member. Raises: Broken."""
     name, cluster = _identify(directory)
     store = Store(directory, name, cluster)
     try:
-        return _hold(store, name, cluster)
+        return _summarize(store, name, cluster)
     finally:
         store.close()
 
 
-def recover(directory: str, now_ns: int) -> Holding:
-    """Make the owner of a directory the only voter of a cluster with a new id; return the result.
+def recover(directory: str, now_ns: int) -> DirectorySummary:
+    """Make the directory's member the only voter of a cluster with a new id, and return a summary.
 
-    All it holds counts as committed. The others are of another cluster from now on, should they
-    ever return: what they committed without this member could not be merged. What they numbered is
-    not numbered again: the first leader sees by the new id that an end may be lost.
-
+    All its entries count as committed. If the other members return, they belong to a different
+    cluster, because entries that they committed without this member cannot be merged. The new id
+    shows the first leader that the log's tail may be lost, so it skips the numbers already issued.
     Raises: Broken.
     """
     name, cluster = _identify(directory)
     store = Store(directory, name, cluster)
     try:
-        before = _hold(store, name, cluster)
+        before = _summarize(store, name, cluster)
         if not before.last:
-            raise Broken(f"{directory} holds no entries: there is nothing to recover")
+            raise Broken(f"{directory} contains no entries: there is nothing to recover")
         cluster_id = generate_cluster_id()
         store.set_term(term_after(before.term, now_ns), "")
         for command in (bootstrap_command(cluster_id), configuration_command([name])):
@@ -68,7 +67,7 @@ def recover(directory: str, now_ns: int) -> Holding:
         store.set_member_state(MemberState(cluster_id))
         store.set_committed(store.last)
         store.write_all()
-        return _hold(store, name, cluster)
+        return _summarize(store, name, cluster)
     finally:
         store.close()
 
@@ -79,34 +78,34 @@ def _identify(directory: str) -> tuple[str, str]:
     with open_tables(directory) as (tables, txn):
         identity = tables.identity(txn)
     if identity is None:
-        raise Broken(f"{directory} holds no log: it was never started")
+        raise Broken(f"{directory} contains no log: its member was never started")
     return identity.name, identity.cluster
 
 
-def _hold(store: Store, name: str, cluster: str) -> Holding:
-    standing, last_term = store.member_state, store.term_at(store.last)
+def _summarize(store: Store, name: str, cluster: str) -> DirectorySummary:
+    member_state, last_term = store.member_state, store.term_at(store.last)
     assert last_term is not None
-    # Where its end was lost a log goes on in a far later term. Who is not there yet is being filled
-    # or was restored itself and has not begun.
+    # After a restore or recovery, the log continues in a much later term. A member whose last entry
+    # predates that term is either still catching up, or was itself restored and has not started.
     is_partial = (
-        store.term - last_term > ELECTIONS_MAX and standing.recovery_index != RECOVERY_PENDING
+        store.term - last_term > ELECTIONS_MAX and member_state.recovery_index != RECOVERY_PENDING
     )
-    return Holding(
+    return DirectorySummary(
         name=name,
         cluster=cluster,
-        cluster_id=standing.cluster_id,
+        cluster_id=member_state.cluster_id,
         term=store.term,
         last=store.last,
         last_term=last_term,
         committed=store.committed,
         snapshot=store.snapshot.index,
         configuration=membership_of(store).newest,
-        is_amnesiac=bool(standing.recovery_term) or not store.last or is_partial,
+        is_amnesiac=bool(member_state.recovery_term) or not store.last or is_partial,
     )
 
 
 def membership_of(store: Store) -> Membership:
-    """Return all configurations that a store holds."""
+    """Return the history of membership configurations in a store."""
     snapshot = store.snapshot
     known = Configuration(snapshot.configuration_index, snapshot.voters, snapshot.learners)
     membership = Membership(known if snapshot.index else Configuration(0, store.init_voters(())))

@@ -1,8 +1,8 @@
-"""What may be looked at and copied of a member that is at work."""
+"""Read-only access to a running replica's status and contents."""
 
 from collections.abc import Callable
 
-from rlog.core.versions import Slowest
+from rlog.core.versions import OldestMember
 from rlog.log import LogHealth
 from rlog.messages import Entry
 from rlog.raft.node import Raft
@@ -13,30 +13,32 @@ from rlog.transport import Transport
 
 
 class MemberView:
-    """A member's place, health and content, read while it is open."""
+    """The base class of `ReplicatedLog` that reports its role and health and copies its data."""
 
     _store: Store | None = None
     _raft: Raft
     _transport: Transport
     _is_broken = False
     _writer: LogWriter
-    _told_committed = 0
+    _reported_commit = 0
 
-    trouble = ""  # why it takes no part, though its process runs
-    _left: LogHealth | None = None  # how it was when that began
+    trouble = ""  # Why the member is suspended although its process runs, or "".
+    _left: LogHealth | None = None  # Its health when it was suspended.
 
     def __init__(self) -> None:
-        self.on_committed: Callable[[], None] = lambda: None  # when more is, at most once a turn
-        self.on_turn: Callable[[], None] = lambda: None  # at its end: what came of it may leave
+        # Called when the commit index advances, at most once per step.
+        self.on_committed: Callable[[], None] = lambda: None
+        # Called at the end of each step, to flush outgoing messages.
+        self.on_turn: Callable[[], None] = lambda: None
 
     @property
     def is_open(self) -> bool:
-        """Whether it takes part: started, not stopped, not broken, and its disk not full."""
+        """Whether the member is active: started, and not stopped, broken or out of disk space."""
         return self._store is not None and not self._is_broken
 
     @property
     def term(self) -> int:
-        """The newest term seen."""
+        """The highest term seen."""
         return self._raft.term if self.is_open else 0
 
     @property
@@ -46,61 +48,61 @@ class MemberView:
 
     @property
     def leader(self) -> str:
-        """Name of the leader as far as known, empty otherwise."""
+        """The leader's name, or "" if it is unknown."""
         return self._raft.leader if self.is_open else ""
 
     @property
     def raft(self) -> Raft | None:
-        """The consensus; None while closed."""
+        """The Raft node, or None while closed."""
         return self._raft if self.is_open else None
 
     @property
     def cluster_id(self) -> str:
-        """The id of the cluster, empty while none is known."""
+        """The cluster's id, or "" if it is not known yet."""
         return self._raft.cluster_id if self.is_open else ""
 
     @property
     def applied(self) -> int:
-        """Highest index the reader has seen, or that was the log's own."""
+        """The highest index that was delivered to the reader or handled by the log itself."""
         return self._raft.applied if self.is_open else 0
 
     @property
     def is_snapshotting(self) -> bool:
-        """Whether a snapshot of our own is being taken."""
+        """Whether this member is taking a snapshot."""
         return self.is_open and self._raft.snapshotter.is_in_progress
 
     @property
     def is_removed(self) -> bool:
-        """Whether it belonged once and does no more, as far as it knows."""
+        """Whether this member has learned that it was removed from the cluster."""
         return self.is_open and self._raft.is_removed
 
     @property
     def committed(self) -> int:
-        """Highest index known to be committed."""
+        """The highest index known to be committed."""
         return self._raft.committed if self.is_open else 0
 
     @property
     def held(self) -> tuple[int, int] | None:
-        """Index of the first entry held and of the last committed one; None: not now."""
+        """The first retained index and the commit index, or None while closed."""
         if not self.is_open or (store := self._store) is None:
             return None
         return store.first, self.committed
 
-    def _tell_committed(self) -> None:
-        if self.committed != self._told_committed:
-            self._told_committed = self.committed
+    def _report_commit(self) -> None:
+        if self.committed != self._reported_commit:
+            self._reported_commit = self.committed
             self.on_committed()
 
-    def trouble_of(self, name: str) -> str:
-        """Return why there is no link to a member; empty when there is one."""
-        return self._transport.trouble_of(name)
+    def connection_error(self, name: str) -> str:
+        """Return why there is no connection to a member, or "" if there is one."""
+        return self._transport.connection_error(name)
 
-    def slowest(self) -> Slowest:
-        """Return the other member that understands the lowest version of the log."""
+    def slowest(self) -> OldestMember:
+        """Return the other member that supports the lowest log version."""
         return self._transport.incoming.slowest()
 
     def health(self) -> LogHealth | None:
-        """Return how this member is, or was when it had to stand aside; None while it is closed."""
+        """Return the member's health, or its last health if it is suspended, or None if closed."""
         if not self.is_open or (store := self._store) is None:
             return self._left if self.trouble else None
         return LogHealth(
@@ -113,16 +115,16 @@ class MemberView:
         )
 
     def copy_snapshot(self, offset: int) -> tuple[Snapshot, bytes] | None:
-        """Return the newest snapshot's outside, and a chunk of its content from `offset` on.
+        """Return the latest snapshot's metadata and its chunk at `offset`, or None while closed.
 
-        None: not now. Raises: CorruptLog.
+        Raises: CorruptLog.
         """
         if not self.is_open or (store := self._store) is None:
             return None
         return store.snapshot, store.load_part(offset)
 
     def copy_entries(self, first: int, last: int, bytes_max: int) -> list[Entry] | None:
-        """Return committed entries from `first` on, one at least; None: not held (any more).
+        """Return at least one committed entry from `first` on, or None if `first` is unavailable.
 
         Raises: CorruptLog.
         """

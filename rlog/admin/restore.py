@@ -1,4 +1,4 @@
-"""A log brought back from a backup: a new directory of a member that then starts as usual."""
+"""Restore a backup into a new data directory, from which a member then starts normally."""
 
 import hashlib
 import os
@@ -28,23 +28,23 @@ def restore(
     now_ns: int,
     on_entry: Callable[[int], None] = lambda index: None,
 ) -> Header:
-    """Make the directory of one member of a restored log; nothing is there before it is whole.
+    """Create one member's data directory from a backup. It appears only when it is complete.
 
-    All voters must be restored from the same backup, since none of them knows anything else. They
-    are a cluster of their own, which neither joins the one that was copied nor hears it. Of their
-    clocks the one that is most ahead counts.
-    Raises: Malformed for a backup that cannot be used; Broken when the directory is in use.
+    Restore every voter from the same backup. Together they form a new cluster that does not
+    communicate with the original one. The first term is taken from the clock that is furthest
+    ahead.
+    Raises: Malformed if the backup is unusable; Broken if the directory is not empty.
     """
     with open(path, "rb") as file:
         header = check_backup(read_backup(file))
     if os.path.isdir(directory) and os.listdir(directory):
-        raise Broken(f"{directory} is not empty; move away what is in it")
+        raise Broken(f"{directory} is not empty; move its contents away first")
     unfinished = f"{os.path.abspath(directory)}.restoring"
     shutil.rmtree(unfinished, ignore_errors=True)
     store = Store(unfinished, name, header.cluster)
     try:
-        # Nobody can tell whether this is done for the first time, so the member begins as one that
-        # may have promised something since.
+        # This backup may have been restored and run before, so the member starts as a recovering
+        # member that may already have voted or acknowledged entries.
         store.set_member_state(MemberState(id_of(header, voters), recovery_index=RECOVERY_PENDING))
         store.set_term(term_after(header.term, max(now_ns, header.stamp_ns)), "")
         _fill(store, path, voters, on_entry)
@@ -64,7 +64,7 @@ def restore(
 
 
 def id_of(header: Header, voters: tuple[str, ...]) -> str:
-    """Return the id of the cluster that these found with a backup, each of them for itself."""
+    """Return the restored cluster's id, which every voter derives independently."""
     content = msgspec.msgpack.encode((header, sorted(voters)))
     return make_id_prefix(hashlib.sha256(content).hexdigest()[:16])
 
@@ -91,7 +91,7 @@ def _fill(
 
 
 def _install(store: Store, snapshot: Snapshot, content: bytearray, voters: tuple[str, ...]) -> None:
-    """Begin at the snapshot, once; the voters are those of the restored log."""
+    """Install the snapshot, if not yet installed, with the voters of the restored cluster."""
     if not snapshot.index or store.snapshot.index:
         return
     if zlib.crc32(content) != snapshot.crc:
@@ -109,7 +109,7 @@ def _install(store: Store, snapshot: Snapshot, content: bytearray, voters: tuple
 
 def _add(store: Store, entries: list[Entry]) -> None:
     for entry in entries:
-        # Who belonged to the cluster that was copied says nothing of this one.
+        # The original cluster's membership does not apply to the restored one.
         is_of_old = kind_of(entry.command) in (CONFIGURATION, BOOTSTRAP)
         command = noop_command() if is_of_old else entry.command
         store.add(Entry(entry.index, entry.term, command))

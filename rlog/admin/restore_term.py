@@ -1,16 +1,16 @@
-"""The term in which a log that lost its end goes on: above all that anybody may have heard of.
+"""Choose the first term after a restore or recovery, above any term that clients may have seen.
 
-Agents, schedulers and clients remember the highest term and follow no smaller one. The log that was
-lost may have been many elections ahead of what is left of it, and so may another one that began
-with the same copy. But no log holds a thousand elections a second: the time is ahead of them all.
+Agents, schedulers and clients remember the highest term and ignore lower ones. The lost log, or an
+earlier restore of the same backup, may be many elections ahead of the surviving copy. No log holds
+1,000 elections per second, so the time in milliseconds exceeds all their terms.
 """
 
 NS_PER_TERM = 1_000_000
-TERMS_SKIPPED = 1_000_000  # where a clock that is behind tells nothing
-ELECTIONS_MAX = 1000  # from one entry to the next, unless an end was lost between them
+TERMS_SKIPPED = 1_000_000  # The fallback if the clock is behind the known term.
+ELECTIONS_MAX = 1000  # A larger term gap between two entries indicates a restore or recovery.
 
 
 def term_after(known: int, clock_ns: int) -> int:
-    """Return the term that follows one that was lost after `known`."""
+    """Return the first term after a loss, where `known` is the highest surviving term."""
     term = clock_ns // NS_PER_TERM
     return term if term > known else known + TERMS_SKIPPED

@@ -1,0 +1,1 @@
+"""The single-writer loop that decides commands, commits events and performs effects."""

@@ -1,4 +1,4 @@
-"""A state folded from a log, ahead of what is committed by the payloads in flight."""
+"""The state built by applying a log, including a leader's uncommitted entries."""
 
 from collections import deque
 from collections.abc import Sequence
@@ -6,91 +6,93 @@ from typing import Any, Generic
 
 from protocol.errors import Diverged
 from protocol.support.records import record
-from rlog.core.state_machine import E, Machine, S
+from rlog.core.state_machine import E, S, StateMachine
 from rlog.log import Committed, Log
 from rlog.snapshots.gc_freeze import gc_paused
 
 
 @record
-class Flight:
-    """A payload of ours that was appended and is not known to be committed."""
+class InFlightEntry:
+    """An entry that this member appended and that is not yet known to be committed."""
 
     index: int
     payload: bytes
     appended_s: float
 
 
-class Fold(Generic[S, E]):
-    """Owns the state: on a follower what is committed, on a leader the head.
+class AppliedState(Generic[S, E]):
+    """Own the state: the committed state on a follower, the head (last appended entry) on a leader.
 
-    Who has just lost the leadership is ahead as well until it is known what the next leader made of
-    what was in flight. Mostly it has all of it, and nothing needs to be folded again.
+    A deposed leader stays ahead of the commit index until it learns whether the new leader kept its
+    in-flight entries. Usually all of them are kept, and no replay is needed.
     """
 
-    def __init__(self, machine: Machine[S, Any, E, Any, Any]) -> None:
+    def __init__(self, machine: StateMachine[S, Any, E, Any, Any]) -> None:
         self._machine = machine
-        self._flights: deque[Flight] = deque()
+        self._in_flight: deque[InFlightEntry] = deque()
         self.state: S = machine.empty()
         self.committed = 0
         self.head = 0
 
     @property
-    def is_at_rest(self) -> bool:
-        """Whether the state is exactly what is committed."""
-        return not self._flights
+    def is_committed(self) -> bool:
+        """Whether the state reflects exactly the committed entries."""
+        return not self._in_flight
 
     def restore(self, snapshot: bytes | None, index: int) -> None:
-        """Forget everything and begin at a snapshot."""
-        self._flights.clear()
+        """Replace the state with a snapshot, or with the empty state."""
+        self._in_flight.clear()
         self.state = self._machine.empty() if snapshot is None else self._machine.load(snapshot)
         self.committed = self.head = index
 
-    def extend(self, flight: Flight) -> None:
-        """Note a payload whose events are in the state already."""
-        assert flight.index > self.head
-        self._flights.append(flight)
-        self.head = flight.index
+    def extend(self, appended: InFlightEntry) -> None:
+        """Record an appended entry whose events have already been applied."""
+        assert appended.index > self.head
+        self._in_flight.append(appended)
+        self.head = appended.index
 
-    def advance(self, entries: Sequence[Committed]) -> list[Flight]:
-        """Take committed entries; return our own among them, which were folded before.
+    def advance(self, entries: Sequence[Committed]) -> list[InFlightEntry]:
+        """Apply committed entries. Return those that were in flight, which are already applied.
 
-        Raises: Diverged when the log holds something else than what we appended.
+        Raises: Diverged if a committed entry differs from the one appended at that index.
         """
-        landed = []
+        own_entries = []
         for entry in entries:
-            if self._flights:
-                flight = self._flights[0]
-                if entry.index != flight.index or entry.payload != flight.payload:
-                    raise Diverged(f"entry {entry.index} is not the payload appended there")
-                landed.append(self._flights.popleft())
+            if self._in_flight:
+                appended = self._in_flight[0]
+                if entry.index != appended.index or entry.payload != appended.payload:
+                    raise Diverged(
+                        f"entry {entry.index} differs from the payload appended at that index"
+                    )
+                own_entries.append(self._in_flight.popleft())
             else:
                 if entry.index <= self.committed:
                     raise Diverged(f"entry {entry.index} was committed twice")
                 self._apply(entry.payload)
                 self.head = entry.index
             self.committed = entry.index
-        return landed
+        return own_entries
 
-    def has_foreseen(self, entries: Sequence[Committed]) -> bool:
-        """Whether what is in flight is what was committed, as far as both go."""
+    def matches_in_flight(self, entries: Sequence[Committed]) -> bool:
+        """Return whether the committed entries match the in-flight entries where they overlap."""
         return all(
-            (entry.index, entry.payload) == (flight.index, flight.payload)
-            for entry, flight in zip(entries, self._flights, strict=False)
+            (entry.index, entry.payload) == (appended.index, appended.payload)
+            for entry, appended in zip(entries, self._in_flight, strict=False)
         )
 
-    def rewind(self, log: Log, *, is_keeping_flights: bool) -> None:
-        """Fold again from the log's own snapshot and entries, then what is still in flight."""
+    def rewind(self, log: Log, *, keep_in_flight: bool) -> None:
+        """Rebuild the state from the snapshot, the log and optionally the in-flight entries."""
         snapshot, index, entries = log.replay()
-        committed, flights = self.committed, tuple(self._flights)
+        committed, in_flight = self.committed, tuple(self._in_flight)
         with gc_paused(len(snapshot or b"")):
             self.restore(snapshot, index)
         for entry in entries:
             if index < entry.index <= committed:
                 self._apply(entry.payload)
         self.committed = self.head = max(index, committed)
-        for flight in flights if is_keeping_flights else ():
-            self._apply(flight.payload)
-            self.extend(flight)
+        for appended in in_flight if keep_in_flight else ():
+            self._apply(appended.payload)
+            self.extend(appended)
 
     def _apply(self, payload: bytes) -> None:
         stamp_ns, events = self._machine.decode(payload)

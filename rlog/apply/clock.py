@@ -1,16 +1,16 @@
-"""The time that goes into a log: near wall time, never backwards, and deaf to clocks being set."""
+"""Timestamps for log entries: close to wall time, monotonic, and unaffected by clock steps."""
 
 import asyncio
 from collections.abc import Callable
 
-# A wall clock that departs from the loop's pace by less is followed, bit by bit; one that departs
-# by more was set, and following it would ring every alarm at once, or none for an hour.
+# A smaller difference from the wall clock is corrected gradually. A larger one is a clock step and
+# is ignored, because following it would fire every timer at once or delay all of them.
 SLEW_NS_MAX = 1_000_000_000
-SLEW_PART = 20  # of the time that passes: a lease ends at most so large a part of it early or late
+SLEW_PART = 20  # Slew by at most 1/20 of elapsed time, so a lease ends at most 5% early or late.
 
 
-class StampClock:
-    """Starts each leadership at the wall clock and follows it slowly, as long as it is not set."""
+class LogClock:
+    """A clock that starts each leadership at wall time and then slews toward it."""
 
     def __init__(self, clock_ns: Callable[[], int]) -> None:
         self._clock_ns = clock_ns
@@ -18,12 +18,12 @@ class StampClock:
         self._last_s = 0.0
 
     def begin(self, stamp_ns: int) -> None:
-        """Start at the wall clock, or at the log's newest stamp if that is later."""
+        """Start at wall time, or at the log's latest timestamp if that is later."""
         self._last_ns = max(stamp_ns, self._last_ns, self._clock_ns())
         self._last_s = asyncio.get_running_loop().time()
 
     def now_ns(self) -> int:
-        """Return the time, never less than any returned before."""
+        """Return the current time, which never decreases."""
         wall_ns = self._clock_ns()
         now_s = asyncio.get_running_loop().time()
         passed_ns = int((now_s - self._last_s) * 1e9)

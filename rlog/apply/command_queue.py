@@ -1,4 +1,4 @@
-"""Commands that wait for their turn, bounded in number and bytes."""
+"""The queue of commands that wait to be decided, bounded in count and bytes."""
 
 from collections import deque
 from collections.abc import Callable, Sequence
@@ -9,24 +9,26 @@ from protocol.support.records import record
 from rlog.core.state_machine import C
 
 Done = Callable[[Any], None]
-OWED = 0  # bytes: what nobody would say again; who submits it does so once for each of its links
+# The size of a command that must not be dropped, because its sender would not retry it. Such
+# commands are bounded by the number of connections.
+UNDROPPABLE = 0
 
 
 @dataclass(frozen=True, slots=True)
 class LoopLimits:
-    """Bounds of what waits and of what one turn does."""
+    """Limits on the command queue and on the work of one event-loop iteration."""
 
-    queue_commands_max: int = 16_384  # about a second of work; more only makes answers late
+    queue_commands_max: int = 16_384  # About a second of work; more would only add latency.
     queue_bytes_max: int = 64 << 20
-    batch_commands_max: int = 256  # keeps a turn well under the heartbeat interval
-    batch_bytes_max: int = 64 << 10  # the same for big ones; some 200 launches, about 20 ms
-    tick_s_min: float = 0.01  # a deadline that cannot be met must not spin
-    tick_s_max: float = 5.0  # bounds what a jump of the wall clock can delay
+    batch_commands_max: int = 256  # Keeps an iteration well below the heartbeat interval.
+    batch_bytes_max: int = 64 << 10  # Likewise for large commands: about 200 launches, or 20 ms.
+    tick_s_min: float = 0.01  # Prevents spinning on a deadline that cannot be met.
+    tick_s_max: float = 5.0  # Bounds the delay that a wall-clock step can cause.
 
 
 @record
 class Queued(Generic[C]):
-    """A command and whom to tell what became of it."""
+    """A queued command and the callback for its result."""
 
     command: C
     done: Done | None
@@ -34,7 +36,7 @@ class Queued(Generic[C]):
 
 
 class CommandQueue(Generic[C]):
-    """Owns the order in which commands are decided, and cuts it into batches."""
+    """Hold commands in decision order and hand them out in batches."""
 
     def __init__(self, limits: LoopLimits) -> None:
         self._limits = limits
@@ -46,8 +48,8 @@ class CommandQueue(Generic[C]):
         return len(self._waiting)
 
     def offer(self, queued: Queued[C]) -> bool:
-        """Append a command if there is room, and one that is `OWED` in any case."""
-        if queued.size_bytes != OWED and (
+        """Append a command. Return False if the queue is full and the command is droppable."""
+        if queued.size_bytes != UNDROPPABLE and (
             len(self._waiting) >= self._limits.queue_commands_max
             or self._bytes + queued.size_bytes > self._limits.queue_bytes_max
         ):
@@ -57,14 +59,14 @@ class CommandQueue(Generic[C]):
         return True
 
     def put_back(self, batch: Sequence[Queued[C]], *, is_singly: bool = False) -> None:
-        """Return commands to the front; singly: one of them is bad, so batch none with another."""
+        """Return commands to the front. With `is_singly`, retry each alone to find a bad one."""
         self._waiting.extendleft(reversed(batch))
         self._bytes += sum(queued.size_bytes for queued in batch)
         if is_singly:
             self._isolated += len(batch)
 
     def take_batch(self) -> list[Queued[C]]:
-        """Take what one turn decides: at least one command if any waits."""
+        """Remove and return the next batch, which has at least one command if any is queued."""
         batch: list[Queued[C]] = []
         size_bytes = 0
         commands_max = 1 if self._isolated else self._limits.batch_commands_max
@@ -79,7 +81,7 @@ class CommandQueue(Generic[C]):
         return batch
 
     def take_all(self) -> list[Queued[C]]:
-        """Empty the queue."""
+        """Remove and return all commands."""
         waiting = list(self._waiting)
         self._waiting.clear()
         self._bytes = self._isolated = 0

@@ -1,4 +1,4 @@
-"""What may leave the process once what it rests on is committed, and is not of the past."""
+"""Hold replies and effects until the state that they depend on is committed and current."""
 
 from collections import deque
 from collections.abc import Callable, Sequence
@@ -17,7 +17,7 @@ log = structlog.get_logger()
 
 @record
 class Answer(Generic[F]):
-    """Whom to answer with what, and the effects of the same decision."""
+    """A decision's reply, the callback that receives it, and its effects."""
 
     done: Done | None
     reply: object
@@ -25,39 +25,41 @@ class Answer(Generic[F]):
 
 
 class Outbox(Generic[F]):
-    """Owns answers and effects in the order they were decided, each under its index.
+    """Hold replies and effects in decision order, each with the log index that it depends on.
 
-    What made an entry is proven by its commit. What did not may be of the past though all that it
-    rests on is committed: another leader may have gone on. It waits for proof, or for any later
-    entry of ours, which would not be committed if there were one.
+    A decision that appended an entry is confirmed by that entry's commit. A decision without an
+    entry can be stale even if its index is committed, because a new leader may have moved on. It
+    waits for a read barrier or for the commit of any later entry of this leader.
     """
 
     def __init__(self, perform: Callable[[F], None], probe: LoopHooks) -> None:
         self._perform = perform
-        self._probe = probe
+        self._hooks = probe
         self._answers: deque[tuple[int, int, Answer[F]]] = deque()
-        self._unproven = self._proven = 0  # numbers of what waits, and waited, for proof
+        self._barriers_requested = self._barriers_passed = (
+            0  # The latest read barrier requested, and passed.
+        )
 
     def put(self, index: int, answers: Sequence[Answer[F]]) -> None:
-        """Hold answers until `index` is committed."""
+        """Hold replies until `index` is committed."""
         for answer in answers:
             self._answers.append((index, 0, answer))
 
-    def put_unproven(self, index: int, answers: Sequence[Answer[F]]) -> int:
-        """Hold answers until it is proven, too, that we led; return by which number."""
-        self._unproven += 1
-        self._answers.extend((index, self._unproven, answer) for answer in answers)
-        return self._unproven
+    def put_unconfirmed(self, index: int, answers: Sequence[Answer[F]]) -> int:
+        """Hold replies until `index` is committed and a read barrier passes. Return its number."""
+        self._barriers_requested += 1
+        self._answers.extend((index, self._barriers_requested, answer) for answer in answers)
+        return self._barriers_requested
 
-    def prove(self, number: int) -> None:
-        """Note that we led after everything up to `number` was put here."""
-        self._proven = max(self._proven, number)
+    def confirm(self, number: int) -> None:
+        """Record that the read barriers up to `number` have passed."""
+        self._barriers_passed = max(self._barriers_passed, number)
 
     def release(self, committed: int) -> None:
-        """Answer and perform all that may leave: first the answer, then its effects."""
+        """Deliver every reply that is ready, each followed by its effects."""
         while self._answers:
             index, number, answer = self._answers[0]
-            if committed < index or (number > self._proven and committed == index):
+            if committed < index or (number > self._barriers_passed and committed == index):
                 return
             self._answers.popleft()
             self.answer(answer.done, answer.reply)
@@ -66,20 +68,20 @@ class Outbox(Generic[F]):
                     self._perform(effect)
                 except Exception:
                     log.exception("performing an effect failed", effect=repr(effect)[:500])
-                    self._probe.faulted("perform")
+                    self._hooks.faulted("perform")
 
-    def fail(self, fault: QuorateError) -> None:
-        """Answer everything held with a fault; its effects never leave."""
+    def fail(self, error: QuorateError) -> None:
+        """Fail every held reply with an error and discard its effects."""
         answers, self._answers = self._answers, deque()
         for _, _, answer in answers:
-            self.answer(answer.done, fault)
+            self.answer(answer.done, error)
 
     def answer(self, done: Done | None, reply: object) -> None:
-        """Call back; what the callback raises is its own trouble."""
+        """Call a reply callback, logging any exception that it raises."""
         if done is None:
             return
         try:
             done(reply)
         except Exception:
             log.exception("a callback failed", reply=repr(reply)[:500])
-            self._probe.faulted("answer")
+            self._hooks.faulted("answer")

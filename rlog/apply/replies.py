@@ -1,4 +1,4 @@
-"""What a loop answers to a command, and how a no is said on the wire."""
+"""The types of a command's outcome, and the wire form of refusals and errors."""
 
 from collections.abc import Callable
 from typing import Any, Protocol, TypeAlias, TypeVar
@@ -6,12 +6,12 @@ from typing import Any, Protocol, TypeAlias, TypeVar
 from protocol.errors import NotLeader, Overloaded, QuorateError
 from protocol.support.decision import Refused
 
-Outcome: TypeAlias = object  # a reply, None, Refused or a Fault
+Outcome: TypeAlias = object  # A reply, None, a `Refused` or a `QuorateError`.
 C_contra = TypeVar("C_contra", contravariant=True)
 
 
 class Submit(Protocol[C_contra]):
-    """`rlog.apply.loop.Loop.submit`."""
+    """The signature of `ApplyLoop.submit`."""
 
     def __call__(
         self, command: C_contra, done: Callable[[Any], None] | None = None, size_bytes: int = 512
@@ -19,7 +19,7 @@ class Submit(Protocol[C_contra]):
 
 
 def reason_of(outcome: Refused | QuorateError) -> tuple[str, str]:
-    """Return the name and the text of a no."""
+    """Return the reason code and the text of a refusal or an error."""
     match outcome:
         case Refused():
             return outcome.reason.name, outcome.text

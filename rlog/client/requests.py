@@ -11,10 +11,10 @@ from typing import Any, TypeAlias, TypeVar
 from protocol.errors import Denied, Disconnected, QuorateError, TimedOut
 from protocol.security.handshake import LinkIdentity
 from protocol.transport.connection import Peer
-from protocol.transport.master_connections import MasterLinks
+from protocol.transport.master_connections import MasterConnections
 from protocol.transport.reconnecting_client import ConnectionTimeouts
+from rlog.kv.codec import decode_space_answer, encode_space_request
 from rlog.kv.messages import SpaceAnswer, SpaceRefused, SpaceRequest
-from rlog.server.kv_fast_codec import decode_answer, encode_request
 
 DEADLINE_S = 10.0
 RETRY_S = 0.1  # Delay before a retry when a member is overloaded or is not the leader.
@@ -91,7 +91,7 @@ class RequestClient:
         """Raises: ValueError if an address is invalid."""
         self._endpoint = door
         self._deadline_s = deadline_s
-        self._connections = MasterLinks(
+        self._connections = MasterConnections(
             door.addresses, door.identity, self, rng or random.Random(), timeouts or pace
         )
         self._peer: Peer | None = None
@@ -139,7 +139,7 @@ class RequestClient:
         content = self._endpoint.unwrap(payload)
         if content is None:
             return
-        response = decode_answer(content)
+        response = decode_space_answer(content)
         pending = self._waiting.get(response.call)
         if pending is None:
             return
@@ -214,7 +214,7 @@ class RequestClient:
             raise Refusal("TOO_MANY", f"{PENDING_MAX} requests are already pending")
         if self._refused and set(self._refused) >= set(self._endpoint.addresses):
             raise self._refused[self._endpoint.addresses[0]]
-        content = self._endpoint.wrap(encode_request(request))
+        content = self._endpoint.wrap(encode_space_request(request))
         if len(content) > REQUEST_BYTES_MAX:
             text = f"the request has {len(content)} bytes; the limit is {REQUEST_BYTES_MAX}"
             raise Refusal("OVER_QUOTA", text)
@@ -252,7 +252,7 @@ class RequestClient:
         if self._peer is not None:
             return f"the leader {self._peer.name} is busy or cannot commit"
         silent = ", ".join(
-            f"{name} ({delay_reason})" for name, delay_reason in self._connections.silent.items()
+            f"{name} ({reason})" for name, reason in self._connections.silent.items()
         )
         if not silent:
             return (

@@ -1,0 +1,1 @@
+"""Building blocks for state machines. This package performs no I/O."""

@@ -1,4 +1,4 @@
-"""A name for the content of a state, whatever machine it is of."""
+"""Compute a digest of any state machine's state, to compare replicas."""
 
 import hashlib
 from typing import Any
@@ -9,9 +9,9 @@ _encoder = msgspec.msgpack.Encoder(order="deterministic")
 
 
 def digest_of(state: Any) -> str:
-    """Return a name that two states share if and only if they are equal.
+    """Return a SHA-256 digest that is the same for equal states.
 
-    Dictionaries count by what they hold: their order differs between who folded and who loaded.
+    Dictionary order is ignored, because it differs between a replayed and a loaded state.
     """
     plain = msgspec.to_builtins(state, str_keys=True, builtin_types=(bytes,))
     return hashlib.sha256(_encoder.encode(plain)).hexdigest()

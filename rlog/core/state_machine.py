@@ -1,4 +1,4 @@
-"""The seam between the loop and a state machine: what a daemon hands in to be driven."""
+"""The interface that a state machine implements to be driven by the apply loop."""
 
 from collections.abc import Sequence
 from typing import Protocol, TypeVar
@@ -6,13 +6,13 @@ from typing import Protocol, TypeVar
 from protocol.support.decision import Decision, Refused
 
 
-class Stamped(Protocol):
-    """A state that knows the wall time, in nanoseconds, of the last events folded into it."""
+class Timestamped(Protocol):
+    """A state with the timestamp, in nanoseconds, of the last events applied to it."""
 
     now_ns: int
 
 
-S = TypeVar("S", bound=Stamped)
+S = TypeVar("S", bound=Timestamped)
 C = TypeVar("C")
 E = TypeVar("E")
 F = TypeVar("F")
@@ -21,8 +21,8 @@ F_co = TypeVar("F_co", covariant=True)
 R_co = TypeVar("R_co", covariant=True)
 
 
-class Machine(Protocol[S, C, E, F_co, R_co]):
-    """Decides commands against a state and folds events into it; never does I/O.
+class StateMachine(Protocol[S, C, E, F_co, R_co]):
+    """A deterministic state machine that decides commands and applies events without I/O.
 
     The loop sets `state.now_ns` before it calls `decide` or `apply`.
     """
@@ -31,34 +31,34 @@ class Machine(Protocol[S, C, E, F_co, R_co]):
         """Return the state before the first event."""
 
     def decide(self, state: S, command: C, now_ns: int) -> Decision[E, F_co, R_co] | Refused:
-        """Return what follows from the command, without changing the state."""
+        """Return the command's consequences or a refusal. Must not modify the state."""
 
     def apply(self, state: S, event: E) -> None:
-        """Fold a durable event; total on logged events, and blind to soft state."""
+        """Apply a logged event. Must accept every logged event and ignore leader-local state."""
 
     def apply_soft(self, state: S, event: object) -> None:
-        """Fold an event that is never logged and that only a leader's state knows."""
+        """Apply an event that is never logged and changes only leader-local (soft) state."""
 
     def drop_soft(self, state: S) -> None:
-        """Forget all that `apply_soft` did."""
+        """Discard all leader-local state."""
 
     def take_over(self, term: int, address: str) -> C:
-        """Return the first command of a leadership; a term may be taken over more than once."""
+        """Return a leader's first command. This may be called more than once in a term."""
 
     def tick(self) -> C:
-        """Return the command that does what time has made due."""
+        """Return the command that handles expired timers."""
 
     def due(self, state: S) -> int | None:
-        """Return the wall time in nanoseconds at which `tick` has work; cheap, asked every turn."""
+        """Return when `tick` next has work. Called after every batch; keep it cheap."""
 
     def encode(self, stamp_ns: int, events: Sequence[E]) -> bytes:
-        """Return the log payload of one batch."""
+        """Encode one batch of events as a log payload."""
 
     def decode(self, content: bytes) -> tuple[int, Sequence[E]]:
-        """Return the stamp and the events of one log payload."""
+        """Decode a log payload into its timestamp and events."""
 
     def dump(self, state: S) -> bytes:
-        """Return the durable part of the state."""
+        """Encode the durable part of the state as a snapshot."""
 
     def load(self, content: bytes) -> S:
-        """Return the state that `dump` wrote."""
+        """Decode a snapshot that `dump` wrote."""

@@ -1,39 +1,40 @@
-"""When time alone gives a leader something to do: one deadline per kind and key."""
+"""A leader's timers: a deterministic heap with one deadline per kind and key."""
 
 import heapq
 from dataclasses import dataclass, field
 from enum import IntEnum
 from typing import Generic, TypeAlias, TypeVar
 
-K = TypeVar("K", bound=IntEnum)  # what is looked at; the smaller goes first of those of one time
+K = TypeVar("K", bound=IntEnum)  # The kind of timer. At equal times, the lower kind fires first.
 Subject: TypeAlias = tuple[K, tuple[str, ...]]
 Entry: TypeAlias = tuple[int, K, tuple[str, ...]]
 
-STALE_MAX = 64  # beyond twice the live ones; rebuilding costs less than carrying them
+STALE_MAX = 64  # Stale heap entries allowed beyond twice the live timers, before a rebuild.
 
 
 @dataclass(frozen=True, slots=True)
 class AlarmsTaken:
-    """Soft: so many entries were seen to."""
+    """Leader-local event: the first `count` heap entries were handled."""
 
     count: int
     now_ns: int
 
 
 @dataclass(slots=True)
-class Alarms(Generic[K]):
-    """The newest setting of an alarm counts; the heap may hold older entries besides.
+class Timers(Generic[K]):
+    """A set of timers. Only a timer's latest setting counts; the heap may also hold stale entries.
 
-    An entry that comes up before its alarm's newest time is put back at that time, so moving an
-    alarm to later costs nothing now.
+    Postponing a timer does not touch the heap. When the old entry comes up, it is reinserted with
+    the new time.
     """
 
     wanted: dict[Subject[K], int] = field(default_factory=dict)
-    scheduled: dict[Subject[K], int] = field(default_factory=dict)  # earliest entry in the heap
+    # Each timer's earliest heap entry.
+    scheduled: dict[Subject[K], int] = field(default_factory=dict)
     heap: list[Entry[K]] = field(default_factory=list)
 
     def set(self, kind: K, key: tuple[str, ...], at_ns: int) -> None:
-        """Ring at this time instead of any earlier setting."""
+        """Set a timer, replacing any earlier setting."""
         subject = (kind, key)
         self.wanted[subject] = at_ns
         scheduled_ns = self.scheduled.get(subject)
@@ -45,13 +46,13 @@ class Alarms(Generic[K]):
 
     @property
     def next_ns(self) -> int | None:
-        """The earliest time at which anything may ring."""
+        """The earliest time at which a timer may fire."""
         return self.heap[0][0] if self.heap else None
 
     def upcoming(self, now_ns: int, entries_max: int) -> list[Subject[K] | None]:
-        """Return the entries that have come up, in order: what is due, None for what was moved.
+        """Return the expired heap entries in order: the timer if it is due, or None if it is stale.
 
-        Whoever has seen to the first of them takes as many.
+        After handling the first N entries, the caller passes N to `take`.
         """
         found: list[Subject[K] | None] = []
         seen: dict[Subject[K], None] = {}
@@ -65,13 +66,13 @@ class Alarms(Generic[K]):
         return found
 
     def take(self, count: int, now_ns: int) -> None:
-        """Take the first entries; alarms that were moved to later are put back."""
+        """Remove the first `count` entries, and reinsert the timers that were postponed."""
         moved: list[Subject[K]] = []
         for _ in range(count):
             at_ns, kind, key = heapq.heappop(self.heap)
             subject = (kind, key)
             if self.scheduled.get(subject) != at_ns:
-                continue  # an earlier entry stood for the same alarm
+                continue  # An earlier entry superseded this one.
             del self.scheduled[subject]
             if self.wanted.get(subject, 0) > now_ns:
                 moved.append(subject)
@@ -81,9 +82,9 @@ class Alarms(Generic[K]):
             self._push(subject, self.wanted[subject])
 
     def _first_due(self, now_ns: int, count_max: int) -> list[Entry[K]]:
-        """Return the earliest entries in order: as many may be due as there are tasks."""
+        """Return up to `count_max` expired entries in order, without scanning the whole heap."""
         found: list[Entry[K]] = []
-        fringe = [(self.heap[0], 0)] if self.heap else []  # each entry before those below it
+        fringe = [(self.heap[0], 0)] if self.heap else []  # Best-first search of the heap.
         while fringe and len(found) < count_max:
             entry, position = heapq.heappop(fringe)
             if entry[0] > now_ns:

@@ -1,7 +1,8 @@
-"""Versions of what a log holds: what an entry asks of its reader, and whether everybody is there.
+"""Log format versions, and the check that all members support an entry before it is written.
 
-A machine's version is the newest that its program writes and reads. Version 1 has no mark. An entry
-is of the lowest version that understands all of it, and a log of the highest of its entries.
+A state machine's version is the newest one that its program reads and writes. An entry's version is
+the lowest one that can read all its events, and a log's version is the highest among its entries.
+Payloads of version 1 carry no version marker.
 """
 
 from collections.abc import Callable, Iterable, Mapping
@@ -9,66 +10,67 @@ from typing import Any, NamedTuple, TypeAlias
 
 from protocol.errors import NewerLog
 
-FIRST, VERSION_MAX = 1, 127  # a byte; what follows is left for other marks
-MARK = b"\xa8"  # begins a payload of a later version; no encoding of version 1 begins so
+FIRST, VERSION_MAX = 1, 127  # One byte; higher values are reserved for other markers.
+MARK = b"\xa8"  # Starts a payload of a later version. No version 1 payload starts with it.
 
-Since: TypeAlias = Mapping[type, Callable[[Any], int]]  # the version that an event needs, if not 1
+# The version that an event needs, if above 1.
+Since: TypeAlias = Mapping[type, Callable[[Any], int]]
 
 
-class Slowest(NamedTuple):
-    """The member that knows the lowest version; 0: it was not heard of yet."""
+class OldestMember(NamedTuple):
+    """The member that supports the lowest version, which is 0 if it has not connected yet."""
 
     name: str
     version: int
 
 
-def nobody() -> Slowest:
-    """Return that there is no other member."""
-    return Slowest("", VERSION_MAX)
+def no_other_members() -> OldestMember:
+    """Return the value for a log without other members."""
+    return OldestMember("", VERSION_MAX)
 
 
 def needed_by(events: Iterable[object], since: Since) -> int:
-    """Return the lowest version that understands all of these events."""
+    """Return the lowest version that can read all of these events."""
     if not since:
         return FIRST
     return max((since[type(e)](e) for e in events if type(e) in since), default=FIRST)
 
 
 def mark(content: bytes, version: int) -> bytes:
-    """Return the payload that says which version it is of."""
+    """Prefix a payload with its version marker, unless the version is 1."""
     return content if version == FIRST else MARK + bytes((version,)) + content
 
 
 def unmark(payload: bytes, known: int) -> bytes:
-    """Return what was marked. Raises: NewerLog when it is of a version that is not known here."""
+    """Strip a payload's version marker. Raises: NewerLog if its version is above `known`."""
     if not payload.startswith(MARK):
         return payload
     check_version(payload[1], known, "an entry")
     return payload[2:]
 
 
-def check_version(version: int, known: int, what: str) -> None:
-    """Raises: NewerLog when something of this version cannot be understood here."""
+def check_version(version: int, known: int, subject: str) -> None:
+    """Raise NewerLog if `version` is newer than this program supports."""
     if version > known:
         raise NewerLog(
-            f"{what} of the log is of version {version}, and this program knows versions up to "
-            f"{known}: it is older than what wrote the log; start the newer one"
+            f"{subject} of the log has version {version}, but this program supports versions up to "
+            f"{known}; run the newer release that wrote the log"
         )
 
 
-def object_to(needed: int, of_log: int, slowest: Slowest) -> str:
-    """Return why nothing that needs a version may be written yet; empty when it may.
+def validate_upgrade(needed: int, of_log: int, slowest: OldestMember) -> str:
+    """Return why an entry of version `needed` cannot be written yet, or "" if it can.
 
-    What a log holds already, its members understand or have stopped at.
+    A version that the log already contains is allowed: members either support it or have stopped.
     """
     if needed <= max(of_log, slowest.version):
         return ""
     if slowest.version == 0:
         return (
-            f"this needs version {needed} of the log, and {slowest.name} was not heard of since "
+            f"this needs log version {needed}, and {slowest.name} has not connected since "
             f"this leader started; start or remove {slowest.name}"
         )
     return (
-        f"this needs version {needed} of the log, and {slowest.name} knows versions up to "
+        f"this needs log version {needed}, but {slowest.name} supports versions up to "
         f"{slowest.version}; upgrade {slowest.name} first"
     )

@@ -1,4 +1,4 @@
-"""Plain values stored together: what most callers do most of the time, and so done in columns."""
+"""The fast path for the most common request: unconditional stores, handled in columnar form."""
 
 from itertools import repeat
 
@@ -12,7 +12,7 @@ from rlog.kv.messages import (
     Store,
     Transact,
 )
-from rlog.kv.packed import count, is_whole, sizes_of, unpack, unpack_names
+from rlog.kv.packed import count, is_consistent, sizes_of, unpack, unpack_names
 from rlog.kv.quotas import check_room
 from rlog.kv.records import (
     Space,
@@ -20,9 +20,9 @@ from rlog.kv.records import (
     SpaceReason,
     Spaces,
     Stored,
+    find_result,
     new_space,
-    recall,
-    remember,
+    record_result,
     weigh_key,
     weigh_keys,
 )
@@ -33,15 +33,15 @@ from rlog.kv.watch_history import keep_history
 def decide_store(
     spaces: Spaces, call: Store, principal: str, limits: SpaceLimits
 ) -> tuple[tuple[SpaceOpened | SpaceChanged | KeysStored, ...], int] | Refused:
-    """Return the events and the revision that all values then have.
+    """Return the events and the revision that the stored values get.
 
-    Refuses: what a transaction of the same changes is refused for.
+    Refuses: the same as a transaction with these changes.
     """
-    if (known := recall(spaces, principal, call.token)) is not None:
+    if (known := find_result(spaces, principal, call.token)) is not None:
         return (), known
     keys = unpack_names(call.keys)
-    if not is_whole(call.values) or len(keys) != count(call.values):
-        text = f"{len(keys)} keys cannot have {count(call.values)} values"
+    if not is_consistent(call.values) or len(keys) != count(call.values):
+        text = f"{len(keys)} keys do not match {count(call.values)} values"
         return Refused(SpaceReason.BAD_NAME, text)
     opened: tuple[SpaceOpened, ...] | Refused = ()
     space = spaces.by_name.get(call.space)
@@ -57,7 +57,7 @@ def decide_store(
 
 
 def apply_stored(spaces: Spaces, event: KeysStored) -> None:
-    """Make one revision of these values."""
+    """Store the values as one revision."""
     space = spaces.by_name[event.space]
     keys, values, items = tuple(unpack_names(event.keys)), unpack(event.values), space.items
     space.revision += 1
@@ -72,13 +72,13 @@ def apply_stored(spaces: Spaces, event: KeysStored) -> None:
     space.size_bytes += of_keys + of_values - of_known
     items.update(zip(keys, map(Stored, values, repeat(space.revision)), strict=True))
     keep_history(space, Revision(space.revision, (), keys, tuple(values)), of_keys + of_values)
-    remember(spaces, space.owner, event.token, space.revision)
+    record_result(spaces, space.owner, event.token, space.revision)
 
 
 def _is_surely_allowed(
     spaces: Spaces, space: Space, call: Store, keys: list[str], limits: SpaceLimits
 ) -> bool:
-    """Whether there is nothing to refuse, though every key were new; if not, look at each."""
+    """Return whether the request passes every check even if all its keys are new."""
     number, names, size = len(keys), "".join(keys), len(call.values.contents)
     weight = weigh_key(names) + size
     return (

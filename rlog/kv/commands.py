@@ -1,4 +1,4 @@
-"""What changes spaces: requests decided and events folded, for any machine that holds some."""
+"""Decide key-value requests and apply their events, for any state machine that embeds spaces."""
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
@@ -61,7 +61,7 @@ SpaceReply: TypeAlias = Transacted | Leased | Claimed | Appended
 
 @record
 class ChangeSpace:
-    """A principal changes something of a space."""
+    """A principal's request to modify a space."""
 
     principal: str
     change: Change
@@ -69,7 +69,7 @@ class ChangeSpace:
 
 @dataclass(frozen=True, slots=True)
 class LeaseRuns:
-    """Soft: the lease ends at this time, unless this is said of it again."""
+    """Leader-local event: the lease expires at `until_ns` unless it is renewed."""
 
     space: str
     name: str
@@ -78,7 +78,7 @@ class LeaseRuns:
 
 @record
 class SpaceTouched:
-    """Effect: something of a space has changed, as those who wait for it want to know."""
+    """Effect: a space changed, so its watchers must be woken."""
 
     space: str
 
@@ -87,9 +87,9 @@ SpaceOutcome: TypeAlias = Decision[SpaceEvent, SpaceTouched, SpaceReply] | Refus
 
 
 def decide(spaces: Spaces, command: ChangeSpace, now_ns: int, limits: SpaceLimits) -> SpaceOutcome:
-    """Refuses: what the requests say, under the names of `SpaceReason`."""
+    """Decide a request to modify a space. Refuses: with a `SpaceReason`."""
     call = command.change
-    if isinstance(call, Store):  # most are, one at a time
+    if isinstance(call, Store):  # The most common request.
         stored = batch_put.decide_store(spaces, call, command.principal, limits)
         if isinstance(stored, Refused):
             return stored
@@ -171,15 +171,15 @@ def _decide_journal(
             return Decision(truncated, reply=Transacted(call.call))
 
 
-def run_leases(spaces: Spaces, now_ns: int) -> Iterator[LeaseRuns]:
-    """Give every lease its whole time anew: nobody could renew while there was no leader."""
+def restart_lease_timers(spaces: Spaces, now_ns: int) -> Iterator[LeaseRuns]:
+    """Restart every lease's TTL, because holders could not renew while there was no leader."""
     for name, space in spaces.by_name.items():
         for lease_name, lease in space.leases.items():
             yield LeaseRuns(name, lease_name, now_ns + lease.ttl_ns)
 
 
 def end_lease(spaces: Spaces, key: tuple[str, ...]) -> tuple[LeaseEnded, ...]:
-    """End a lease that was not renewed; it may have been released before."""
+    """Return the event that expires a lease, or nothing if it was already released."""
     name, lease_name = key
     space = spaces.by_name.get(name)
     return (LeaseEnded(name, lease_name),) if space and lease_name in space.leases else ()
@@ -199,7 +199,7 @@ APPLY: dict[type, Callable[[Spaces, Any], None]] = {
 
 
 def apply(spaces: Spaces, event: SpaceEvent) -> None:
-    """Fold one event."""
+    """Apply one event and update the owner's usage."""
     spaces.count(event.space, -1)
     APPLY[type(event)](spaces, event)
     spaces.count(event.space, 1)

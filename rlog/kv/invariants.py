@@ -1,4 +1,4 @@
-"""What is true of every space."""
+"""Invariants of the key-value state."""
 
 from itertools import pairwise
 
@@ -8,7 +8,7 @@ from rlog.kv.watch_history import HISTORY_MAX, HISTORY_WEIGHT_MAX, OWNER_WEIGHT_
 
 
 def check(spaces: Spaces) -> None:
-    """Assert everything that must hold."""
+    """Assert every invariant of the spaces."""
     assert spaces.usage == Spaces(spaces.by_name).usage
     assert all(usage.history_weight <= OWNER_WEIGHT_MAX for usage in spaces.usage.values())
     assert all(0 < len(tokens) <= TOKENS_MAX for tokens in spaces.answered.values())
@@ -23,7 +23,7 @@ def check(spaces: Spaces) -> None:
 
 def _check_items(space: Space) -> None:
     weights = [weigh(key, stored.value) for key, stored in space.items.items()]
-    held = [placed for journal in space.journals.values() for placed in journal.batches]
+    held = [batch for journal in space.journals.values() for batch in journal.batches]
     assert space.size_bytes == sum(weights) + sum(weigh_records(each.records) for each in held)
     for key, stored in space.items.items():
         assert 0 < stored.version <= space.revision
@@ -31,13 +31,13 @@ def _check_items(space: Space) -> None:
 
 
 def _check_journals(space: Space) -> None:
-    """No position has two records, and none lies behind the next one."""
+    """Assert that batches do not overlap and that all of them precede the next position."""
     for journal in space.journals.values():
         assert 0 < journal.epoch <= space.revision
         assert journal.length == sum(packed.count(each.records) for each in journal.batches)
-        for placed in journal.batches:
-            assert packed.is_whole(placed.records)
-            assert 0 < placed.first < placed.next <= journal.next
+        for batch in journal.batches:
+            assert packed.is_consistent(batch.records)
+            assert 0 < batch.first < batch.next <= journal.next
         assert all(one.next <= other.first for one, other in pairwise(journal.batches))
 
 

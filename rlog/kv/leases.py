@@ -1,4 +1,4 @@
-"""Leases: who holds a name for a while, under a token that tells later holders from earlier."""
+"""Leases: time-limited ownership of a name, with a fencing token that grows with each holder."""
 
 from protocol.support.decision import Refused
 from rlog.kv.messages import (
@@ -13,7 +13,15 @@ from rlog.kv.messages import (
     SpaceRemoved,
 )
 from rlog.kv.quotas import check_claims
-from rlog.kv.records import Lease, SpaceLimits, SpaceReason, Spaces, new_space, recall, remember
+from rlog.kv.records import (
+    Lease,
+    SpaceLimits,
+    SpaceReason,
+    Spaces,
+    find_result,
+    new_space,
+    record_result,
+)
 from rlog.kv.transactions import (
     change_space,
     check_name,
@@ -27,18 +35,18 @@ from rlog.kv.transactions import (
 def decide_acquire(
     spaces: Spaces, call: AcquireLease, principal: str, limits: SpaceLimits
 ) -> tuple[tuple[SpaceOpened | LeaseAcquired, ...], int] | Refused:
-    """Return the events and the token; who holds it already, under the same name, is renewed.
+    """Return the events and the fencing token. A request by the current holder renews the lease.
 
     Refuses: BAD_NAME, BAD_DURATION, OTHER_OWNER, HELD, TOO_MANY.
     """
     opened = open_space(spaces, call.space, principal, limits)
     if isinstance(opened, Refused):
         return opened
-    for what, name in (("lease", call.name), ("holder", call.holder)):
-        if refused := check_name(what, name, limits):
+    for kind, name in (("lease", call.name), ("holder", call.holder)):
+        if refused := check_name(kind, name, limits):
             return refused
     if not limits.ttl_ns_min <= call.ttl_ns <= limits.ttl_ns_max:
-        text = f"{call.ttl_ns} ns to live, {limits.ttl_ns_min} to {limits.ttl_ns_max} are allowed"
+        text = f"the TTL is {call.ttl_ns} ns; it must be {limits.ttl_ns_min} to {limits.ttl_ns_max}"
         return Refused(SpaceReason.BAD_DURATION, text)
     space = spaces.by_name.get(call.space) or new_space(spaces, principal)
     lease = space.leases.get(call.name)
@@ -47,7 +55,9 @@ def decide_acquire(
     if lease is not None and lease.ttl_ns == call.ttl_ns:
         return (), lease.token
     if lease is None and len(space.leases) >= limits.leases_max:
-        text = f"space {call.space} has {len(space.leases)} leases, at most {limits.leases_max}"
+        text = (
+            f"space {call.space} has {len(space.leases)} leases; the limit is {limits.leases_max}"
+        )
         return Refused(SpaceReason.TOO_MANY, text)
     if lease is None and (refused := check_claims(spaces, principal, limits)):
         return refused
@@ -57,14 +67,14 @@ def decide_acquire(
 
 
 def decide_renew(spaces: Spaces, call: RenewLease, principal: str) -> Lease | Refused:
-    """Return the lease that goes on. Refuses: OTHER_OWNER, FENCED."""
+    """Return the lease to renew. Refuses: OTHER_OWNER, FENCED."""
     return _find_held(spaces, call, principal)
 
 
 def decide_release(
     spaces: Spaces, call: ReleaseLease, principal: str
 ) -> tuple[LeaseEnded, ...] | Refused:
-    """End a lease. Refuses: OTHER_OWNER, FENCED when it has ended."""
+    """End a lease. Refuses: OTHER_OWNER; FENCED if it has already ended."""
     lease = _find_held(spaces, call, principal)
     return lease if isinstance(lease, Refused) else (LeaseEnded(call.space, call.name),)
 
@@ -72,8 +82,8 @@ def decide_release(
 def decide_remove(
     spaces: Spaces, call: RemoveSpace, principal: str
 ) -> tuple[SpaceRemoved, ...] | Refused:
-    """Remove a space with all that is in it. Refuses: UNKNOWN_SPACE, OTHER_OWNER, BAD_NAME."""
-    if recall(spaces, principal, call.token) is not None:
+    """Remove a space and its contents. Refuses: UNKNOWN_SPACE, OTHER_OWNER, BAD_NAME."""
+    if find_result(spaces, principal, call.token) is not None:
         return ()
     if refused := check_token(call.token):
         return refused
@@ -104,12 +114,12 @@ def apply_ended(spaces: Spaces, event: LeaseEnded) -> None:
 
 def apply_removed(spaces: Spaces, event: SpaceRemoved) -> None:
     space = spaces.by_name.pop(event.space)
-    if not spaces.usage[space.owner].spaces:  # this was the last
+    if not spaces.usage[space.owner].spaces:  # This was the owner's last space.
         del spaces.usage[space.owner]
     ends = [journal.next for journal in space.journals.values()]
-    # One more than was given, so that who watched it, or goes on reading a journal, is told.
+    # Skip one number, so that watchers and journal readers of the removed space get COMPACTED.
     spaces.floor = max(spaces.floor, space.revision + 1, *ends)
-    remember(spaces, space.owner, event.token, space.revision)
+    record_result(spaces, space.owner, event.token, space.revision)
 
 
 def _find_held(spaces: Spaces, call: RenewLease | ReleaseLease, principal: str) -> Lease | Refused:

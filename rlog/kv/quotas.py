@@ -1,31 +1,31 @@
-"""Quotas: how much there may be in one space, and in all spaces of one owner."""
+"""Enforce the quotas of one space and of all spaces of one owner."""
 
 from protocol.support.decision import Refused
 from rlog.kv.records import Space, SpaceLimits, SpaceReason, Spaces, Usage
 
 
 def check_spaces(spaces: Spaces, owner: str, limits: SpaceLimits) -> Refused | None:
-    """Refuse one more space to who has enough of them."""
+    """Refuse a new space if the owner has reached the limit."""
     count = spaces.usage.get(owner, Usage()).spaces
     if count < limits.spaces_max:
         return None
-    text = f"{owner or 'everybody'} has {count} spaces, at most {limits.spaces_max}"
+    text = f"{owner or 'the anonymous owner'} has {count} spaces; the limit is {limits.spaces_max}"
     return Refused(SpaceReason.TOO_MANY, text)
 
 
 def check_claims(spaces: Spaces, owner: str, limits: SpaceLimits) -> Refused | None:
-    """Refuse one more lease or journal to who has enough of them."""
+    """Refuse a new lease or journal if the owner has reached the limit."""
     count = spaces.usage.get(owner, Usage()).claims
     if count < limits.owner_claims_max:
         return None
-    text = f"{owner or 'everybody'} has {count} leases and journals in all spaces"
-    return Refused(SpaceReason.TOO_MANY, f"{text}, at most {limits.owner_claims_max}")
+    text = f"{owner or 'the anonymous owner'} has {count} leases and journals in all spaces"
+    return Refused(SpaceReason.TOO_MANY, f"{text}; the limit is {limits.owner_claims_max}")
 
 
 def check_room(
     spaces: Spaces, name: str, space: Space, more: tuple[int, int], limits: SpaceLimits
 ) -> Refused | None:
-    """Refuse so many more keys and bytes when that is too much; fewer never are."""
+    """Refuse growth by `more` (keys, bytes) if it exceeds a quota. Shrinking is always allowed."""
     keys, size = more
     owned = spaces.usage.get(space.owner) or Usage()
     bounds = (
@@ -36,8 +36,9 @@ def check_room(
     )
     for added, present, most, unit, is_of_owner in bounds:
         if added > 0 and present + added > most:
-            who = f"{space.owner or 'everybody'} in all spaces" if is_of_owner else f"space {name}"
-            text = f"{who} would have {present + added} {unit}, at most {most}"
+            owner = space.owner or "the anonymous owner"
+            subject = f"{owner} in all spaces" if is_of_owner else f"space {name}"
+            text = f"{subject} would have {present + added} {unit}; the limit is {most}"
             remedy = "delete keys or truncate journals"
             return Refused(SpaceReason.OVER_QUOTA, f"{text}: {remedy}")
     return None

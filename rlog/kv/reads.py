@@ -1,4 +1,4 @@
-"""What is read of spaces: values, names, and what has changed since."""
+"""Read-only requests: fetch values, list keys, read changes and describe spaces."""
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
@@ -35,19 +35,19 @@ from rlog.kv.records import (
 )
 from rlog.kv.transactions import find_space
 
-NAMES_MAX = KEYS_MAX = 1000  # in one answer
-THINGS_MAX = 1000  # leases, and journals, in one answer
-QUESTIONS = (Fetch, ListNames, ReadChanges, ReadRecords, DescribeSpace)
-Question: TypeAlias = Fetch | ListNames | ReadChanges | ReadRecords | DescribeSpace
-BYTES_MAX = 512 << 10  # the same by size, beyond the first
-KEYS_LOOKED_THROUGH = 200  # for names, in the time of one operation
-BYTES_PER_CHAR = 4  # at most
+NAMES_MAX = KEYS_MAX = 1000  # Per response.
+DESCRIBED_MAX = 1000  # Leases per response, and likewise journals.
+READS = (Fetch, ListNames, ReadChanges, ReadRecords, DescribeSpace)
+SpaceRead: TypeAlias = Fetch | ListNames | ReadChanges | ReadRecords | DescribeSpace
+BYTES_MAX = 512 << 10  # Per response. The first item is always included.
+LISTED_KEYS_PER_OPERATION = 200  # Listing this many keys costs as much as one operation.
+BYTES_PER_CHAR = 4  # The maximum in UTF-8.
 T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
 class SpaceView:
-    """A space by its outside."""
+    """Summary statistics of one space."""
 
     space: str
     owner: str
@@ -59,7 +59,7 @@ class SpaceView:
 
 
 def view_spaces(spaces: Spaces) -> tuple[SpaceView, ...]:
-    """Return all spaces, in the order of their names."""
+    """Return a summary of every space, sorted by name."""
     return tuple(
         SpaceView(
             space=name,
@@ -75,9 +75,9 @@ def view_spaces(spaces: Spaces) -> tuple[SpaceView, ...]:
 
 
 def view(
-    spaces: Spaces, request: Question, principal: str
+    spaces: Spaces, request: SpaceRead, principal: str
 ) -> Fetched | Names | Changes | Records | SpaceDescribed | Refused:
-    """Return the answer to a question; a space that there is not is empty, at revision 0.
+    """Return the response to a read. A space that does not exist reads as empty at revision 0.
 
     Refuses: OTHER_OWNER, COMPACTED, WRONG_POSITION.
     """
@@ -99,33 +99,33 @@ def view(
 
 
 def _fetch(space: Space, request: Fetch) -> Fetched:
-    """Return as many as an answer holds; the other keys must be asked for again."""
-    asked = unpack_names(request.keys)[:KEYS_MAX]
-    found = {key: stored for key in asked if (stored := space.items.get(key)) is not None}
+    """Return as many keys as fit in one response. The client requests the rest again."""
+    requested = unpack_names(request.keys)[:KEYS_MAX]
+    found = {key: stored for key in requested if (stored := space.items.get(key)) is not None}
     if weigh_keys(tuple(found)) + sum([len(each.value) for each in found.values()]) > BYTES_MAX:
         sizes = accumulate(weigh(key, stored.value) for key, stored in found.items())
         first_too_much = max(1, sum(size <= BYTES_MAX for size in sizes))
         for key in tuple(found)[first_too_much:]:
             del found[key]
-        asked = list(takewhile(lambda key: key in found or key not in space.items, asked))
+        requested = list(takewhile(lambda key: key in found or key not in space.items, requested))
     plain = {key: stored for key, stored in found.items() if not stored.lease}
     return Fetched(
         request.call,
         tuple(Item(k, s.value, s.version, s.lease) for k, s in found.items() if s.lease),
         space.revision,
-        len(asked),
+        len(requested),
         pack_names(plain),
         pack([stored.value for stored in plain.values()]),
         pack_numbers([stored.version for stored in plain.values()]),
     )
 
 
-def cost_of(spaces: Spaces, request: Question) -> int:
-    """Return for how many operations of its principal the search for an answer counts."""
+def cost_of(spaces: Spaces, request: SpaceRead) -> int:
+    """Return the number of operations that the read counts toward its principal's rate limit."""
     space = spaces.by_name.get(request.space)
     if not isinstance(request, ListNames) or space is None:
         return 1
-    return 1 + len(space.items) // KEYS_LOOKED_THROUGH
+    return 1 + len(space.items) // LISTED_KEYS_PER_OPERATION
 
 
 def _list(space: Space, request: ListNames) -> Names:
@@ -139,11 +139,11 @@ def _list(space: Space, request: ListNames) -> Names:
 def _describe(space: Space, request: DescribeSpace) -> SpaceDescribed:
     leases = [
         LeaseView(name, lease.holder, lease.token, lease.ttl_ns, len(lease.keys))
-        for name, lease in sorted(space.leases.items())[:THINGS_MAX]
+        for name, lease in sorted(space.leases.items())[:DESCRIBED_MAX]
     ]
     journals = [
         JournalView(name, each.writer, each.epoch, each.first, each.next, each.length)
-        for name, each in sorted(space.journals.items())[:THINGS_MAX]
+        for name, each in sorted(space.journals.items())[:DESCRIBED_MAX]
     ]
     return SpaceDescribed(
         request.call,
@@ -153,40 +153,38 @@ def _describe(space: Space, request: DescribeSpace) -> SpaceDescribed:
 
 
 def _fitting(views: Sequence[T], weigh_chars: Callable[[T], int]) -> tuple[T, ...]:
-    """Return the first of these: as many as are no more than half an answer."""
+    """Return the leading views that fit in half of a response."""
     sizes = accumulate(BYTES_PER_CHAR * weigh_chars(view) for view in views)
     return tuple(view for view, size in zip(views, sizes, strict=True) if size <= BYTES_MAX // 2)
 
 
 def _read_changes(space: Space, request: ReadChanges) -> Changes | Refused:
-    """Return whole revisions in order, as many as an answer holds.
+    """Return complete revisions in order, as many as fit in one response.
 
-    Before its first one a space was as empty as any was at 0, whatever numbers others had before.
+    Revision 0 means the empty space before its first revision, even if its numbering began higher.
     """
     after = request.after or space.born
     if after < space.compacted:
-        text = (
-            f"changes up to revision {space.compacted} are not kept; read all and go on from there"
-        )
+        text = f"changes up to revision {space.compacted} were compacted; read all keys again"
         return Refused(SpaceReason.COMPACTED, text)
     if after and not space.revision:
-        text = f"space {request.space[:64]} was removed; read all and go on from there"
+        text = f"space {request.space[:64]} was removed; read all keys again"
         return Refused(SpaceReason.COMPACTED, text)
     revisions: list[Revision] = []
     size, until = 0, min(after, space.revision)
     for each in space.history[after - space.compacted :]:
-        told = _about(request.prefix, each)
-        size += weigh_revision(told)
+        matching = _filter_by_prefix(request.prefix, each)
+        size += weigh_revision(matching)
         if revisions and size > BYTES_MAX:
             break
         until = each.number
-        if told.changes or told.keys:
-            revisions.append(told)
+        if matching.changes or matching.keys:
+            revisions.append(matching)
     return Changes(request.call, tuple(revisions), until, until < space.revision)
 
 
-def _about(prefix: str, revision: Revision) -> Revision:
-    """Return of a revision what changes keys that begin so."""
+def _filter_by_prefix(prefix: str, revision: Revision) -> Revision:
+    """Return the revision with only the changes to keys that start with `prefix`."""
     if not prefix:
         return revision
     changes = tuple(change for change in revision.changes if change.key.startswith(prefix))

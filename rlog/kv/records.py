@@ -1,4 +1,4 @@
-"""What spaces are made of, and how much of each there may be."""
+"""The state records of the key-value store, with their limits and size accounting."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
@@ -13,57 +13,57 @@ SECOND_NS = 1_000_000_000
 
 
 class SpaceReason(IntEnum):
-    """Why a space says no: the names that callers see."""
+    """The reasons for refusing a key-value request. Clients see these names."""
 
     BAD_NAME = 1
     BAD_DURATION = 2
     OTHER_OWNER = 3
-    CONFLICT = 4  # a key has another version than the condition says
-    FENCED = 5  # the lease ended, or is held under another token
-    HELD = 6  # the lease is somebody else's
+    CONFLICT = 4  # A key's version differs from the condition.
+    FENCED = 5  # The lease has ended or has another token.
+    HELD = 6  # The lease has another holder.
     OVER_QUOTA = 7
     TOO_MANY = 8
-    COMPACTED = 9  # changes that long ago are not kept
+    COMPACTED = 9  # The requested changes are no longer retained.
     UNKNOWN_SPACE = 10
-    WRONG_POSITION = 11  # a journal goes on elsewhere, or ends before
-    UPGRADE_UNFINISHED = 12  # not all members would understand what it writes
-    BAD_RECORDS = 13  # their sizes do not make up their contents
+    WRONG_POSITION = 11  # The position is not the journal's next, or is beyond its end.
+    UPGRADE_UNFINISHED = 12  # Some member does not support the entry that would be written.
+    BAD_RECORDS = 13  # The record sizes do not add up to the contents.
 
 
 @dataclass(frozen=True, slots=True)
 class SpaceLimits:
-    """Bounds of spaces; they may differ between leaders, so `apply` never sees them."""
+    """Key-value limits. They can differ between leaders, so only `decide` uses them."""
 
-    spaces_max: int = 1000  # of one owner
-    owner_keys_max: int = 100_000  # of all spaces of one owner
-    owner_bytes_max: int = 256 << 20  # the same: sixteen full ones
+    spaces_max: int = 1000  # Per owner.
+    owner_keys_max: int = 100_000  # Across all spaces of one owner.
+    owner_bytes_max: int = 256 << 20  # Across all spaces of one owner: 16 full spaces.
     keys_max: int = 10_000
-    bytes_max: int = 16 << 20  # of a space's keys, values and records
-    value_bytes_max: int = 256 << 10  # a transaction is an entry of the log: at most 896 KiB
+    bytes_max: int = 16 << 20  # Keys, values and records of one space.
+    value_bytes_max: int = 256 << 10  # A transaction must fit in one log entry of 896 KiB.
     transaction_bytes_max: int = 512 << 10
-    changes_max: int = 256  # of one transaction, and as many conditions
-    name_chars_max: int = 512  # of a space, a key, a lease
+    changes_max: int = 256  # Per transaction; the same limit applies to conditions.
+    name_chars_max: int = 512  # For the names of spaces, keys and leases.
     leases_max: int = 100
     journals_max: int = 100
-    owner_claims_max: int = 10_000  # leases and journals of all spaces of one owner
-    records_max: int = 1024  # of one append
-    ttl_ns_min: int = SECOND_NS // 10  # a round trip and an fsync must fit in many times
+    owner_claims_max: int = 10_000  # Leases and journals across all spaces of one owner.
+    records_max: int = 1024  # Per append.
+    ttl_ns_min: int = SECOND_NS // 10  # Must be many times a round trip plus an fsync.
     ttl_ns_max: int = 86_400 * SECOND_NS
 
 
-# What is remembered of a principal for its callers who ask again; the same on every replica, so no
-# setting. A caller asks again for 10 s, in which a principal may ask 2,000 times a second after a
-# burst of 4,000: a token that is forgotten earlier would let a request happen twice. Many are
-# forgotten at once, since the first key of a dict is found past all that were deleted before it.
+# Idempotency tokens remembered per principal. This must be equal on every replica, so it is not a
+# setting. A client retries for 10 s, during which a principal may send 2,000 requests per second
+# after a burst of 4,000; evicting a token sooner could apply a request twice. Tokens are evicted in
+# batches, because finding a dict's first key scans past all deleted entries.
 TOKENS_MAX = 25_000
-TOKENS_FORGOTTEN = 1_000
-TOKEN_CHARS_MAX = 32  # 16 bytes in hexadecimal
-STRANGERS_MAX = 1000  # principals that are remembered though they have no space (any more)
+TOKENS_EVICTED = 1_000
+TOKEN_CHARS_MAX = 32  # Enough for 16 bytes in hexadecimal.
+SPACELESS_PRINCIPALS_MAX = 1000  # Principals without a space whose tokens are remembered.
 
 
 @dataclass(slots=True)
 class Stored:
-    """One key's value; its version is the revision that wrote it."""
+    """A key's value. Its version is the revision that wrote it."""
 
     value: bytes
     version: int
@@ -72,66 +72,67 @@ class Stored:
 
 @dataclass(slots=True)
 class Lease:
-    """Held until it ends; its token is a revision, so a later holder's is higher."""
+    """A held lease. Its token is a revision, so a later holder's token is higher."""
 
     holder: str
     token: int
     ttl_ns: int
-    keys: dict[str, None] = field(default_factory=dict)  # expunged when it ends
+    keys: dict[str, None] = field(default_factory=dict)  # Deleted when the lease ends.
 
 
 @dataclass(slots=True)
-class Placed:
-    """Records that were appended together, and the position of the first one."""
+class RecordBatch:
+    """Records that were appended together, with the position of the first."""
 
     first: int
     records: Packed
 
     @property
     def next(self) -> int:
-        """The position after the last one."""
+        """The position after the last record."""
         return self.first + count(self.records)
 
 
 @dataclass(slots=True)
 class Journal:
-    """Records in order; between two batches there may be positions that were left out."""
+    """A journal's records in order. A restore can leave a gap between two batches."""
 
-    epoch: int = 0  # the revision of the newest claim: only its writer may append
+    epoch: int = 0  # The revision of the latest claim. Only that claim's writer may append.
     writer: str = ""
     next: int = 1
-    born: int = 0  # the position before its first one
-    length: int = 0  # how many records there are
-    batches: list[Placed] = field(default_factory=list)
+    born: int = 0  # The position before the journal's first position.
+    length: int = 0  # The number of retained records.
+    batches: list[RecordBatch] = field(default_factory=list)
 
     @property
     def first(self) -> int:
-        """The position of the first record; all before were truncated, or never given."""
+        """The position of the first retained record."""
         return self.batches[0].first if self.batches else self.next
 
 
 @dataclass(slots=True)
 class Space:
-    """What one owner keeps under one name."""
+    """A namespace of keys, leases and journals that belongs to one principal."""
 
     # Older snapshots have this key. `Spaces` recomputes its successor, `history_weight`.
     RETIRED_KEYS: ClassVar[tuple[str, ...]] = ("history_bytes",)
 
     owner: str
-    revision: int = 0  # counts what changed; never reused
+    revision: int = 0  # Increases with each change and is never reused.
     items: dict[str, Stored] = field(default_factory=dict)
     size_bytes: int = 0
     leases: dict[str, Lease] = field(default_factory=dict)
     journals: dict[str, Journal] = field(default_factory=dict)
-    tokens: dict[str, int] = field(default_factory=dict)  # of older snapshots; `Spaces` takes them
-    history: list[Revision] = field(default_factory=list)  # all after `compacted`
+    # Only in older snapshots; `Spaces` moves them to `answered`.
+    tokens: dict[str, int] = field(default_factory=dict)
+    history: list[Revision] = field(default_factory=list)  # Every revision after `compacted`.
     history_weight: int = 0
-    changed_last: int = 0  # the number of its newest change, of all spaces
-    compacted: int = 0  # the last revision that the history does not hold any more
-    born: int = 0  # the revision before its first one, when it was empty
+    changed_last: int = 0  # The value of `Spaces.changes` at this space's latest change.
+    compacted: int = 0  # The latest revision that was dropped from the history.
+    born: int = 0  # The revision of the empty space, before its first change.
 
     def forget_history(self) -> None:
-        """Leave nothing to who has not seen the newest revision."""
+        """Drop the watch history. Watchers behind the current revision then get COMPACTED."""
         self.compacted = self.revision
         self.history.clear()
         self.history_weight = 0
@@ -139,12 +140,12 @@ class Space:
 
 @dataclass(slots=True)
 class Usage:
-    """What one owner has in all its spaces."""
+    """One owner's totals across all of its spaces."""
 
     spaces: int = 0
     keys: int = 0
     size_bytes: int = 0
-    claims: int = 0  # leases and journals
+    claims: int = 0  # Leases and journals.
     history_weight: int = 0
 
 
@@ -153,15 +154,16 @@ class Spaces:
     """All spaces by name."""
 
     by_name: dict[str, Space] = field(default_factory=dict)
-    changes: int = 0  # so far, of all
-    floor: int = 0  # no space and no journal begins below: numbers of removed ones are not reused
-    usage: dict[str, Usage] = field(default_factory=dict)  # of every owner of a space
-    # Answers by principal and token, oldest first. They outlive the space: who asks again may do so
-    # when it was removed.
+    changes: int = 0  # The number of changes to all spaces so far.
+    # New spaces and journals start here, so that numbers of removed ones are not reused.
+    floor: int = 0
+    usage: dict[str, Usage] = field(default_factory=dict)  # By owner.
+    # Results by principal and idempotency token, oldest first. They outlive the space, because a
+    # retry can arrive after its removal.
     answered: dict[str, dict[str, int]] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
-        """Have what older snapshots lack: sums over spaces, weights, and tokens in one place."""
+        """Recompute derived values and migrate the per-space tokens of older snapshots."""
         self.usage = {}
         for name, space in self.by_name.items():
             if space.history and not space.history_weight:
@@ -169,11 +171,11 @@ class Spaces:
             self.count(name, 1)
         for space in self.by_name.values():
             for token, answer in space.tokens.items():
-                remember(self, space.owner, token, answer)
+                record_result(self, space.owner, token, answer)
             space.tokens = {}
 
     def count(self, name: str, times: int) -> None:
-        """Add a space to what its owner has, or take it away; none counts for nothing."""
+        """Add a space to its owner's usage (`times` 1) or subtract it (-1), if it exists."""
         space = self.by_name.get(name)
         if space is None:
             return
@@ -188,68 +190,68 @@ class Spaces:
 
 
 def new_space(spaces: Spaces, owner: str) -> Space:
-    """Return an empty space that begins above every revision of those that are gone."""
+    """Return an empty space whose revisions start above those of every removed space."""
     floor = spaces.floor
     return Space(owner, revision=floor, compacted=floor, born=floor)
 
 
 def new_journal(spaces: Spaces) -> Journal:
-    """Return an empty journal that begins above every position of those that are gone."""
+    """Return an empty journal whose positions start above those of every removed journal."""
     return Journal(next=spaces.floor + 1, born=spaces.floor)
 
 
-def recall(spaces: Spaces, principal: str, token: str) -> int | None:
-    """Return what a request was answered that is repeated now; None: it is not."""
+def find_result(spaces: Spaces, principal: str, token: str) -> int | None:
+    """Return the recorded result of a retried request, or None if the token is new."""
     return spaces.answered.get(principal, {}).get(token)
 
 
-def remember(spaces: Spaces, principal: str, token: str, answer: int) -> None:
-    """Know a request again when it is repeated."""
-    if not is_token(token):  # logs of before have longer ones, which nobody may repeat any more
+def record_result(spaces: Spaces, principal: str, token: str, answer: int) -> None:
+    """Record a request's result under its idempotency token."""
+    if not is_token(token):  # Older logs have longer tokens, which requests can no longer use.
         return
     tokens = spaces.answered.get(principal)
     if tokens is None:
-        _forget_strangers(spaces)
+        _evict_spaceless_principals(spaces)
         tokens = spaces.answered[principal] = {}
     tokens[token] = answer
     if len(tokens) > TOKENS_MAX:
-        for oldest in tuple(islice(tokens, TOKENS_FORGOTTEN)):
+        for oldest in tuple(islice(tokens, TOKENS_EVICTED)):
             del tokens[oldest]
 
 
 def is_token(token: str) -> bool:
-    """Whether a request may be known by this: it is kept where no quota counts it."""
+    """Return whether the token is valid. Its size is limited because no quota counts it."""
     return 0 < len(token) <= TOKEN_CHARS_MAX and token.isascii()
 
 
-def _forget_strangers(spaces: Spaces) -> None:
-    """Make room for one more principal; where no secrets are asked, one can be any number."""
-    strangers = [each for each in spaces.answered if each not in spaces.usage]
-    for oldest in strangers[: max(0, len(strangers) + 1 - STRANGERS_MAX)]:
+def _evict_spaceless_principals(spaces: Spaces) -> None:
+    """Evict principals that own no space, to make room. Their number is otherwise unbounded."""
+    spaceless = [each for each in spaces.answered if each not in spaces.usage]
+    for oldest in spaceless[: max(0, len(spaceless) + 1 - SPACELESS_PRINCIPALS_MAX)]:
         del spaces.answered[oldest]
 
 
-RECORD_BYTES = 64  # what a record counts for beside its content: even empty ones end
-CHANGE_BYTES = 128  # what a revision and each of its changes do: so much memory they take
+RECORD_BYTES = 64  # Overhead counted per record, so that empty records are limited too.
+CHANGE_BYTES = 128  # Memory overhead counted per revision and per change.
 
 
 def weigh_records(records: Packed) -> int:
-    """Return what records count for together."""
+    """Return the size that records count toward quotas."""
     return RECORD_BYTES * count(records) + len(records.contents)
 
 
 def weigh(key: str, value: bytes) -> int:
-    """Return what a key counts for in its space with its value."""
+    """Return the size that a key and its value count toward quotas."""
     return weigh_key(key) + len(value)
 
 
 def weigh_keys(keys: Sequence[str]) -> int:
-    """Return what keys count for together by themselves."""
+    """Return the total size of the keys in UTF-8."""
     return weigh_key("".join(keys))
 
 
 def weigh_revision(revision: Revision) -> int:
-    """Return what a revision counts for in the history."""
+    """Return the size that a revision counts toward the watch history's limit."""
     number = 1 + len(revision.changes) + len(revision.keys)
     stored = weigh_keys(revision.keys) + sum(map(len, revision.values))
     changed = weigh_changes(revision.changes) if revision.changes else 0
@@ -257,10 +259,10 @@ def weigh_revision(revision: Revision) -> int:
 
 
 def weigh_changes(changes: Sequence[Change]) -> int:
-    """Return what changes count for together."""
+    """Return the total size of the changes' keys and values."""
     return sum(weigh(change.key, change.value) for change in changes)
 
 
 def weigh_key(key: str) -> int:
-    """Return what a key counts for in its space by itself: its bytes."""
+    """Return the size of a key in UTF-8."""
     return len(key) if key.isascii() else len(key.encode())

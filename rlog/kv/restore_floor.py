@@ -1,33 +1,34 @@
-"""What a log that lost its end may not do again: give a number, or believe who held something.
+"""After a restore or recovery, skip all counters ahead and revoke all leases and journal claims.
 
-Its first leader afterwards cannot know what was given. It begins at a floor that grows with time,
-so that two beginnings from one copy of the log do not give the same numbers either.
+The log's tail is lost, so the first leader cannot know which numbers were issued. Counters resume
+at a floor that grows with time, so two restores of one backup do not issue the same numbers either.
 """
 
 from rlog.kv.commands import apply
 from rlog.kv.messages import LeaseEnded
 from rlog.kv.records import Spaces
 
-# The first term after a loss is the time in milliseconds (`rlog.admin.restore_term`), and no log gives
-# a million numbers a second for long. What comes of it is exact in JSON until the year 2255.
+# The first term after a loss is the time in milliseconds (`rlog.admin.restore_term`), and no log
+# sustains a million numbers per second. The resulting numbers are exact in JSON until the year
+# 2255.
 NUMBERS_PER_TERM = 1000
 
 
 def floor_of(term: int) -> int:
-    """Return from where a log gives numbers whose first term after a loss this is."""
+    """Return the floor for counters, given the first term after a loss."""
     return term * NUMBERS_PER_TERM
 
 
 def resume_at(number: int, skipped: int, floor: int) -> int:
-    """Return where a counter goes on: at the floor, or ahead if a wrong clock made that low."""
+    """Return where a counter resumes: at the floor, or `skipped` ahead if the floor is too low."""
     return floor if floor > number else number + skipped
 
 
 def resume_spaces(spaces: Spaces, skipped: int, floor: int) -> None:
-    """Leave out what may have been given, and let nobody hold a lease or write a journal.
+    """Skip the numbers that may have been issued, and revoke all leases and journal claims.
 
-    Who did so when the log was copied may have been deposed since. What was watched must be read
-    anew. An event without a floor is of before this ended anything.
+    Their holders may have been replaced after the log was copied. Watchers must read everything
+    again. An event from an older version has no floor and revokes nothing.
     """
     if floor:
         held = [(name, lease) for name, space in spaces.by_name.items() for lease in space.leases]

@@ -1,4 +1,4 @@
-"""Transactions: conditions and fences that must hold, and changes that then happen together."""
+"""Transactions: changes that are applied atomically if their conditions and fences hold."""
 
 from protocol.support.decision import Refused
 from rlog.kv.messages import Change, Fence, Revision, SpaceChanged, SpaceOpened, Transact
@@ -10,10 +10,10 @@ from rlog.kv.records import (
     SpaceReason,
     Spaces,
     Stored,
+    find_result,
     is_token,
     new_space,
-    recall,
-    remember,
+    record_result,
     weigh,
     weigh_changes,
     weigh_key,
@@ -22,10 +22,10 @@ from rlog.kv.watch_history import keep_history
 
 
 def find_space(spaces: Spaces, name: str, principal: str) -> Space | Refused | None:
-    """Return a space that the principal owns; None: there is none yet."""
+    """Return the principal's space, or None if it does not exist. Refuses: OTHER_OWNER."""
     space = spaces.by_name.get(name)
     if space is not None and space.owner != principal:
-        text = f"space {name} is kept by {space.owner or 'nobody in particular'}, not {principal}"
+        text = f"space {name} belongs to {space.owner or 'the anonymous owner'}, not {principal}"
         return Refused(SpaceReason.OTHER_OWNER, text)
     return space
 
@@ -33,7 +33,7 @@ def find_space(spaces: Spaces, name: str, principal: str) -> Space | Refused | N
 def open_space(
     spaces: Spaces, name: str, principal: str, limits: SpaceLimits
 ) -> tuple[SpaceOpened, ...] | Refused:
-    """Return what makes the space be there, for this principal.
+    """Return the event that creates the space for this principal, unless it already exists.
 
     Refuses: BAD_NAME, OTHER_OWNER, TOO_MANY.
     """
@@ -50,11 +50,11 @@ def open_space(
 def decide_transact(
     spaces: Spaces, call: Transact, principal: str, limits: SpaceLimits
 ) -> tuple[tuple[SpaceOpened | SpaceChanged, ...], int] | Refused:
-    """Return the events and the revision that all changes then have, or why none of it happens.
+    """Return a transaction's events and the revision that its changes get.
 
     Refuses: BAD_NAME, OTHER_OWNER, TOO_MANY, CONFLICT, FENCED, OVER_QUOTA.
     """
-    if (known := recall(spaces, principal, call.token)) is not None:
+    if (known := find_result(spaces, principal, call.token)) is not None:
         return (), known
     opened = open_space(spaces, call.space, principal, limits)
     if isinstance(opened, Refused):
@@ -83,14 +83,14 @@ def apply_opened(spaces: Spaces, event: SpaceOpened) -> None:
 def apply_changed(spaces: Spaces, event: SpaceChanged) -> None:
     space = spaces.by_name[event.space]
     change_space(space, event.changes)
-    remember(spaces, space.owner, event.token, space.revision)
+    record_result(spaces, space.owner, event.token, space.revision)
 
 
 def change_space(space: Space, changes: tuple[Change, ...]) -> None:
-    """Make one revision of these changes."""
+    """Apply the changes as one revision."""
     space.revision += 1
     items, revision = space.items, space.revision
-    weight = 0  # of all, as the history counts them
+    weight = 0  # The changes' size in the watch history.
     for change in changes:
         key, value = change.key, change.value
         of_key = weigh_key(key)
@@ -108,26 +108,28 @@ def change_space(space: Space, changes: tuple[Change, ...]) -> None:
     keep_history(space, Revision(revision, changes), weight)
 
 
-def check_name(what: str, name: str, limits: SpaceLimits) -> Refused | None:
-    """Refuse names that are empty, too long, or could not be shown."""
+def check_name(kind: str, name: str, limits: SpaceLimits) -> Refused | None:
+    """Refuse a name that is empty, too long or not printable."""
     if 0 < len(name) <= limits.name_chars_max and name.isprintable():
         return None
-    text = f"{what} {name[:64]!r} must have 1 to {limits.name_chars_max} printable characters"
+    text = f"{kind} {name[:64]!r} must have 1 to {limits.name_chars_max} printable characters"
     return Refused(SpaceReason.BAD_NAME, text)
 
 
 def check_token(token: str) -> Refused | None:
-    """Refuse tokens that would not be remembered; a request may have none."""
+    """Refuse an invalid idempotency token. The token is optional."""
     if not token or is_token(token):
         return None
-    text = f"token {token[:64]!r} must have at most {TOKEN_CHARS_MAX} characters of ASCII"
+    text = f"token {token[:64]!r} must have at most {TOKEN_CHARS_MAX} ASCII characters"
     return Refused(SpaceReason.BAD_NAME, text)
 
 
 def _check_shape(call: Transact, weight: int, limits: SpaceLimits) -> Refused | None:
     parts = max(len(call.changes), len(call.conditions), len(call.fences))
     if parts > limits.changes_max:
-        text = f"{parts} changes or conditions at once, at most {limits.changes_max}"
+        text = (
+            f"{parts} changes or conditions in one transaction; the limit is {limits.changes_max}"
+        )
         return Refused(SpaceReason.TOO_MANY, text)
     keys: dict[str, None] = {}
     for change in call.changes:
@@ -135,19 +137,19 @@ def _check_shape(call: Transact, weight: int, limits: SpaceLimits) -> Refused | 
         if refused := check_name("key", key, limits):
             return refused
         if key in keys:
-            return Refused(SpaceReason.CONFLICT, f"key {key} is changed twice at once")
+            return Refused(SpaceReason.CONFLICT, f"key {key} is changed twice in one transaction")
         keys[key] = None
         if len(change.value) > limits.value_bytes_max:
-            text = f"{key}: {len(change.value)} bytes, at most {limits.value_bytes_max}"
+            text = f"{key}: {len(change.value)} bytes; the limit is {limits.value_bytes_max}"
             return Refused(SpaceReason.OVER_QUOTA, text)
     if weight > limits.transaction_bytes_max:
-        text = f"{weight} bytes at once, at most {limits.transaction_bytes_max}"
+        text = f"{weight} bytes in one transaction; the limit is {limits.transaction_bytes_max}"
         return Refused(SpaceReason.OVER_QUOTA, text)
     return None
 
 
 def check_fences(space: Space, fences: tuple[Fence, ...]) -> Refused | None:
-    """Refuse unless all these leases are held under these tokens."""
+    """Refuse unless every lease is held with the given token."""
     for fence in fences:
         lease = space.leases.get(fence.lease)
         if lease is None or lease.token != fence.token:
@@ -156,8 +158,8 @@ def check_fences(space: Space, fences: tuple[Fence, ...]) -> Refused | None:
 
 
 def fenced(lease: str, token: int) -> Refused:
-    """Refuse who once held a lease."""
-    return Refused(SpaceReason.FENCED, f"lease {lease[:64]} is not held under token {token}")
+    """Return the refusal for a former holder of a lease."""
+    return Refused(SpaceReason.FENCED, f"lease {lease[:64]} is not held with token {token}")
 
 
 def _check_conditions(space: Space, call: Transact) -> Refused | None:
@@ -173,14 +175,14 @@ def _check_conditions(space: Space, call: Transact) -> Refused | None:
 def _check_leases(space: Space, call: Transact) -> Refused | None:
     for change in call.changes:
         if change.lease and change.lease not in space.leases:
-            return Refused(SpaceReason.FENCED, f"nobody holds lease {change.lease[:64]}")
+            return Refused(SpaceReason.FENCED, f"lease {change.lease[:64]} is not held")
     return None
 
 
 def _check_quota(
     spaces: Spaces, space: Space, call: Transact, limits: SpaceLimits
 ) -> Refused | None:
-    keys = size = 0  # more than there are
+    keys = size = 0  # Net growth.
     for change in call.changes:
         stored = space.items.get(change.key)
         if stored is not None:

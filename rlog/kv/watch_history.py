@@ -1,20 +1,20 @@
-"""Histories: what has changed lately, for those who watch, in as much room as an owner may have.
+"""The watch history: each space's recent revisions, bounded per space and per owner.
 
-All replicas must forget alike, so these bounds are no settings.
+Every replica must drop the same revisions, so these limits are not settings.
 """
 
 from rlog.kv.messages import Revision
 from rlog.kv.records import CHANGE_BYTES, Space, Spaces, weigh_revision
 
-HISTORY_MAX = 1000  # revisions of a space
+HISTORY_MAX = 1000  # Revisions per space.
 HISTORY_WEIGHT_MAX = 1 << 20
-# The same of all spaces of one owner, which no quota counts: nobody can delete it.
+# The limit across one owner's spaces. Quotas exclude the history, as clients cannot delete it.
 OWNER_WEIGHT_MAX = 64 << 20
-OWNER_WEIGHT_LEFT = 48 << 20  # once that was too much: whom to forget is a look at all spaces
+OWNER_WEIGHT_LEFT = 48 << 20  # Trim well below the limit, because each trim scans all spaces.
 
 
 def keep_history(space: Space, newest: Revision, content_bytes: int) -> None:
-    """Remember what a revision has changed, and forget as much as is too much."""
+    """Append a revision to the history and drop the oldest ones that exceed the limits."""
     space.history.append(newest)
     number = 1 + len(newest.changes) + len(newest.keys)
     space.history_weight += CHANGE_BYTES * number + content_bytes
@@ -25,9 +25,9 @@ def keep_history(space: Space, newest: Revision, content_bytes: int) -> None:
 
 
 def bound_histories(spaces: Spaces, name: str) -> None:
-    """Note that a space has changed; if its owner has too much, forget that of idle ones.
+    """Record a change to a space. If its owner is over the limit, drop idle spaces' histories.
 
-    Who watches those has seen their newest revision, and misses nothing.
+    The watchers of an idle space have seen its latest revision, so they miss nothing.
     """
     changed = spaces.by_name.get(name)
     if changed is None:

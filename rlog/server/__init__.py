@@ -1,0 +1,1 @@
+"""Server code that a master and a standalone log member share."""

@@ -1,4 +1,4 @@
-"""What an operator may set of any member of a log, and what its log and its server are told."""
+"""The settings that a master and a standalone log member share, and their validation."""
 
 from typing import Annotated, ClassVar, Literal, Self
 
@@ -13,7 +13,9 @@ from rlog.config import LogConfig
 from rlog.core.versions import FIRST
 from rlog.kv.records import SpaceLimits
 
-PATIENCE_MAX = 4  # 2 s of silence: as long as a machine with far too much to do lets one wait
+# The election timeout backs off to at most 4 times its setting (2 s by default), which covers the
+# stalls of an overloaded host.
+ELECTION_BACKOFF_MAX = 4
 
 Seconds = Annotated[float, msgspec.Meta(gt=0, le=86_400)]
 
@@ -22,60 +24,100 @@ Bytes = Annotated[int, msgspec.Meta(ge=1 << 10, le=1 << 40)]
 
 
 class MemberConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
-    """One member's settings. Addresses are `host:port`."""
+    """Settings of one member of a replicated log. Addresses have the form `host:port`."""
 
     NOUN: ClassVar[str] = "member"
-    LOG_VERSION: ClassVar[int] = FIRST  # of what it keeps in its log
-    RISK: ClassVar[str] = "read and change everything"  # what everybody may do without secrets
+    LOG_VERSION: ClassVar[int] = FIRST  # The newest log format that this member supports.
+    RISK: ClassVar[str] = "read and change everything"  # Used in the warning about --insecure.
 
+    # The host:port on which the server accepts connections from peers and clients.
     listen: str = "127.0.0.1:7000"
-    advertise: str = ""  # this member's name among its peers; empty: as `listen`
-    peers: tuple[str, ...] = ()  # the members that found the log, this one too; empty: alone
-    join: tuple[str, ...] = ()  # members of a log to which this one will be added
+    # The host:port at which peers reach this member; it is also the member's name in the cluster.
+    # If empty, `listen` is used.
+    advertise: str = ""
+    # The addresses of all initial members of a new cluster, including this one. If both `peers` and
+    # `join` are empty, this member forms a cluster of one.
+    peers: tuple[str, ...] = ()
+    # The addresses of the members of an existing cluster. This member waits until `quorate masters
+    # add` adds it. Cannot be combined with `peers`.
+    join: tuple[str, ...] = ()
+    # The directory that stores the replicated log and its snapshots.
     data_dir: str = ""
+    # The name of the cluster. A peer or client that gives a different name is refused.
     cluster: str = "quorate"
-    credentials: str = ""  # file of `principal secret [role,…]` lines
-    insecure: bool = False  # everybody who reaches the port may do everything
-    principal: str = ""  # whose secret it shows its peers; empty: the first that may be a replica
-    repair: Literal["auto", "refuse"] = "auto"  # what a damaged data file comes to
-    metrics: str = ""  # address of the Prometheus page; empty: none
+    # The path of the credentials file, which has one `principal secret [role,…]` per line. Exactly
+    # one of `credentials` and `insecure` must be set.
+    credentials: str = ""
+    # Disable authentication, so that any client that reaches the port has full access. For local
+    # testing only.
+    insecure: bool = False
+    # The principal as which this member authenticates to its peers. If empty, the first principal
+    # in the credentials file that has the role `replica` is used.
+    principal: str = ""
+    # How to handle a damaged data file at startup. `auto` quarantines the file and restores the log
+    # from the other members; `refuse` exits with an error.
+    repair: Literal["auto", "refuse"] = "auto"
+    # The host:port on which to serve Prometheus metrics. If empty, metrics are not served.
+    metrics: str = ""
+    # The format of log lines: `console` for people or `json` for log collectors.
     log_format: Literal["console", "json"] = "console"
+    # The lowest severity that is logged: `debug`, `info`, `warning` or `error`.
     log_level: Literal["debug", "info", "warning", "error"] = "info"
+    # The Raft election timeout: the minimum number of seconds without contact from the leader
+    # before a follower starts an election.
     election_timeout_s: Seconds = 0.5
+    # The number of seconds between keepalive pings on an idle connection.
     heartbeat_s: Seconds = 2.0
-    silence_s: Seconds = 8.0  # a link without any frame for so long is dropped
+    # Close a connection after this many seconds without receiving a frame. Must be at least twice
+    # `heartbeat_s`.
+    silence_s: Seconds = 8.0
+    # The maximum number of open connections. The effective limit is at most 80% of the process's
+    # file descriptor limit.
     connections_max: Count = 16_384
+    # The maximum number of open connections from one IP address.
     connections_per_ip_max: Count = 4096
-    requests_per_s_max: Count = 2000  # of one principal to spaces; after a rest twice as many
-    operations_per_s_max: Count = 10_000  # the same of the keys and records in them
-    spaces_max: Count = 1000  # of one principal
-    principal_keys_max: Count = 100_000  # in all its spaces
-    principal_bytes_max: Bytes = 256 << 20  # keys, values and records in all its spaces
+    # The maximum rate of key-value requests per principal, per second. Bursts of twice this number
+    # are allowed.
+    requests_per_s_max: Count = 2000
+    # The maximum number of keys and journal records in one principal's key-value requests per
+    # second. Bursts of twice this number are allowed.
+    operations_per_s_max: Count = 10_000
+    # The maximum number of spaces (key-value namespaces) that one principal may own.
+    spaces_max: Count = 1000
+    # The maximum total number of keys in all spaces of one principal.
+    principal_keys_max: Count = 100_000
+    # The maximum total size in bytes of keys, values and journal records in all spaces of one
+    # principal.
+    principal_bytes_max: Bytes = 256 << 20
+    # The maximum number of keys in one space.
     space_keys_max: Count = 10_000
-    space_bytes_max: Bytes = 16 << 20  # keys, values and records
+    # The maximum total size in bytes of keys, values and journal records in one space.
+    space_bytes_max: Bytes = 16 << 20
+    # The maximum number of leases in one space.
     space_leases_max: Count = 100
+    # The maximum number of journals in one space.
     space_journals_max: Count = 100
 
     @property
     def name(self) -> str:
-        """This member, as its peers know it."""
+        """The address by which peers identify this member."""
         return self.advertise or self.listen
 
     @property
     def voters(self) -> tuple[str, ...]:
-        """Every member that founds the log; none when this one joins it later."""
+        """The initial voters of the log. Empty if this member joins an existing log."""
         return () if self.join else self.peers or (self.name,)
 
     @property
     def log(self) -> LogConfig:
-        """What the log is to know."""
+        """The configuration of the replicated log."""
         return LogConfig(
             name=self.name,
             voters=self.voters,
             directory=self.data_dir,
             cluster=self.cluster,
             election_timeout_s=self.election_timeout_s,
-            patience_max=PATIENCE_MAX,
+            patience_max=ELECTION_BACKOFF_MAX,
             join=self.join,
             version=self.LOG_VERSION,
             noun=self.NOUN,
@@ -83,7 +125,7 @@ class MemberConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_o
 
     @property
     def space_limits(self) -> SpaceLimits:
-        """How much a principal may keep."""
+        """The limits of the key-value store."""
         return SpaceLimits(
             spaces_max=self.spaces_max,
             owner_keys_max=self.principal_keys_max,
@@ -95,7 +137,7 @@ class MemberConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_o
         )
 
     def server(self, credentials: Credentials) -> ServerConfig:
-        """What the server is to know."""
+        """Return the configuration of the network server."""
         return ServerConfig(
             name=self.name,
             cluster=self.cluster,
@@ -108,7 +150,7 @@ class MemberConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_o
         )
 
     def checked(self) -> Self:
-        """Return this configuration when its settings fit together.
+        """Validate the combination of settings and return this configuration.
 
         Raises: ConfigError.
         """
@@ -117,16 +159,17 @@ class MemberConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_o
         return self
 
     def warnings(self) -> tuple[str, ...]:
-        """Return what works but is unlikely to be meant."""
+        """Return warnings about settings that are valid but probably unintended."""
         found = []
         if self.peers and len(self.peers) % 2 == 0:
             found.append(
-                f"peers: {len(self.peers)} {self.NOUN}s survive no more failures "
+                f"peers: {len(self.peers)} {self.NOUN}s tolerate no more failures "
                 f"than {len(self.peers) - 1}; use an odd number"
             )
         if self.insecure and not _is_loopback(self.listen):
             found.append(
-                f"insecure: everybody who reaches {self.listen} may {self.RISK}; set --credentials"
+                f"insecure: any client that reaches {self.listen} can {self.RISK}; "
+                "set --credentials"
             )
         return tuple(found)
 
@@ -140,22 +183,24 @@ def _problems(config: MemberConfig) -> list[str]:
         for peer in getattr(config, key):
             found += _bad_address(key, peer)
     if config.peers and config.join:
-        found.append("join: give --peers to found a cluster, or --join to be added to one")
+        found.append("join: use either --peers to create a cluster or --join to join one")
     if config.name in config.join:
-        found.append(f"join: {config.name} is this {noun} itself; name those that it joins")
+        found.append(f"join: {config.name} is this {noun}; list only existing members")
     if not config.listen:
         found.append("listen: must be host:port")
-    if not found and parse_address(config.name)[0] in ("0.0.0.0", "::"):  # noqa: S104 – refused
-        found.append(f"listen: nobody can call {config.name}; set --advertise to this host's name")
+    if not found and parse_address(config.name)[0] in ("0.0.0.0", "::"):  # noqa: S104
+        found.append(f"listen: peers cannot connect to {config.name}; set --advertise")
     if config.peers and config.name not in config.peers:
         found.append(
-            f"peers: {', '.join(config.peers)} is not this {noun}'s address {config.name}; "
+            f"peers: {', '.join(config.peers)} does not include this {noun} ({config.name}); "
             "add it or set --advertise"
         )
     if len(set(config.peers)) != len(config.peers):
-        found.append(f"peers: a {noun} is named twice")
+        found.append(f"peers: a {noun} is listed twice")
     if bool(config.credentials) == config.insecure:
-        found.append("credentials: give either --credentials FILE, or --insecure for a trial")
+        found.append(
+            "credentials: pass either --credentials FILE or, for local testing, --insecure"
+        )
     if config.silence_s < 2 * config.heartbeat_s:
         found.append(f"silence_s: must be at least twice heartbeat_s ({config.heartbeat_s:g})")
     return found

@@ -14,7 +14,7 @@ import uvloop
 from protocol.errors import Broken, CorruptLog, NewerLog, QuorateError
 from protocol.support.settings import ConfigError
 from rlog.server.config import MemberConfig
-from rlog.server.malloc_tuning import keep_memory
+from rlog.server.malloc_tuning import retain_free_memory
 from rlog.server.serving import ServedMember
 from rlog.snapshots.gc_freeze import limit_gc_pauses
 from rlog.storage.data_dir import DATA
@@ -39,7 +39,7 @@ def run_member(command: str, config: MemberConfig, serve: Serve) -> None:
     """Run the member until it stops. An error prints one line to stderr and exits with status 1."""
     for warning in config.warnings():
         log.warning("questionable setting", warning=warning)
-    keep_memory()
+    retain_free_memory()
     limit_gc_pauses()
     try:
         os.makedirs(config.data_dir, mode=0o700, exist_ok=True)

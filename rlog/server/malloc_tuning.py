@@ -1,18 +1,18 @@
-"""The C library's heap: memory that one batch used is kept for the next.
+"""Tune glibc's malloc to reuse the memory of one batch for the next.
 
-By itself it gives every big buffer back to the kernel, which clears it page by page when the next
-one is made: a member that takes many bytes a second spent a seventh of its time on that.
+By default glibc returns each large buffer to the kernel, which then zeroes the pages of the next
+one. Under a high write throughput, that took a seventh of a member's CPU time.
 """
 
 import ctypes
 
 M_TRIM_THRESHOLD, M_MMAP_THRESHOLD = -1, -3
-BUFFER_BYTES_MAX = 32 << 20  # the most that glibc takes; bigger ones are mapped singly
+BUFFER_BYTES_MAX = 32 << 20  # The highest mmap threshold that glibc accepts.
 KEPT_BYTES_MAX = 64 << 20
 
 
-def keep_memory() -> None:
-    """Have glibc keep up to 64 MiB that are free; other C libraries choose for themselves."""
+def retain_free_memory() -> None:
+    """Make glibc retain up to 64 MiB of free memory. Other C libraries are left unchanged."""
     mallopt = getattr(ctypes.CDLL(None), "mallopt", None)
     if mallopt is not None:
         mallopt(M_MMAP_THRESHOLD, BUFFER_BYTES_MAX)

@@ -1,4 +1,4 @@
-"""How much each principal may have a log do in a time, whatever it asks for at once."""
+"""Limit each principal's rate of key-value requests and operations."""
 
 from collections.abc import Callable
 from math import inf
@@ -16,14 +16,15 @@ from rlog.kv.messages import (
 )
 from rlog.kv.packed import LINE, count
 
-BURST_S = 2  # a principal that was silent for so long may ask at once what that allows
-WAIT_S_MAX = 1.0  # for an answer, which lies in memory; who owes more is refused
-OPERATION_BYTES = 4096  # one operation moves no more
+BURST_S = 2  # An idle principal can save up this many seconds of its rate.
+# The longest delay of a response, which is held in memory. Beyond it, requests are refused.
+WAIT_S_MAX = 1.0
+OPERATION_BYTES = 4096  # Every 4 KiB of a message counts as at least one operation.
 LEASES = (AcquireLease, RenewLease, ReleaseLease)
 
 
 def count_changed(request: SpaceRequest, size_bytes: int) -> int:
-    """Return for how many operations a change counts: its keys or records, or its size."""
+    """Return a write's cost in operations, by its number of keys or records or by its size."""
     match request:
         case Store():
             changed = request.keys.count(LINE) + 1
@@ -37,16 +38,16 @@ def count_changed(request: SpaceRequest, size_bytes: int) -> int:
 
 
 def count_read(answer: SpaceAnswer, size_bytes: int) -> int:
-    """Return for how many operations an answer counts: keys that were asked for, or its size."""
+    """Return a response's cost in operations, by the number of keys requested or by its size."""
     considered = answer.considered if isinstance(answer, Fetched) else 1
     return max(1, considered, size_bytes // OPERATION_BYTES)
 
 
-class Allowance:
-    """Until when each principal has used up its rates: in the past while it saves, up to a burst.
+class RateLimiter:
+    """A token bucket per principal, stored as the time up to which its rate has been spent.
 
-    What goes beyond them is done, but answered only when it is paid for: so a client waits, and
-    nothing has to be asked again or changes its order.
+    A request above the rate is executed, but its response is delayed. This slows the client down
+    without causing retries or reordering.
     """
 
     def __init__(
@@ -57,12 +58,18 @@ class Allowance:
         self._paid_until_s: dict[str, float] = {}
 
     def permits(self, principal: str, *, is_urgent: bool = False) -> bool:
-        """Whether one more request may be done: not too much is owed, or twice that if urgent."""
+        """Return whether the principal's debt allows a request. Urgent ones may incur twice as
+        much.
+        """
         owed_s = self._paid_until_s.get(principal, -inf) - self._clock_s()
         return owed_s <= (2 * WAIT_S_MAX if is_urgent else WAIT_S_MAX)
 
     def charge(self, principal: str, operations: int, *, is_begun: bool = False) -> float:
-        """Count a request of so many, or one that was counted for one; return when to answer it."""
+        """Charge a request and return the time at which to respond.
+
+        With `is_begun`, the request was already charged as one operation and only the rest is
+        added.
+        """
         now_s = self._clock_s()
         cost_s = max(self._request_s, operations * self._operation_s)
         if is_begun:

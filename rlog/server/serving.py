@@ -1,4 +1,4 @@
-"""What every served member of a log does alike: begins, ends, and tells its links who leads."""
+"""The lifecycle that masters and standalone members share: start, stop and leader announcements."""
 
 from collections.abc import Callable
 from dataclasses import replace
@@ -10,60 +10,60 @@ from protocol.errors import Broken
 from protocol.messages.link import Leader
 from protocol.transport.reconnecting_client import parse_address
 from protocol.transport.server import Server
-from rlog.apply.loop import Loop
-from rlog.core.state_machine import Stamped
+from rlog.apply.loop import ApplyLoop
+from rlog.core.state_machine import Timestamped
 from rlog.replicated_log import ReplicatedLog
 from rlog.server.config import MemberConfig
 
 log = structlog.get_logger()
 
 
-class Founded(Stamped, Protocol):
-    """A state that tells its cluster from others of the same name."""
+class HasOrigin(Timestamped, Protocol):
+    """A state whose `origin` distinguishes its cluster from others with the same name."""
 
     origin: str
 
 
-FoundedState = TypeVar("FoundedState", bound=Founded)
+StateT = TypeVar("StateT", bound=HasOrigin)
 
 
-class ServedMember(Generic[FoundedState]):
-    """A log, the loop over it and the server in front of them, which a subclass puts together.
+class ServedMember(Generic[StateT]):
+    """The base class of a member: a log, its apply loop and a server, which a subclass creates.
 
-    `on_broken(error)` is called when the log or the state cannot be trusted any more: the
-    process must end.
+    `on_broken(error)` is called when the log or the state can no longer be trusted. The process
+    must then exit.
     """
 
     _config: MemberConfig
     _log: ReplicatedLog
-    _loop: Loop[FoundedState, Any, Any, Any, Any]
+    _loop: ApplyLoop[StateT, Any, Any, Any, Any]
     _server: Server
-    _word = Leader()  # what was announced last, but for what the log knows
+    _announcement = Leader()  # The latest announcement, without origin and membership.
 
     @property
     def on_broken(self) -> Callable[[Broken], None]:
         return self._loop.on_broken
 
     @on_broken.setter
-    def on_broken(self, tell: Callable[[Broken], None]) -> None:
-        self._loop.on_broken = tell
+    def on_broken(self, callback: Callable[[Broken], None]) -> None:
+        self._loop.on_broken = callback
 
     @property
     def is_leading(self) -> bool:
-        """Whether this member serves as the leader."""
+        """Whether this member is serving as the leader."""
         return self._loop.is_serving
 
     @property
-    def state(self) -> FoundedState:
-        """What it knows; on the leader ahead of what is committed."""
+    def state(self) -> StateT:
+        """The applied state. On the leader it includes uncommitted entries."""
         return self._loop.state
 
     async def start(self) -> None:
-        """Open the log, begin to take part, and let others in.
+        """Open the log, join the cluster and start accepting connections.
 
-        Raises: Fault, OSError with a text for the operator.
+        Raises: QuorateError or OSError, with a message for the operator.
         """
-        self._log.notices.on_members = self._announce
+        self._log.membership_logger.on_members = self._announce
         self._log.on_turn = self._loop.on_answered = self._server.flush
         self._loop.on_lead, self._loop.on_follow = self._lead, self._follow
         await self._loop.start()
@@ -74,25 +74,27 @@ class ServedMember(Generic[FoundedState]):
             raise
 
     async def stop(self) -> None:
-        """Hand leadership over if held, and close everything."""
+        """Transfer the leadership if this member has it, and close the log and the server."""
         await self._loop.stop()
         await self._server.stop()
 
     def _lead(self, term: int) -> None:
-        log.info(f"this {self._config.NOUN} leads", term=term)
-        self._word = Leader(self._config.name, term, is_me=True)
+        log.info(f"this {self._config.NOUN} is the leader", term=term)
+        self._announcement = Leader(self._config.name, term, is_me=True)
         self._announce()
 
     def _follow(self, leader: str) -> None:
         log.info(
-            f"this {self._config.NOUN} follows",
-            leader=leader or "nobody yet",
+            f"this {self._config.NOUN} is a follower",
+            leader=leader or "unknown",
             term=self._log.term,
         )
-        self._word = Leader(leader, self._log.term)
+        self._announcement = Leader(leader, self._log.term)
         self._announce()
 
     def _announce(self) -> None:
-        """Tell every link who leads, and who may after that."""
+        """Announce the leader and the voters on every connection."""
         voters = self._log.configuration.voters
-        self._server.announce_leader(replace(self._word, origin=self.state.origin, masters=voters))
+        self._server.announce_leader(
+            replace(self._announcement, origin=self.state.origin, masters=voters)
+        )

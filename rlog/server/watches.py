@@ -1,4 +1,4 @@
-"""Questions for what is new, put by until there is something or their time is over."""
+"""Long polling for key changes and journal records: hold a read until there is new data."""
 
 import asyncio
 from collections import Counter
@@ -7,18 +7,18 @@ from dataclasses import dataclass, replace
 from typing import Protocol, TypeAlias
 
 from rlog.kv.messages import Changes, ReadChanges, ReadRecords, Records
-from rlog.kv.reads import Question
+from rlog.kv.reads import SpaceRead
 
 WAIT_NS_MAX = 30_000_000_000
-WAITING_MAX = 10_000  # each is looked at again whenever its space changes
+WAITING_MAX = 10_000  # Every watch is rechecked whenever its space changes.
 PRINCIPAL_WAITING_MAX = 2_000
-CHARS_MAX = 1024  # of what each asks for; nothing has longer names, and all lie in memory
+CHARS_MAX = 1024  # Bounds the memory of a watch. No valid space and name are longer.
 
-Hope: TypeAlias = ReadChanges | ReadRecords
+WatchRequest: TypeAlias = ReadChanges | ReadRecords
 
 
 class Caller(Protocol):
-    """What is used of the link of who asks."""
+    """The part of a client's connection that this module uses."""
 
     @property
     def principal(self) -> str: ...
@@ -27,100 +27,104 @@ class Caller(Protocol):
 
 
 @dataclass(frozen=True, slots=True)
-class _Waiting:
-    request: Hope
+class _Watch:
+    request: WatchRequest
     timer: asyncio.TimerHandle
-    until_s: float  # uvloop's timers know no time when they are due at once
+    until_s: float  # Tracked here because uvloop's handle has no time if it is already due.
 
 
 Key: TypeAlias = tuple[Caller, int]
-Ask: TypeAlias = Callable[[Caller, Hope], None]
+Retry: TypeAlias = Callable[[Caller, WatchRequest], None]
 
 
-class Waiting:
-    """Owns the questions that wait; `ask` puts one of them again.
+class WatchRegistry:
+    """Track the reads that wait for changes, and rerun them through the `retry` callback.
 
-    One that may wait no longer is put with a `wait_ns` of 0, which is answered whatever there is.
+    An expired watch is rerun with a `wait_ns` of 0, so that it gets a response even if it is empty.
     """
 
-    def __init__(self, ask: Ask) -> None:
-        self._ask = ask
-        self._by_space: dict[str, dict[Key, _Waiting]] = {}
+    def __init__(self, retry: Retry) -> None:
+        self._retry = retry
+        self._by_space: dict[str, dict[Key, _Watch]] = {}
         self._counts: Counter[str] = Counter()
-        self._touched: dict[str, None] = {}
+        self._dirty: dict[str, None] = {}
 
     def __len__(self) -> int:
         return self._counts.total()
 
-    def put(self, caller: Caller, request: Question, answer: object) -> bool:
-        """Let the question wait, if it may and its answer has nothing new in it."""
-        hope = _still_hoped(request, answer)
-        if hope is None or not caller.is_open or _count_chars(hope) > CHARS_MAX:
+    def put(self, caller: Caller, request: SpaceRead, answer: object) -> bool:
+        """Hold the read if its response is empty and it may wait. Return whether it is held."""
+        watch_request = _request_to_repeat(request, answer)
+        if watch_request is None or not caller.is_open or _count_chars(watch_request) > CHARS_MAX:
             return False
-        key = (caller, hope.call)
-        self._take(hope.space, key)
+        key = (caller, watch_request.call)
+        self._remove(watch_request.space, key)
         if len(self) >= WAITING_MAX or self._counts[caller.principal] >= PRINCIPAL_WAITING_MAX:
             return False
         loop = asyncio.get_running_loop()
-        wait_s = min(hope.wait_ns, WAIT_NS_MAX) / 1e9
-        timer = loop.call_later(wait_s, self._end, hope.space, key)
-        self._by_space.setdefault(hope.space, {})[key] = _Waiting(hope, timer, loop.time() + wait_s)
+        wait_s = min(watch_request.wait_ns, WAIT_NS_MAX) / 1e9
+        timer = loop.call_later(wait_s, self._on_timeout, watch_request.space, key)
+        self._by_space.setdefault(watch_request.space, {})[key] = _Watch(
+            watch_request, timer, loop.time() + wait_s
+        )
         self._counts[caller.principal] += 1
         return True
 
     def touch(self, space: str) -> None:
-        """Something of a space has changed: look at it again, once for all changes of this turn."""
-        if space in self._by_space and space not in self._touched:
-            if not self._touched:
-                asyncio.get_running_loop().call_soon(self._look)
-            self._touched[space] = None
+        """Schedule a recheck of a changed space's watches, once per event-loop iteration."""
+        if space in self._by_space and space not in self._dirty:
+            if not self._dirty:
+                asyncio.get_running_loop().call_soon(self._recheck)
+            self._dirty[space] = None
 
     def touch_all(self) -> None:
-        """Leadership was lost: all that wait are told."""
+        """Recheck every watch, after the leadership is lost."""
         for space in self._by_space:
             self.touch(space)
 
     def forget(self, caller: Caller) -> None:
-        """Drop what a link that is gone has asked."""
-        for space, waiting in tuple(self._by_space.items()):
-            for key in tuple(waiting):
+        """Drop the watches of a closed connection."""
+        for space, watch in tuple(self._by_space.items()):
+            for key in tuple(watch):
                 if key[0] is caller:
-                    self._take(space, key)
+                    self._remove(space, key)
 
-    def _look(self) -> None:
-        touched, self._touched = self._touched, {}
-        for space in touched:
+    def _recheck(self) -> None:
+        dirty, self._dirty = self._dirty, {}
+        for space in dirty:
             for key in tuple(self._by_space.get(space, ())):
-                self._put_again(space, key)
+                self._rerun(space, key)
 
-    def _put_again(self, space: str, key: Key) -> None:
-        """Its time goes on, so that no stream of changes elsewhere in the space prolongs it."""
-        waiting = self._by_space[space][key]
-        left_s = waiting.until_s - asyncio.get_running_loop().time()
-        self._take(space, key)
-        self._ask(key[0], replace(waiting.request, wait_ns=max(0, int(left_s * 1e9))))
+    def _rerun(self, space: str, key: Key) -> None:
+        """Rerun a watch with its remaining time, so that unrelated changes do not extend it."""
+        watch = self._by_space[space][key]
+        left_s = watch.until_s - asyncio.get_running_loop().time()
+        self._remove(space, key)
+        self._retry(key[0], replace(watch.request, wait_ns=max(0, int(left_s * 1e9))))
 
-    def _end(self, space: str, key: Key) -> None:
-        waiting = self._by_space[space][key]
-        self._take(space, key)
-        self._ask(key[0], replace(waiting.request, wait_ns=0))
+    def _on_timeout(self, space: str, key: Key) -> None:
+        watch = self._by_space[space][key]
+        self._remove(space, key)
+        self._retry(key[0], replace(watch.request, wait_ns=0))
 
-    def _take(self, space: str, key: Key) -> None:
-        waiting = self._by_space.get(space, {}).pop(key, None)
-        if waiting is None:
+    def _remove(self, space: str, key: Key) -> None:
+        watch = self._by_space.get(space, {}).pop(key, None)
+        if watch is None:
             return
-        waiting.timer.cancel()
+        watch.timer.cancel()
         self._counts[key[0].principal] -= 1
         if not self._by_space[space]:
             del self._by_space[space]
 
 
-def _count_chars(hope: Hope) -> int:
-    return len(hope.space) + len(hope.prefix if isinstance(hope, ReadChanges) else hope.name)
+def _count_chars(watch_request: WatchRequest) -> int:
+    return len(watch_request.space) + len(
+        watch_request.prefix if isinstance(watch_request, ReadChanges) else watch_request.name
+    )
 
 
-def _still_hoped(request: Question, answer: object) -> Hope | None:
-    """Return what to ask when there may be something new; None when there is, or nobody waits."""
+def _request_to_repeat(request: SpaceRead, answer: object) -> WatchRequest | None:
+    """Return the read to repeat later, or None if there is new data or the read does not wait."""
     match request, answer:
         case ReadChanges(), Changes() if request.wait_ns > 0 and not answer.revisions:
             return replace(request, after=answer.revision)

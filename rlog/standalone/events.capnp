@@ -1,10 +1,13 @@
 @0xa95c1e7b30d84f62;
 using S = import "/rlog/spaces.capnp";
-# What a log holds that runs without masters. Structs and the union only grow: every log ever written stays readable.
+# The events of a standalone log. Structs and the union only grow, so that every existing log stays
+# readable.
 
 struct LeadershipTaken { term @0 :UInt64; address @1 :Text; }
-struct LogFounded { origin @0 :Text; }         # what tells this log from others of its name, kept over recoveries
-struct LogRestored { revisionsSkipped @0 :UInt64; logId @1 :Text; floor @2 :UInt64; }   # its end is lost: where numbers go on (rlog/kv/restore_floor.py)
+# `origin` distinguishes this log from others with the same name, and survives recovery.
+struct LogFounded { origin @0 :Text; }
+# The log's tail was lost, so counters skip ahead (see rlog/kv/restore_floor.py).
+struct LogRestored { revisionsSkipped @0 :UInt64; logId @1 :Text; floor @2 :UInt64; }
 
 struct LogEvent { union {
   unset @0 :Void;

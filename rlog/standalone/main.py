@@ -9,7 +9,7 @@ from observability.metrics.rlog import LogMetrics
 from rlog.server.command import member_command
 from rlog.snapshots.fork import ForkingDumper
 from rlog.standalone.config import StandaloneConfig, load_config
-from rlog.standalone.server import LoneMember
+from rlog.standalone.server import StandaloneMember
 from rlog.storage.writer import INLINE_WRITE_S_MAX, LogWriter
 
 COMMAND = "quorate rlog"
@@ -21,11 +21,11 @@ synced it. Use the log with `quorate state --log`, `quorate journal --log` or `r
 """
 
 
-def build(config: StandaloneConfig, registry: CollectorRegistry) -> LoneMember:
+def build(config: StandaloneConfig, registry: CollectorRegistry) -> StandaloneMember:
     """Return a member that reports its metrics to `registry`, if metrics are enabled."""
     metrics = LogMetrics(registry)
     hooks = (metrics, metrics) if config.metrics else None  # counting slows every request
-    return LoneMember(
+    return StandaloneMember(
         config, time.time_ns, random.Random(), hooks, ForkingDumper(), LogWriter(INLINE_WRITE_S_MAX)
     )
 

@@ -1,4 +1,4 @@
-"""One member of a log by itself, assembled: its log, its loop, its server and who is let in."""
+"""Assemble a member of a standalone log from its log, apply loop, server and receivers."""
 
 import importlib.metadata
 import random
@@ -11,10 +11,10 @@ from protocol.messages.link import Leader, LinkRole
 from protocol.security.handshake import LinkIdentity
 from protocol.transport.connection import Peer
 from protocol.transport.server import Server
-from rlog.admin.handlers import DeskReceiver, LogDesk, list_members
+from rlog.admin.handlers import LogOperatorReceiver, LogRequestHandler, list_members
 from rlog.admin.log_stream import LogCopier
-from rlog.admin.membership import Roster
-from rlog.apply.loop import Loop
+from rlog.admin.membership import MembershipManager
+from rlog.apply.loop import ApplyLoop
 from rlog.kv.commands import SpaceTouched
 from rlog.metrics_hooks import LogHooks, LoopHooks, NullLogHooks, NullLoopHooks
 from rlog.replicated_log import ReplicatedLog
@@ -23,14 +23,14 @@ from rlog.server.serving import ServedMember
 from rlog.snapshots.dump import Dumper
 from rlog.standalone.config import StandaloneConfig
 from rlog.standalone.core.state import State
-from rlog.standalone.state_machine import LoneRegistrar
+from rlog.standalone.state_machine import StandaloneStateMachine
 from rlog.storage.writer import LogWriter
 
 VERSION = importlib.metadata.version("quorate")
 
 
-class KeeperReceiver:
-    """Receives from those who keep something: every request is about a space."""
+class StateClientReceiver:
+    """Receive connections with the role `keeper`, which carry only key-value requests."""
 
     def __init__(self, spaces: SpaceReceiver) -> None:
         self._spaces = spaces
@@ -42,30 +42,30 @@ class KeeperReceiver:
         self._spaces.disconnected(peer)
 
     def leader_changed(self, peer: Peer, leader: Leader) -> None:
-        raise Malformed("a keeper does not know who leads")
+        raise Malformed("a key-value client must not send leader announcements")
 
     def received(self, peer: Peer, payload: bytes, epoch: int) -> None:
-        """Take one request. Raises: Malformed."""
+        """Handle one request. Raises: Malformed."""
         self._spaces.received(peer, payload)
 
 
-class LoneMember(ServedMember[State]):
-    """A member that serves keepers while it leads, and operators always."""
+class StandaloneMember(ServedMember[State]):
+    """A member that serves key-value clients while it is the leader, and operators at all times."""
 
     def __init__(
         self,
         config: StandaloneConfig,
         clock_ns: Callable[[], int],
         rng: random.Random,
-        probes: tuple[LoopHooks, LogHooks] | None = None,
+        hooks: tuple[LoopHooks, LogHooks] | None = None,
         dumper: Dumper | None = None,
-        pen: LogWriter | None = None,
+        writer: LogWriter | None = None,
     ) -> None:
-        """`dumper` writes snapshots down; without one it is done inline. `pen` writes the journal.
+        """`dumper` writes snapshots (by default inline), and `writer` writes the log to disk.
 
-        Raises CredentialsError when the credentials cannot be used.
+        Raises: CredentialsError if the credentials are unusable.
         """
-        loop_probe, log_probe = probes or (NullLoopHooks(), NullLogHooks())
+        loop_hooks, log_hooks = hooks or (NullLoopHooks(), NullLogHooks())
         self._config = config
         credentials = (
             Credentials.insecure() if config.insecure else load_credentials(config.credentials)
@@ -75,29 +75,29 @@ class LoneMember(ServedMember[State]):
             LinkRole.REPLICA, config.name, principal, credentials, config.cluster
         )
         log_config = config.log
-        self._log = ReplicatedLog(log_config, identity, rng, log_probe, dumper, pen)
-        registrar = LoneRegistrar(
+        self._log = ReplicatedLog(log_config, identity, rng, log_hooks, dumper, writer)
+        machine = StandaloneStateMachine(
             config.space_limits, lambda: self._log.cluster_id, self._log.slowest
         )
-        self._loop = Loop(registrar, self._log, self._perform, clock_ns, loop_probe)
+        self._loop = ApplyLoop(machine, self._log, self._perform, clock_ns, loop_hooks)
         self._spaces = SpaceReceiver(
             self._loop.submit,
             self._loop.query,
-            self._say,
+            self._send,
             config.requests_per_s_max,
             config.operations_per_s_max,
         )
-        roster = Roster(log_config, self._log)
-        desk = LogDesk(
-            partial(list_members, self._log, roster, VERSION),
-            roster.begin,
+        membership = MembershipManager(log_config, self._log)
+        handler = LogRequestHandler(
+            partial(list_members, self._log, membership, VERSION),
+            membership.begin,
             LogCopier(self._log, config.cluster, clock_ns),
         )
         self._server = Server(
             config.server(credentials),
             {
-                LinkRole.KEEPER: KeeperReceiver(self._spaces),
-                LinkRole.OPERATOR: DeskReceiver(desk),
+                LinkRole.KEEPER: StateClientReceiver(self._spaces),
+                LinkRole.OPERATOR: LogOperatorReceiver(handler),
                 LinkRole.REPLICA: self._log.receiver,
             },
             self._log.admit,
@@ -106,7 +106,7 @@ class LoneMember(ServedMember[State]):
     def _perform(self, effect: SpaceTouched) -> None:
         self._spaces.touched(effect.space)
 
-    def _say(self, peer: Peer, content: bytes) -> None:
+    def _send(self, peer: Peer, content: bytes) -> None:
         peer.send(content, self._loop.epoch)
 
     def _follow(self, leader: str) -> None:

@@ -1,4 +1,4 @@
-"""The core as a machine for the log: adds how its events become bytes and come back."""
+"""Adapt the standalone core to the apply loop by adding event encoding and version checks."""
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
@@ -8,7 +8,14 @@ import msgspec
 from protocol.errors import CorruptLog, Malformed
 from protocol.security.handshake import no_id
 from protocol.support.decision import Refused
-from rlog.core.versions import Slowest, mark, needed_by, nobody, object_to, unmark
+from rlog.core.versions import (
+    OldestMember,
+    mark,
+    needed_by,
+    no_other_members,
+    unmark,
+    validate_upgrade,
+)
 from rlog.kv.records import SpaceReason
 from rlog.standalone.codec import decode_log_batch, encode_log_batch
 from rlog.standalone.core import versions
@@ -18,25 +25,24 @@ from rlog.standalone.core.state import MARK, State, is_ours
 
 
 @dataclass(frozen=True, slots=True)
-class LoneRegistrar(Machine):
-    """An `rlog.core.state_machine.Machine`.
+class StandaloneStateMachine(Machine):
+    """The standalone log's implementation of `rlog.core.state_machine.StateMachine`.
 
-    `identify` tells the id of the log it is driven by, `slowest` which other member understands
-    least of it.
+    `identify` returns the log's id, and `slowest` returns the member with the lowest log version.
     """
 
     identify: Callable[[], str] = no_id
-    slowest: Callable[[], Slowest] = nobody
+    slowest: Callable[[], OldestMember] = no_other_members
 
     def take_over(self, term: int, address: str) -> TakeOver:
         return TakeOver(term, address, self.identify())
 
     def decide(self, state: State, command: Command, now_ns: int) -> Outcome:
-        """Refuses: UPGRADE_UNFINISHED what not all members would understand; as the core does."""
+        """Decide a command. Refuses: as the core; UPGRADE_UNFINISHED if a member is too old."""
         outcome = Machine.decide(self, state, command, now_ns)
         if versions.SINCE and not isinstance(outcome, Refused):
             needed = needed_by(outcome.events, versions.SINCE)
-            if objection := object_to(needed, state.version, self.slowest()):
+            if objection := validate_upgrade(needed, state.version, self.slowest()):
                 return Refused(SpaceReason.UPGRADE_UNFINISHED, objection)
         return outcome
 
@@ -45,9 +51,9 @@ class LoneRegistrar(Machine):
         return MARK + mark(content, needed_by(events, versions.SINCE))
 
     def decode(self, content: bytes) -> tuple[int, Sequence[LogEvent]]:
-        """Raises: NewerLog, CorruptLog: an event that cannot be read must not be skipped."""
+        """Decode an entry. Raises: NewerLog, CorruptLog; an unreadable event is never skipped."""
         if not is_ours(content):
-            raise CorruptLog("an entry of the log is not of a log that runs by itself")
+            raise CorruptLog("an entry does not belong to a standalone log")
         try:
             batch = decode_log_batch(unmark(content[len(MARK) :], versions.VERSION))
         except Malformed as error:
@@ -55,7 +61,7 @@ class LoneRegistrar(Machine):
         return batch.stamp_ns, batch.events
 
     def load(self, content: bytes) -> State:
-        """Raises: NewerLog, CorruptLog."""
+        """Decode a snapshot. Raises: NewerLog, CorruptLog."""
         try:
             return Machine.load(self, content)
         except (ValueError, msgspec.MsgspecError) as error:

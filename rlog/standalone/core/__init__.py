@@ -1,0 +1,1 @@
+"""The state machine of the standalone log. This package performs no I/O."""

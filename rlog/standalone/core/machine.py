@@ -1,4 +1,4 @@
-"""The state machine of a log by itself: spaces, their leases' ends, and who leads."""
+"""The state machine of a standalone log: spaces, lease expiry and leadership."""
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -13,24 +13,24 @@ from rlog.kv.records import SpaceLimits
 from rlog.kv.restore_floor import floor_of, resume_spaces
 from rlog.standalone.core import versions
 from rlog.standalone.core.events import LeadershipTaken, LogEvent, LogFounded, LogRestored
-from rlog.standalone.core.state import AlarmKind, Soft, State, dump, load
+from rlog.standalone.core.state import Soft, State, TimerKind, dump, load
 
-REVISIONS_SKIPPED = 1_000_000_000  # more than a log gives between a copy of it and its loss
-TICK_ALARMS_MAX = 256  # keeps a tick's turn of the loop short, and its entry in the log small
+REVISIONS_SKIPPED = 1_000_000_000  # More than a log issues between a backup and its loss.
+TICK_TIMERS_MAX = 256  # Keeps a tick short and its log entry small.
 
 
 @dataclass(frozen=True, slots=True)
 class TakeOver:
-    """The first command of a leadership."""
+    """A leader's first command."""
 
     term: int
     address: str
-    log_id: str = ""  # which becomes its origin if this is the first
+    log_id: str = ""  # Becomes the log's origin at the first takeover.
 
 
 @dataclass(frozen=True, slots=True)
 class Tick:
-    """Time has passed: end the leases that were not renewed."""
+    """Expire the leases that were not renewed in time."""
 
 
 Command: TypeAlias = TakeOver | Tick | ChangeSpace
@@ -39,7 +39,7 @@ Outcome: TypeAlias = Decision[LogEvent, SpaceTouched, SpaceReply] | Refused
 
 @dataclass(frozen=True, slots=True)
 class Machine:
-    """What `rlog.apply.loop` drives, but for the encoding of events, which the shell adds."""
+    """The state machine without the encoding of events, which `rlog.standalone` adds."""
 
     limits: SpaceLimits = field(default_factory=SpaceLimits)
 
@@ -64,7 +64,7 @@ class Machine:
         match event:
             case LeaseRuns():
                 key = (event.space, event.name)
-                state.soft.alarms.set(AlarmKind.LEASE_ENDS, key, event.until_ns)
+                state.soft.alarms.set(TimerKind.LEASE_ENDS, key, event.until_ns)
             case AlarmsTaken():
                 state.soft.alarms.take(event.count, event.now_ns)
 
@@ -94,11 +94,11 @@ def _decide_take_over(state: State, command: TakeOver, now_ns: int) -> Outcome:
     elif command.log_id and command.log_id != (state.log_id or state.origin):
         restored = LogRestored(REVISIONS_SKIPPED, command.log_id, floor_of(command.term))
         events = (*events, restored)
-    return Decision(events, tuple(commands.run_leases(state.spaces, now_ns)))
+    return Decision(events, tuple(commands.restart_lease_timers(state.spaces, now_ns)))
 
 
 def _decide_tick(state: State, now_ns: int) -> Outcome:
-    subjects = state.soft.alarms.upcoming(now_ns, TICK_ALARMS_MAX)
+    subjects = state.soft.alarms.upcoming(now_ns, TICK_TIMERS_MAX)
     ended = [
         event
         for subject in subjects

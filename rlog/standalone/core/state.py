@@ -1,4 +1,4 @@
-"""The whole of what a log by itself knows: spaces, and the leader's timers beside them."""
+"""The state of a standalone log: its spaces and the leader's timers."""
 
 from dataclasses import dataclass, field, replace
 from enum import IntEnum
@@ -7,35 +7,35 @@ import msgspec
 
 from rlog.core.digest import digest_of
 from rlog.core.snapshot_keys import check_keys
-from rlog.core.timers import Alarms
+from rlog.core.timers import Timers
 from rlog.core.versions import FIRST, VERSION_MAX, check_version
 from rlog.kv.records import Spaces
 from rlog.standalone.core import versions
 
-MARK = b"\xa7"  # begins each payload and each snapshot, as none of the masters' does
+MARK = b"\xa7"  # Starts every payload and snapshot, which distinguishes them from a master's.
 
 
-class AlarmKind(IntEnum):
-    """What is looked at when an alarm rings."""
+class TimerKind(IntEnum):
+    """The kinds of timer."""
 
     LEASE_ENDS = 1
 
 
 @dataclass(slots=True)
 class Soft:
-    """Known to the leader alone, never logged, gone with its leadership."""
+    """Leader-local state, which is never logged and is dropped with the leadership."""
 
-    alarms: Alarms[AlarmKind] = field(default_factory=Alarms)
+    alarms: Timers[TimerKind] = field(default_factory=Timers)
 
 
 @dataclass(slots=True)
 class State:
-    """Everything but `soft` is a fold of the log."""
+    """Every field except `soft` is derived from the log."""
 
-    now_ns: int = 0  # wall time of the newest events, set by the loop
-    version: int = FIRST  # of the log: the highest of its entries
+    now_ns: int = 0  # The wall time of the latest events, set by the loop.
+    version: int = FIRST  # The highest version among the log's entries.
     origin: str = ""
-    log_id: str = ""  # since the log lost its end; empty: it is the origin still
+    log_id: str = ""  # The log's id since its last restore or recovery. Empty: same as `origin`.
     term: int = 0
     leader: str = ""
     spaces: Spaces = field(default_factory=Spaces)
@@ -46,14 +46,15 @@ _decoder = msgspec.msgpack.Decoder(State)
 
 
 def is_ours(content: bytes) -> bool:
-    """Whether a payload or a snapshot is that of a log by itself."""
+    """Return whether a payload or snapshot belongs to a standalone log."""
     return content.startswith(MARK)
 
 
 def dump(state: State) -> bytes:
-    """Return the durable part of the state, after its log's version.
+    """Encode the durable part of the state, prefixed with the marker and the log's version.
 
-    An older release reads it only if all fields that it lacks are empty (`snapshot_keys`).
+    An older release can read it only if every field that the release lacks is empty (see
+    `snapshot_keys`).
     """
     return MARK + bytes((state.version,)) + msgspec.msgpack.encode(replace(state, soft=Soft()))
 
@@ -72,5 +73,5 @@ def load(content: bytes) -> State:
 
 
 def digest(state: State) -> str:
-    """Return a name that two states share if and only if their durable parts are equal."""
+    """Return a digest of the durable part of the state."""
     return digest_of(replace(state, soft=Soft()))

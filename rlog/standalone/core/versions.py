@@ -1,7 +1,7 @@
-"""The version of what a log by itself holds, and which of its events are not of the first.
+"""The log version of a standalone log, and the version that each newer event needs.
 
-An event or a field of one that comes after a release is of the next version: raise `VERSION` and
-say in `SINCE` which version such an event needs. It is written only when all members know it.
+When you add an event or a field after a release, increment `VERSION` and list the event in `SINCE`.
+The leader writes such an event only when every member supports its version.
 """
 
 from collections.abc import Callable

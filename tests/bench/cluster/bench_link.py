@@ -14,7 +14,7 @@ from protocol.credentials import Credentials
 from protocol.messages.link import Leader, LinkRole
 from protocol.security.handshake import LinkIdentity
 from protocol.transport.connection import Peer
-from protocol.transport.reconnecting_client import Link
+from protocol.transport.reconnecting_client import ReconnectingClient
 from protocol.transport.server import Server, ServerConfig
 
 HOST = "127.0.0.1"
@@ -92,7 +92,7 @@ async def ping(port: int, window: int, count: int, size: int) -> tuple[float, fl
     """Wall and CPU seconds that `count` round trips took the caller."""
     pinger = Pinger(window, count, bytes(size))
     identity = LinkIdentity(LinkRole.AGENT, "pinger", "", CREDENTIALS)
-    link = Link(f"{HOST}:{port}", identity, pinger, random.Random(1))
+    link = ReconnectingClient(f"{HOST}:{port}", identity, pinger, random.Random(1))
     before_s, began_s = cpu_s(), time.perf_counter()
     link.start()
     await pinger.done

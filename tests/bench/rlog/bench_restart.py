@@ -25,7 +25,7 @@ RECORDS = (1_000, 1_500_000, 5_150_000)  # about 0.2 and 330 MB, and somewhat ov
 FILL = Load(1024, 1, EVENT_BYTES, 5.0)
 BESIDE = Load(16, 1, EVENT_BYTES, 5.0)  # while a member is filled anew
 FOLLOWS_S_MAX = 600.0
-LEADS = re.compile("this master leads")
+LEADS = re.compile("this master is the leader")
 
 
 class Timed:

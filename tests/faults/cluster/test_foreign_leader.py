@@ -19,7 +19,7 @@ from tests.faults.harness.stray_processes import count_lines, guest, master_argu
 from tests.faults.programs.crowd import Crowd, driving, introduce, run_canary
 
 TERMS = 3  # more elections than the cluster itself has seen
-SAID = "a master of another cluster is not followed"
+SAID = "ignoring a master of another cluster"
 
 
 @pytest.fixture(scope="module")

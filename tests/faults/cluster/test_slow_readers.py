@@ -43,7 +43,8 @@ def test_hundred_followers_who_never_read_are_dropped(cluster: EmbeddedCluster) 
             for _ in range(QUESTIONS):
                 link.say(question)
         await until(
-            lambda: count_lines(cluster.masters, "bytes are queued for it") == DEAF, "all dropped"
+            lambda: count_lines(cluster.masters, "bytes are queued for the peer") == DEAF,
+            "all dropped",
         )
         grown = peak_kib(cluster) - before
         print(f"{grown} KiB more at most")

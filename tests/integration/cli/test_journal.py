@@ -64,7 +64,7 @@ def test_fenced_writer_is_told_who_writes_now(cluster: Cluster) -> None:
     journal(cluster, "claim", "fenced", "events")
     told = cluster.quorate("journal", "append", "fenced", "events", "late", "--epoch", epoch)
     assert told.returncode == 1
-    assert f"FENCED: epoch {epoch};" in told.stderr
+    assert f"FENCED: epoch {epoch} is not the current epoch of journal events;" in told.stderr
 
 
 def test_records_appended_while_a_leader_dies_are_there_once(cluster: Cluster) -> None:

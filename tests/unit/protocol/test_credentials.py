@@ -38,14 +38,17 @@ def test_several_roles_are_separated_by_commas() -> None:
     [
         ("alone", "line 1: expected"),
         ("a b agent more", "line 1: expected"),
-        ("a secret\nb secret king", "line 2: no role 'king'; roles are agent, framework"),
-        ("a secret unset", "no role 'unset'"),
-        ("a secret agent,", "no role ''"),
-        ("a secret\na other", "line 2: principal a is named twice"),
+        (
+            "a secret\nb secret king",
+            "line 2: unknown role 'king'; valid roles are agent, framework",
+        ),
+        ("a secret unset", "unknown role 'unset'"),
+        ("a secret agent,", "unknown role ''"),
+        ("a secret\na other", "line 2: principal a appears twice"),
         ("a" * 129 + " secret", "at most 128"),
         ("a " + "s" * 1025, "at most 1024"),
         ("a\x07 secret", "printable"),
-        ("# nothing\n", "names no principal"),
+        ("# nothing\n", "contains no principal"),
         ("\n".join(f"p{n} s" for n in range(PRINCIPALS_MAX + 1)), "more than 1000"),
     ],
 )
@@ -110,5 +113,5 @@ def test_first_principal_that_may_speaks_for_a_role() -> None:
 
 
 def test_role_of_nobody_is_refused_with_the_line_that_lacks() -> None:
-    with pytest.raises(CredentialsError, match="add a line `NAME SECRET operator`"):
+    with pytest.raises(CredentialsError, match="add `NAME SECRET operator`"):
         parse_credentials("a1 x agent").principal_for(LinkRole.OPERATOR)

@@ -13,19 +13,24 @@ from protocol.credentials import Credential, Credentials
 from protocol.errors import Denied, Malformed
 from protocol.messages.link import Challenge, Hello, LinkRefused, LinkRole, Proof, Welcome
 from protocol.security import scram
-from protocol.security.handshake import ClientHandshake, LinkIdentity, ServerHandshake, ServerTerms
+from protocol.security.handshake import (
+    ClientHandshake,
+    HandshakeConfig,
+    LinkIdentity,
+    ServerHandshake,
+)
 from tests.unit.protocol.transport.loopback import CREDENTIALS, credentials_of, make_identity
 
 TOKENS = random.Random(11).randbytes
 VERIFIERS = scram.Verifiers(CREDENTIALS, TOKENS, scram.ITERATIONS)
 ROLES = frozenset({LinkRole.AGENT, LinkRole.OPERATOR})
-TERMS = ServerTerms("m1", "test", CREDENTIALS, VERIFIERS, ROLES, token_bytes=TOKENS)
+TERMS = HandshakeConfig("m1", "test", CREDENTIALS, VERIFIERS, ROLES, token_bytes=TOKENS)
 OPEN_TERMS = replace(TERMS, is_insecure=True)
 INSECURE = Credentials.insecure()
 
 
 def greet(
-    identity: LinkIdentity, terms: ServerTerms = TERMS
+    identity: LinkIdentity, terms: HandshakeConfig = TERMS
 ) -> tuple[ClientHandshake, ServerHandshake, Challenge | Welcome | LinkRefused]:
     """Both sides after the greeting, and the server's last word, which the client has not seen."""
     client, server = ClientHandshake(identity), ServerHandshake(terms)
@@ -39,7 +44,7 @@ def greet(
     return client, server, word
 
 
-def refusal_code(identity: LinkIdentity, terms: ServerTerms = TERMS) -> str:
+def refusal_code(identity: LinkIdentity, terms: HandshakeConfig = TERMS) -> str:
     _, server, word = greet(identity, terms)
     assert isinstance(word, LinkRefused)
     assert not word.is_retryable
@@ -72,7 +77,7 @@ def test_computations_are_those_of_rfc_7677() -> None:
     signature = base64.b64encode(hmac.digest(keys.server, message, "sha256")).decode()
     assert signature == "6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4="
     verifier = scram.Verifier(salt, hashlib.sha256(keys.client).digest(), keys.server)
-    assert scram.is_proven(verifier, message, scram.prove(keys, message))
+    assert scram.verify_proof(verifier, message, scram.prove(keys, message))
 
 
 @pytest.mark.parametrize(
@@ -94,7 +99,7 @@ def test_server_refuses_with_a_code(identity: LinkIdentity, code: str) -> None:
 
 
 @pytest.mark.parametrize("terms", [TERMS, OPEN_TERMS])
-def test_server_refuses_whom_its_owner_does_not_admit(terms: ServerTerms) -> None:
+def test_server_refuses_whom_its_owner_does_not_admit(terms: HandshakeConfig) -> None:
     asked: list[tuple[LinkRole, str]] = []
 
     def admit(hello: Hello) -> LinkRefused:
@@ -295,7 +300,9 @@ def test_second_proof_for_one_challenge_is_malformed() -> None:
 
 
 def test_identity_without_its_secret_is_an_error_that_names_those_known() -> None:
-    with pytest.raises(ValueError, match=r"no secret of 'nobody'; they name agents, root"):
+    with pytest.raises(
+        ValueError, match=r"no secret for principal 'nobody'; the credentials have: agents, root"
+    ):
         make_identity(principal="nobody")
 
 

@@ -81,7 +81,7 @@ def test_what_is_taken_away_can_be_put_back(a: Resources, b: Resources) -> None:
 @given(resources, resources)
 def test_more_than_there_is_cannot_be_taken(a: Resources, b: Resources) -> None:
     if not a.contains(b):
-        with pytest.raises(ValueError, match="more resources than there are"):
+        with pytest.raises(ValueError, match="more resources than are present"):
             a - b
 
 
@@ -175,7 +175,7 @@ def test_text_is_read_exactly() -> None:
         ("mem:1.5B", "whole number of bytes"),
         ("mem:9999999PiB", "too large"),
         ("cpus:1;cpus:2", "twice"),
-        ("9x:1", "begins with a letter"),
+        ("9x:1", "begin with a letter"),
         ("a b:1", "only letters"),
         ("ports:31000", "ranges such as"),
         ("ports:[x]", "not a range"),

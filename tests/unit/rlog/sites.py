@@ -11,7 +11,7 @@ from protocol.messages.link import Leader, LinkRole
 from protocol.security.handshake import LinkIdentity
 from protocol.transport.reconnecting_client import parse_address
 from protocol.transport.server import Server, ServerConfig
-from rlog.admin.membership import Roster
+from rlog.admin.membership import MembershipManager
 from rlog.config import LogConfig
 from rlog.log import Committed
 from rlog.replicated_log import ReplicatedLog
@@ -53,13 +53,13 @@ class Site:
         self.log = ReplicatedLog(
             config, identity, random.Random(name), writer=LogWriter(cluster.brief_s)
         )
-        self.roster = Roster(config, self.log)
+        self.roster = MembershipManager(config, self.log)
         self._server = Server(
             ServerConfig(name, "red", Credentials.insecure(), is_insecure=True),
             {LinkRole.REPLICA: self.log.receiver},
             self.log.admit,
         )
-        self.log.notices.on_members = self._announce
+        self.log.membership_logger.on_members = self._announce
 
     async def start(self) -> None:
         await self.log.start(self.reader)

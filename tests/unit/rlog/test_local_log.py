@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 from structlog.testing import capture_logs
 
 from protocol.errors import Broken, NotLeader, Overloaded, StorageLost, TooLarge
-from rlog.apply.loop import Loop
+from rlog.apply.loop import ApplyLoop
 from rlog.local_log import LocalLog, LocalLogConfig
 from rlog.log import Capture, Committed
 from rlog.metrics_hooks import NullLogHooks
@@ -275,9 +275,9 @@ def test_loop_over_local_log_loses_nothing_acknowledged(
     assert applied == sorted(set(applied)), "in order, none twice"
 
 
-async def open_loop(directory: Path) -> Loop[Count, Command, Event, int, int]:
+async def open_loop(directory: Path) -> ApplyLoop[Count, Command, Event, int, int]:
     config = LocalLogConfig(str(directory), window_max=3, snapshot_entries=4)
-    loop: Loop[Count, Command, Event, int, int] = Loop(
+    loop: ApplyLoop[Count, Command, Event, int, int] = ApplyLoop(
         Counter(), LocalLog(config), lambda effect: None, lambda: 1_000
     )
     news = News()

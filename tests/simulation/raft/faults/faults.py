@@ -9,7 +9,7 @@ from rlog.raft.syncobj_adapter import Role
 from tests.simulation.raft.checker import Ledger
 from tests.simulation.raft.event_queue import Agenda
 from tests.simulation.raft.faults import partitions
-from tests.simulation.raft.faults.membership import MembershipManager
+from tests.simulation.raft.faults.membership import MembershipFaults
 from tests.simulation.raft.faults.restore import begin_restored, restore_one
 from tests.simulation.raft.faults.schedules import (
     change_amid_partition,
@@ -37,7 +37,7 @@ class Storm:
         self, plan: Plan, agenda: Agenda, rng: random.Random, wire: Wire, ledger: Ledger
     ) -> None:
         self.plan, self.agenda, self.rng, self.wire, self.ledger = plan, agenda, rng, wire, ledger
-        self.roster = MembershipManager(wire, rng, ledger)
+        self.roster = MembershipFaults(wire, rng, ledger)
         self.on_resumed: Callable[[Member], None] = lambda member: None
         weights = FAULTS | THEMES.get(plan.theme, {})
         self._faults, self._weights = list(weights), list(weights.values())

@@ -12,7 +12,7 @@ from tests.simulation.raft.member import Member
 from tests.simulation.raft.network import Wire
 
 
-class MembershipManager:
+class MembershipFaults:
     """Changes the members through whoever leads, or believes to."""
 
     def __init__(self, wire: Wire, rng: random.Random, ledger: Ledger) -> None:

@@ -100,10 +100,10 @@ def attack(
 
 
 def main() -> None:
-    for noun in ROOTS:
-        codec, name = codec_of(noun), snake(noun.name)
+    for node in ROOTS:
+        codec, name = codec_of(node), snake(node.name)
         encode, decode = (getattr(codec, f"{verb}_{name}") for verb in ("encode", "decode"))
-        attack(noun.name, messages(noun), encode, decode)
+        attack(node.name, messages(node), encode, decode)
     attack("Frame", FRAMES, encode_frame, lambda c: decode_frame(loader.split_segments(c)))
     print("all roots stand")
 

@@ -8,15 +8,15 @@ from hypothesis import strategies as st
 
 from protocol.codecs import loader
 from protocol.codegen.generate import TARGETS
-from protocol.codegen.reflection import Field, Noun, reflect
+from protocol.codegen.reflection import Declaration, Field, reflect
 from protocol.model.ranges import merge_ranges
 from protocol.resources import AMOUNT_MAX, Resources
 
 NOUNS = reflect(tuple(target.schema for target in TARGETS))
 TARGET_OF = {target.schema: target for target in TARGETS}
 BY_HAND = {"Resources", "Scalar", "Range", "Ranges", "Items", "Frame"}
-STRUCTS = [noun for noun in NOUNS.values() if not noun.is_enum and noun.name not in BY_HAND]
-ROOTS = [noun for noun in STRUCTS if noun.name in TARGET_OF[noun.schema].roots]
+STRUCTS = [node for node in NOUNS.values() if not node.is_enum and node.name not in BY_HAND]
+ROOTS = [node for node in STRUCTS if node.name in TARGET_OF[node.schema].roots]
 
 _texts = st.text(st.characters(exclude_categories=["Cs"]), max_size=20)
 _PLAIN = {"bool": st.booleans(), "text": _texts, "data": st.binary(max_size=40)}
@@ -36,38 +36,38 @@ resources = st.builds(
 )
 
 
-def codec_of(noun: Noun) -> Any:
-    return importlib.import_module(TARGET_OF[noun.schema].codec)
+def codec_of(node: Declaration) -> Any:
+    return importlib.import_module(TARGET_OF[node.schema].codec)
 
 
-def messages_of(noun: Noun) -> Any:
-    return importlib.import_module(TARGET_OF[noun.schema].messages)
+def messages_of(node: Declaration) -> Any:
+    return importlib.import_module(TARGET_OF[node.schema].messages)
 
 
-def root_of(noun: Noun) -> Any:
+def root_of(node: Declaration) -> Any:
     """Return the loaded struct of a noun."""
-    return getattr(loader.load(noun.schema), noun.name)
+    return getattr(loader.load(node.schema), node.name)
 
 
 @cache
-def messages(noun: Noun) -> st.SearchStrategy[Any]:
+def messages(node: Declaration) -> st.SearchStrategy[Any]:
     """Return a strategy for the Python values of a struct, a sum or an enum."""
-    if noun.name == "Resources":
+    if node.name == "Resources":
         return resources
-    if noun.is_enum:
-        return st.sampled_from(list(getattr(messages_of(noun), noun.name)))
-    if noun.is_sum:
-        return st.one_of([messages(NOUNS[arm.shape.noun]) for arm in noun.arms])
-    declared = {field.name: field for field in root_of(noun).schema.node.struct.fields}
-    fields = {field.name: _values(field, declared[field.wire_name]) for field in noun.fields}
-    return st.builds(getattr(messages_of(noun), noun.name), **fields)
+    if node.is_enum:
+        return st.sampled_from(list(getattr(messages_of(node), node.name)))
+    if node.is_sum:
+        return st.one_of([messages(NOUNS[arm.shape.node]) for arm in node.arms])
+    declared = {field.name: field for field in root_of(node).schema.node.struct.fields}
+    fields = {field.name: _values(field, declared[field.wire_name]) for field in node.fields}
+    return st.builds(getattr(messages_of(node), node.name), **fields)
 
 
 def _values(field: Field, declared: Any) -> st.SearchStrategy[Any]:
     kind = declared.slot.type
     if field.shape.is_list:
         kind = kind.list.elementType
-    value = messages(NOUNS[field.shape.noun]) if field.shape.noun else _plain(str(kind.which()))
+    value = messages(NOUNS[field.shape.node]) if field.shape.node else _plain(str(kind.which()))
     return st.lists(value, max_size=3).map(tuple) if field.shape.is_list else value
 
 

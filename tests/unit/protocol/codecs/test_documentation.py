@@ -3,7 +3,7 @@
 import pytest
 
 from protocol.codecs import loader
-from protocol.codegen.reflection import Noun
+from protocol.codegen.reflection import Declaration
 from tests.unit.protocol.codecs.strategies import ROOTS
 
 PAGE = (loader.ROOT / "docs" / "reference" / "protocol.md").read_text()
@@ -11,7 +11,7 @@ DOCUMENTED = {"AgentMessage", "FrameworkMessage", "OperatorMessage", "RaftMessag
 
 
 @pytest.mark.parametrize(
-    "root", [noun for noun in ROOTS if noun.name in DOCUMENTED], ids=lambda noun: noun.name
+    "root", [node for node in ROOTS if node.name in DOCUMENTED], ids=lambda node: node.name
 )
-def test_page_names_every_message(root: Noun) -> None:
+def test_page_names_every_message(root: Declaration) -> None:
     assert [arm.wire_name for arm in root.arms if f"`{arm.wire_name}`" not in PAGE] == []

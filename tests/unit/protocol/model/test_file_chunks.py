@@ -3,7 +3,7 @@
 import pytest
 
 from protocol.messages.operator import FileChunk
-from protocol.model.file_chunks import Pieces
+from protocol.model.file_chunks import ChunkAssembler
 
 
 class Reader:
@@ -11,11 +11,11 @@ class Reader:
 
     def __init__(self) -> None:
         self.said: list[bytes | str] = []
-        self.pieces = Pieces(self.said.append, self.said.append)
+        self.pieces = ChunkAssembler(self.said.append, self.said.append)
 
     def add(self, content: bytes, end: int, size: int) -> None:
         chunk = FileChunk(content=content, size_bytes=size, next=end)
-        assert self.pieces.is_news(chunk)
+        assert self.pieces.has_new_data(chunk)
         self.pieces.add(chunk)
 
 
@@ -45,7 +45,7 @@ def test_lines_on_both_sides_of_a_gap_are_not_joined() -> None:
     reader = Reader()
     reader.add(b"one\ntw", 6, 100)
     reader.add(b"nine\n", 55, 100)
-    gap = "46 bytes are missing here; agents keep only the newest"
+    gap = "46 bytes are missing here; agents keep only the newest output"
     assert reader.said == [b"one\n", gap, b"nine\n"]
     assert reader.pieces.offset == 55
 
@@ -54,7 +54,7 @@ def test_half_a_line_that_was_shown_ends_before_a_gap() -> None:
     reader = Reader()
     reader.add(b"$ ", 2, 2)
     reader.add(b"nine\n", 55, 55)
-    gap = "48 bytes are missing here; agents keep only the newest"
+    gap = "48 bytes are missing here; agents keep only the newest output"
     assert reader.said == [b"$ ", b"\n", gap, b"nine\n"]
 
 
@@ -64,7 +64,11 @@ def test_file_that_was_cut_is_read_from_its_beginning() -> None:
     reader.add(b"", 4, 4)
     assert reader.pieces.offset == 0
     reader.add(b"new\n", 4, 4)
-    assert reader.said == [b"one\ntwo\n", "it was cut, and begins anew", b"new\n"]
+    assert reader.said == [
+        b"one\ntwo\n",
+        "the file was truncated; reading from the start",
+        b"new\n",
+    ]
 
 
 @pytest.mark.parametrize("end", [0, 4])
@@ -72,4 +76,4 @@ def test_answer_of_an_old_agent_has_no_gap(end: int) -> None:
     reader = Reader()
     reader.add(b"one\n", end, 4)
     assert (reader.said, reader.pieces.offset) == ([b"one\n"], 4)
-    assert not reader.pieces.is_news(FileChunk(size_bytes=4, next=end))
+    assert not reader.pieces.has_new_data(FileChunk(size_bytes=4, next=end))

@@ -2,7 +2,7 @@
 
 import pytest
 
-from protocol.model.patterns import fault_of, matches
+from protocol.model.patterns import matches, validate_pattern
 
 
 def test_pattern_is_of_the_whole_text() -> None:
@@ -17,15 +17,15 @@ def test_pattern_is_of_the_whole_text() -> None:
         ("(a", "missing ): (a"),
         (r"(a)\1", r"invalid escape sequence: \1"),
         ("(?=a)a", "invalid perl operator: (?="),
-        ("a{99}", "it takes 103 steps, at most 100 are allowed"),
+        ("a{99}", "it compiles to 103 instructions; at most 100 are allowed"),
         ("((a{99}){99}){99}", "invalid repetition size"),
     ],
 )
 def test_pattern_that_is_none_is_told_so(pattern: str, fault: str) -> None:
-    assert fault in (fault_of(pattern) or "")
+    assert fault in (validate_pattern(pattern) or "")
 
 
 def test_pattern_that_others_would_try_for_ever_is_answered() -> None:
     mean = "(x+x+)+y"  # the library of Python tries 2^1000 ways
-    assert fault_of(mean) is None
+    assert validate_pattern(mean) is None
     assert not matches(mean, "x" * 1000)

@@ -5,10 +5,10 @@ import pytest
 from protocol.messages.values import Network, PublishedPort
 from protocol.model.port_mappings import (
     PUBLISHED_MAX,
-    fault_of_network,
     find_published,
     format_published,
-    settle_published,
+    resolve_published,
+    validate_network,
 )
 from protocol.resources import parse_resources
 
@@ -20,7 +20,7 @@ def own(*published: PublishedPort, **limits: int) -> Network:
 
 
 def test_ports_are_published_under_their_own_numbers_unless_others_are_named() -> None:
-    assert settle_published(own(), TWO) == (
+    assert resolve_published(own(), TWO) == (
         PublishedPort(31000, 31000, "tcp"),
         PublishedPort(31000, 31000, "udp"),
         PublishedPort(31001, 31001, "tcp"),
@@ -31,12 +31,12 @@ def test_ports_are_published_under_their_own_numbers_unless_others_are_named() -
 def test_ports_left_open_are_the_lowest_that_nobody_named() -> None:
     network = own(PublishedPort(80), PublishedPort(53, 31000, "udp"))
     settled = (PublishedPort(80, 31001, "tcp"), PublishedPort(53, 31000, "udp"))
-    assert settle_published(network, TWO) == settled
+    assert resolve_published(network, TWO) == settled
 
 
 def test_one_port_of_the_machine_may_lead_on_by_both_protocols() -> None:
     network = own(PublishedPort(53, 31000, "tcp"), PublishedPort(53, 31000, "udp"))
-    assert settle_published(network, TWO) == network.published
+    assert resolve_published(network, TWO) == network.published
 
 
 @pytest.mark.parametrize(
@@ -45,21 +45,21 @@ def test_one_port_of_the_machine_may_lead_on_by_both_protocols() -> None:
         (own(), ""),
         (Network(), ""),
         (own(receive_bits_max=8000), ""),
-        (own(receive_bits_max=7999), "a limit of 7999 bits a second is less than 8000"),
-        (Network(send_bits_max=8000), "only a network of its own has published ports and limits"),
-        (own(PublishedPort(0)), "0/tcp is no port of tcp or udp"),
-        (own(PublishedPort(80, protocol="sctp")), "80/sctp is no port of tcp or udp"),
-        (own(PublishedPort(80, 80)), "port 80 of the machine was not given to it"),
-        (own(*3 * [PublishedPort(80)]), "3 ports are to be published, it was given 2"),
+        (own(receive_bits_max=7999), "the rate limit of 7999 bit/s is below the minimum of 8000"),
+        (Network(send_bits_max=8000), "published ports and rate limits need a bridge network"),
+        (own(PublishedPort(0)), "0/tcp is not a valid tcp or udp port"),
+        (own(PublishedPort(80, protocol="sctp")), "80/sctp is not a valid tcp or udp port"),
+        (own(PublishedPort(80, 80)), "host port 80 is not among the task's resources"),
+        (own(*3 * [PublishedPort(80)]), "the task publishes 3 ports but has only 2"),
         (
             own(*2 * [PublishedPort(80, 31000)]),
-            "one port of the machine is to lead to two of its own",
+            "one host port is mapped to two container ports",
         ),
-        (own(*65 * [PublishedPort(80)]), f"65 published ports are more than {PUBLISHED_MAX}"),
+        (own(*65 * [PublishedPort(80)]), f"65 ports are published; the limit is {PUBLISHED_MAX}"),
     ],
 )
 def test_fault_names_what_cannot_be(network: Network, fault: str) -> None:
-    assert fault_of_network(network, TWO) == fault
+    assert validate_network(network, TWO) == fault
 
 
 def test_people_read_where_a_task_is_reached() -> None:

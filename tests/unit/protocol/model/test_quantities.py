@@ -60,7 +60,7 @@ def test_ports_are_a_number() -> None:
     [
         ("cpus:1;cpus:2", "given twice"),
         ("ports:[1-2]", "a number of ports is expected"),
-        ("vlans:[1-2]", "an amount is expected, not which ones"),
+        ("vlans:[1-2]", "expected an amount, not ranges or a set"),
         ("mem:5", "a size needs a unit"),
         ("cpus", "not of the form name:value"),
     ],
@@ -73,5 +73,5 @@ def test_text_that_is_none_is_refused(text: str, fault: str) -> None:
 def test_quantities_from_outside_are_checked() -> None:
     assert check_quantities({"cpus": 0, "ports": AMOUNT_MAX}) is None
     assert "must be 0 to" in (check_quantities({"cpus": -1}) or "")
-    assert "cannot name a resource" in (check_quantities({"": 1}) or "")
+    assert "invalid resource name" in (check_quantities({"": 1}) or "")
     assert "at most" in (check_quantities({f"r{n}": 1 for n in range(65)}) or "")

@@ -3,7 +3,7 @@
 import pytest
 
 from protocol.messages.values import Container, HostPath, Image, Isolation, ProcessLimit
-from protocol.model.task_permissions import fault_of_isolation, fault_of_permission, find_forbidden
+from protocol.model.task_permissions import find_forbidden, validate_isolation, validate_permission
 
 
 @pytest.mark.parametrize(
@@ -30,7 +30,7 @@ from protocol.model.task_permissions import fault_of_isolation, fault_of_permiss
 def test_what_is_not_allowed_is_named(
     isolation: Isolation, allowed: tuple[str, ...], forbidden: str
 ) -> None:
-    assert fault_of_isolation(isolation) == ""
+    assert validate_isolation(isolation) == ""
     assert find_forbidden(Container(isolation=isolation), allowed) == forbidden
 
 
@@ -68,19 +68,19 @@ def test_directory_to_run_in_is_shown_like_any_other(image: str, forbidden: str)
 @pytest.mark.parametrize(
     ("isolation", "fault"),
     [
-        (Isolation(capabilities=("ROOT",)), "'ROOT' is no capability"),
-        (Isolation(process_limits=(ProcessLimit("FILES", 1, 1),)), "'FILES' is no limit"),
+        (Isolation(capabilities=("ROOT",)), "unknown capability 'ROOT'"),
+        (Isolation(process_limits=(ProcessLimit("FILES", 1, 1),)), "unknown process limit 'FILES'"),
         (Isolation(process_limits=(ProcessLimit("NOFILE", 2, 1),)), "above the hard one"),
-        (Isolation(host_paths=(HostPath("/data/../etc"),)), "no plain path"),
-        (Isolation(host_paths=(HostPath("data"),)), "no plain path"),
-        (Isolation(host_paths=(HostPath("/data", "/"),)), "cannot be shown"),
+        (Isolation(host_paths=(HostPath("/data/../etc"),)), "must be absolute and normalized"),
+        (Isolation(host_paths=(HostPath("data"),)), "must be absolute and normalized"),
+        (Isolation(host_paths=(HostPath("/data", "/"),)), "cannot be mounted"),
         (Isolation(devices=("/etc/passwd",)), "not below /dev"),
         (Isolation(devices=("/dev/null",) * 65), "more than 64"),
         (Isolation(io_weight=2000), "1 to 1000"),
     ],
 )
 def test_nonsense_is_told_apart_from_what_is_forbidden(isolation: Isolation, fault: str) -> None:
-    assert fault in fault_of_isolation(isolation)
+    assert fault in validate_isolation(isolation)
 
 
 def test_operators_learn_of_permissions_that_are_none() -> None:
@@ -92,7 +92,7 @@ def test_operators_learn_of_permissions_that_are_none() -> None:
         "device:/dev/fuse",
         "user:w*",
     )
-    assert [fault_of_permission(each) for each in good] == [""] * 6
+    assert [validate_permission(each) for each in good] == [""] * 6
     bad = (
         "everything",
         "capability:ROOT",
@@ -101,4 +101,4 @@ def test_operators_learn_of_permissions_that_are_none() -> None:
         "user:",
         "path:/" + "x" * 300,
     )
-    assert all(map(fault_of_permission, bad))
+    assert all(map(validate_permission, bad))

@@ -2,7 +2,7 @@
 
 import pytest
 
-from protocol.model.uris import conceal_secrets
+from protocol.model.uris import redact_secrets
 
 
 @pytest.mark.parametrize(
@@ -24,11 +24,11 @@ from protocol.model.uris import conceal_secrets
     ],
 )
 def test_users_and_queries_are_not_shown(text: str, shown: str) -> None:
-    assert conceal_secrets(text) == shown
+    assert redact_secrets(text) == shown
 
 
 @pytest.mark.parametrize("piece", ["a.", "a:", "a://", "://?", "://'", "'a:", "@", "a@b:"])
 def test_masters_are_not_held_up_by_long_texts(piece: str) -> None:
     """The first would take half an hour if it took the square of its length."""
     text = 500_000 * piece
-    assert len(conceal_secrets(text)) <= len(text)
+    assert len(redact_secrets(text)) <= len(text)

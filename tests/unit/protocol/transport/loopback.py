@@ -16,8 +16,8 @@ from protocol.messages.link import Leader, LinkRole
 from protocol.security.handshake import ClientHandshake, LinkIdentity
 from protocol.transport.connection import Peer, Receiver
 from protocol.transport.frames import Body, Frame, decode_frame, encode_frame
-from protocol.transport.framing import FRAME_BYTES_HARD_MAX, Splitter
-from protocol.transport.reconnecting_client import ConnectionTimeouts, Link
+from protocol.transport.framing import FRAME_BYTES_HARD_MAX, FrameSplitter
+from protocol.transport.reconnecting_client import ConnectionTimeouts, ReconnectingClient
 from protocol.transport.server import Server, ServerConfig
 
 PATIENCE_S = 30.0  # only ever spent by a test that fails
@@ -151,7 +151,7 @@ def credentials_of(principal: str, secret: str) -> Credentials:
 class Calling:
     """A started link, what it received, and how its tries ended."""
 
-    link: Link
+    link: ReconnectingClient
     received: Recorder
     ended: Changes
 
@@ -165,15 +165,15 @@ def call(
     address: str,
     identity: LinkIdentity | None = None,
     recorder: Recorder | None = None,
-    pace: ConnectionTimeouts = QUICK,
+    timeouts: ConnectionTimeouts = QUICK,
 ) -> Calling:
     received, ended = recorder or Recorder(), Changes()
-    link = Link(
+    link = ReconnectingClient(
         address,
         identity or make_identity(),
         received,
         random.Random(1),
-        pace,
+        timeouts,
         on_ended=lambda _: ended.note(),
     )
     link.start()
@@ -194,7 +194,7 @@ class RawLink:
     def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self.reader = reader
         self.writer = writer
-        self._splitter = Splitter(FRAME_BYTES_HARD_MAX)
+        self._splitter = FrameSplitter(FRAME_BYTES_HARD_MAX)
 
     @classmethod
     async def open(cls, port: int) -> "RawLink":

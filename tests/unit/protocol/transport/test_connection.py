@@ -13,7 +13,7 @@ from structlog.testing import capture_logs
 from protocol.errors import UnknownMessage
 from protocol.messages.link import Hello, Leader, LinkRole
 from protocol.security.handshake import LinkIdentity
-from protocol.transport.connection import ASKED_BYTES_MAX, FRAMES_PER_TURN_MAX, Peer
+from protocol.transport.connection import FRAMES_PER_TURN_MAX, OPERATOR_QUEUED_BYTES_MAX, Peer
 from protocol.transport.frames import Payload, Ping, Pong
 from protocol.transport.framing import FRAME_BYTES_MAX
 from protocol.transport.sender import QUEUED_BYTES_MAX
@@ -137,7 +137,7 @@ def test_refusal_after_the_welcome_reaches_the_caller(run: Run) -> None:
     ("caller", "bytes_max"),
     [
         (make_identity(), QUEUED_BYTES_MAX),
-        (make_identity(LinkRole.OPERATOR, principal="root"), ASKED_BYTES_MAX),
+        (make_identity(LinkRole.OPERATOR, principal="root"), OPERATOR_QUEUED_BYTES_MAX),
     ],
 )
 def test_slow_reader_is_dropped_at_the_cap_with_one_line(
@@ -219,8 +219,8 @@ def end_of(raw_words: Callable[[RawLink], None]) -> tuple[str, int]:
         (lambda raw: raw.writer.write(b"\xff" * 64), "malformed"),
         (lambda raw: raw.writer.write(struct.pack("<2I", 0, 2) + bytes(16)), "malformed"),
         (lambda raw: raw.writer.write(struct.pack("<2I", 0, FRAME_BYTES_MAX)), "at most 1048576"),
-        (lambda raw: raw.say(Hello()), "Hello after the welcome"),
-        (lambda raw: raw.say(Leader("evil:1", 99, True)), "Leader after the welcome"),
+        (lambda raw: raw.say(Hello()), "Hello after the handshake"),
+        (lambda raw: raw.say(Leader("evil:1", 99, True)), "Leader after the handshake"),
     ],
 )
 def test_misbehaving_peer_is_dropped_alone_with_one_line(
@@ -235,7 +235,7 @@ def test_misbehaving_peer_is_dropped_alone_with_one_line(
     ("fault", "reason"),
     [
         (UnknownMessage("what is this"), "malformed message: what is this"),
-        (AssertionError("our bug"), "handling of a message failed"),
+        (AssertionError("our bug"), "the message handler failed"),
     ],
 )
 def test_receiver_that_raises_costs_the_link_and_nothing_else(
@@ -270,7 +270,7 @@ def test_payload_over_the_limit_ends_the_link_and_tells_both_sides() -> None:
         assert not peer.is_open
         await calling.received.changes.until(lambda: bool(calling.received.lost))
         assert len(calling.received.payloads) == 1
-        assert "a payload of" in calling.received.lost[0]
+        assert "the payload has" in calling.received.lost[0]
         assert calling.link.refusal is None
         await calling.link.stop()
         await listening.server.stop()
@@ -286,7 +286,7 @@ def test_silent_peer_is_dropped(run: Run) -> None:
         with capture_logs() as logs:
             await raw.hear_end()
             await listening.received.changes.until(lambda: bool(listening.received.lost))
-        assert listening.received.lost == ["silent for 0.1 s"]
+        assert listening.received.lost == ["nothing received for 0.1 s"]
         assert [line["event"] for line in logs if line["log_level"] == "warning"] == [
             "peer dropped"
         ]
@@ -338,7 +338,7 @@ def test_half_closed_link_ends(run: Run) -> None:
         raw.writer.write_eof()
         await raw.hear_end()
         await listening.received.changes.until(lambda: bool(listening.received.lost))
-        assert listening.received.lost == ["closed by the other side"]
+        assert listening.received.lost == ["closed by the peer"]
         await raw.close()
         await listening.server.stop()
 

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from protocol.transport.sender import Flushes
+from protocol.transport.sender import FlushQueue
 from tests.unit.rlog.virtual_loop import VirtualLoop
 
 
@@ -16,7 +16,7 @@ def loop() -> Iterator[VirtualLoop]:
 
 
 def test_all_that_is_queued_leaves_in_the_next_turn(loop: VirtualLoop) -> None:
-    flushes, left = Flushes(), list[str]()
+    flushes, left = FlushQueue(), list[str]()
 
     def queue() -> list[str]:
         flushes.add(lambda: left.append("a"))
@@ -29,13 +29,13 @@ def test_all_that_is_queued_leaves_in_the_next_turn(loop: VirtualLoop) -> None:
 
 
 def test_what_was_asked_to_leave_sooner_leaves_once(loop: VirtualLoop) -> None:
-    flushes, left = Flushes(), list[str]()
+    flushes, left = FlushQueue(), list[str]()
 
-    def hurry() -> list[str]:
+    def retry_soon() -> list[str]:
         flushes.add(lambda: left.append("a"))
         flushes.make()
         return list(left)
 
-    assert loop.call(hurry) == ["a"]
+    assert loop.call(retry_soon) == ["a"]
     loop.settle()
     assert left == ["a"]

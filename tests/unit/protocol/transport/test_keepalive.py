@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import cast
 
 from protocol.transport.connection import Peer
-from protocol.transport.keepalive import CHECKED_AT_ONCE, Watch
+from protocol.transport.keepalive import CHECKED_AT_ONCE, KeepaliveMonitor
 from tests.unit.rlog.virtual_loop import VirtualLoop
 
 
@@ -22,11 +22,11 @@ class Watched:
 
 
 @contextmanager
-def watching() -> Iterator[tuple[VirtualLoop, Watch, Watched]]:
+def watching() -> Iterator[tuple[VirtualLoop, KeepaliveMonitor, Watched]]:
     """A watch of period 1 s over one peer, at time 100."""
     loop = VirtualLoop()
     watched = Watched()
-    watch = loop.call(lambda: Watch(period_s=1.0, greeting_s=5.0))
+    watch = loop.call(lambda: KeepaliveMonitor(period_s=1.0, greeting_s=5.0))
     loop.call(watch.add, cast(Peer, watched))
     yield loop, watch, watched
     loop.call(watch.discard, cast(Peer, watched))
@@ -60,7 +60,7 @@ def test_timer_ends_with_the_last_peer_and_starts_again_with_the_next() -> None:
 
 def test_many_peers_are_checked_once_per_period_and_never_all_at_once() -> None:
     loop = VirtualLoop()
-    watch = loop.call(lambda: Watch(period_s=1.0, greeting_s=5.0))
+    watch = loop.call(lambda: KeepaliveMonitor(period_s=1.0, greeting_s=5.0))
     crowd = [Watched() for _ in range(8 * CHECKED_AT_ONCE)]
     for watched in crowd:
         loop.call(watch.add, cast(Peer, watched))

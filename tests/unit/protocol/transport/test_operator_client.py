@@ -209,7 +209,7 @@ def test_missing_leader_is_named_at_the_deadline(monkeypatch: pytest.MonkeyPatch
     async def main() -> None:
         only = await master("m1", *["NOT_LEADER"] * 1000)
         client = await OperatorClient.connect((only.address,), ROOT)
-        with pytest.raises(TimedOut, match="no master leads; m1 answered: are a majority"):
+        with pytest.raises(TimedOut, match="no leader; m1 responded: check that a majority"):
             await ask(client, deadline_s=0.1)
         await client.close()
         await only.server.stop()
@@ -222,7 +222,9 @@ def test_silent_leader_is_named_at_the_deadline() -> None:
         silent = await listen()
         lead(silent)
         client = await OperatorClient.connect((silent.address,), ROOT)
-        with pytest.raises(TimedOut, match=r"no answer in 0.05 s: m1 took .* look before you"):
+        with pytest.raises(
+            TimedOut, match=r"no response in 0.05 s: m1 received .* check before you"
+        ):
             await ask(client, deadline_s=0.05)
         await client.close()
         await silent.server.stop()
@@ -237,8 +239,8 @@ def test_no_master_at_all_says_what_to_do(run: Run) -> None:
         with pytest.raises(Unavailable) as caught:
             await OperatorClient.connect((address,), ROOT)
         assert str(caught.value) == (
-            f"no master answered at {address} (connection refused); "
-            "is `quorate master` running? name others with --masters"
+            f"no master responded at {address} (connection refused); "
+            "check that `quorate master` is running, or pass other addresses with --masters"
         )
 
     run(main())
@@ -248,7 +250,7 @@ def test_mute_master_is_given_up_at_the_deadline() -> None:
     async def main() -> None:
         mute = await asyncio.get_running_loop().create_server(asyncio.Protocol, HOST, 0)
         port = mute.sockets[0].getsockname()[1]
-        with pytest.raises(Unavailable, match=rf"{HOST}:{port} \(no answer\)"):
+        with pytest.raises(Unavailable, match=rf"{HOST}:{port} \(no response\)"):
             await OperatorClient.connect((f"{HOST}:{port}",), ROOT, deadline_s=0.1)
         mute.close()
 

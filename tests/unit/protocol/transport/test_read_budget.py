@@ -1,11 +1,11 @@
 """What peers may have handled in one turn of the event loop, and who goes on first in the next."""
 
-from protocol.transport.read_budget import FRAME_BYTES_MIN, Turns
+from protocol.transport.read_budget import FRAME_BYTES_MIN, ReadBudget
 from tests.unit.rlog.virtual_loop import VirtualLoop
 
 
 def test_a_turn_ends_after_so_many_bytes_and_the_next_has_room_again() -> None:
-    loop, turns = VirtualLoop(), Turns(1000)
+    loop, turns = VirtualLoop(), ReadBudget(1000)
     loop.call(turns.charge, 999)
     assert turns.has_room
     loop.call(turns.charge, 1000)
@@ -15,7 +15,7 @@ def test_a_turn_ends_after_so_many_bytes_and_the_next_has_room_again() -> None:
 
 
 def test_small_frames_count_too() -> None:
-    loop, turns = VirtualLoop(), Turns(2 * FRAME_BYTES_MIN)
+    loop, turns = VirtualLoop(), ReadBudget(2 * FRAME_BYTES_MIN)
 
     def speak() -> list[bool]:
         turns.charge(1)
@@ -29,7 +29,7 @@ def test_small_frames_count_too() -> None:
 
 
 def test_those_who_wait_go_on_in_order_a_few_each_turn() -> None:
-    loop, turns = VirtualLoop(), Turns(1000)
+    loop, turns = VirtualLoop(), ReadBudget(1000)
     log: list[str] = []
 
     def go_on(name: str, times: int) -> None:

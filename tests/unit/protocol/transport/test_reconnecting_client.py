@@ -12,8 +12,12 @@ from structlog.testing import capture_logs
 from protocol.credentials import Credentials
 from protocol.messages.link import Leader
 from protocol.transport.connection import Peer
-from protocol.transport.master_connections import MasterLinks
-from protocol.transport.reconnecting_client import ConnectionTimeouts, Link, parse_address
+from protocol.transport.master_connections import MasterConnections
+from protocol.transport.reconnecting_client import (
+    ConnectionTimeouts,
+    ReconnectingClient,
+    parse_address,
+)
 from tests.unit.protocol.transport.loopback import (
     CREDENTIALS,
     HOST,
@@ -60,15 +64,15 @@ class LinksRecorder:
         self.changes.note()
 
 
-class WatchedLinks(MasterLinks):
+class WatchedLinks(MasterConnections):
     """Lets a test wait for tries that end."""
 
     def __init__(self, *settings: Any) -> None:
         self.ended = Changes()
         super().__init__(*settings)
 
-    def _note_end(self, link: Link) -> None:
-        super()._note_end(link)
+    def _on_attempt_ended(self, link: ReconnectingClient) -> None:
+        super()._on_attempt_ended(link)
         self.ended.note()
 
 
@@ -132,7 +136,7 @@ def test_address_that_never_answers_is_logged_once() -> None:
     with capture_logs() as logs:
         asyncio.run(main())
     assert [(line["event"], line["reason"]) for line in logs] == [
-        ("no link; trying on", "connection refused")
+        ("connection failed; retrying", "connection refused")
     ]
 
 
@@ -146,9 +150,9 @@ def test_host_that_is_no_name_is_a_failure_and_not_the_end() -> None:
 
 
 def test_delays_grow_from_the_first_to_the_most() -> None:
-    pace, rng = ConnectionTimeouts(retry_first_s=0.1, retry_max_s=5.0), random.Random(3)
+    timeouts, rng = ConnectionTimeouts(retry_first_s=0.1, retry_max_s=5.0), random.Random(3)
     for failures in (1, 2, 5, 10, 1_000_000):
-        delays = [pace.delay_s(failures, rng) for _ in range(200)]
+        delays = [timeouts.delay_s(failures, rng) for _ in range(200)]
         assert min(delays) >= 0.1
         assert max(delays) <= min(0.1 * 2.0 ** min(failures, 20), 5.0)
     assert max(delays) > 4
@@ -170,7 +174,7 @@ def test_malformed_address_is_refused_with_what_is_expected(address: str) -> Non
 
 def test_links_without_addresses_are_refused() -> None:
     with pytest.raises(ValueError, match="no address is given"):
-        MasterLinks((), make_identity(), LinksRecorder(), random.Random(1))
+        MasterConnections((), make_identity(), LinksRecorder(), random.Random(1))
 
 
 @on_both_loops
@@ -220,7 +224,7 @@ def test_leader_of_an_earlier_epoch_is_named_and_not_followed() -> None:
 
     with capture_logs() as logs:
         asyncio.run(main())
-    said = [line for line in logs if "in an earlier term" in line["event"]]
+    said = [line for line in logs if "of an earlier term" in line["event"]]
     assert [(line["master"], line["its_epoch"], line["epoch"]) for line in said] == [("m2", 4, 5)]
 
 
@@ -261,9 +265,9 @@ class Patience(random.Random):
 def test_master_that_was_away_is_called_at_once_when_the_leader_is_lost() -> None:
     async def main() -> None:
         leader, port = await listen(name="m1"), free_port()
-        heard, pace = LinksRecorder(), ConnectionTimeouts(retry_first_s=600, retry_max_s=3600)
+        heard, timeouts = LinksRecorder(), ConnectionTimeouts(retry_first_s=600, retry_max_s=3600)
         addresses = (leader.address, f"{HOST}:{port}")
-        links = WatchedLinks(addresses, make_identity(), heard, Patience(), pace)
+        links = WatchedLinks(addresses, make_identity(), heard, Patience(), timeouts)
         links.start()
         await links.ended.until(lambda: bool(links.silent.get(addresses[1])))
         leader.server.announce_leader(Leader("m1:1", 3, True))
@@ -295,14 +299,14 @@ def test_final_refusal_is_told_once_for_each_master() -> None:
         cluster = await Cluster.start(credentials_of("agents", "wrong"))
         refused = {("refused", master.address, "WRONG_SECRET") for master in cluster.masters}
         await cluster.heard.changes.until(lambda: set(cluster.heard.events) == refused)
-        links = cluster.links._links
+        links = cluster.links._connections
         await cluster.links.ended.until(lambda: all(link.failures >= 3 for link in links.values()))
         assert len(cluster.heard.events) == len(cluster.masters)
         await cluster.stop()
 
     with capture_logs() as logs:
         asyncio.run(main())
-    assert len([line for line in logs if line["event"] == "no link; trying on"]) == 2
+    assert len([line for line in logs if line["event"] == "connection failed; retrying"]) == 2
 
 
 def test_masters_that_are_told_of_are_linked_to_until_they_are_no_more() -> None:
@@ -315,12 +319,12 @@ def test_masters_that_are_told_of_are_linked_to_until_they_are_no_more() -> None
         m2.server.announce_leader(word)
         m3.server.announce_leader(replace(word, is_me=True))
         m1.server.announce_leader(Leader(m1.address, 2, True, "ours", (m1.address, m2.address)))
-        cluster.links._leadership.trust()
+        cluster.links._tracker.trust()
         await cluster.heard.changes.until(lambda: ("found", "m3", 3) in cluster.heard.events)
         assert set(cluster.links.silent) == set()
         m2.server.announce_leader(Leader(m2.address, 4, True, "ours", (m1.address, m2.address)))
         await cluster.heard.changes.until(lambda: ("found", "m2", 4) in cluster.heard.events)
-        assert set(cluster.links._links) == {m1.address, m2.address}
+        assert set(cluster.links._connections) == {m1.address, m2.address}
         await cluster.stop()
         await m3.server.stop()
 
@@ -335,7 +339,7 @@ def test_leader_is_found_though_the_only_master_listed_follows() -> None:
             is_me = master.address == leading
             master.server.announce_leader(Leader(leading, 3, is_me, "ours", addresses))
         heard = LinksRecorder()
-        links = MasterLinks((listed,), make_identity(), heard, random.Random(1), QUICK)
+        links = MasterConnections((listed,), make_identity(), heard, random.Random(1), QUICK)
         links.start()
         await heard.until(("found", "m2", 3))
         await links.stop()
@@ -351,12 +355,12 @@ def test_masters_of_another_cluster_are_not_linked_to() -> None:
         m1, m2 = cluster.masters
         stray = Leader(m2.address, 9, True, "another", ("127.0.0.1:9",))
         m1.server.announce_leader(Leader(m1.address, 3, True, "ours", (m1.address,)))
-        cluster.links._leadership.trust()
+        cluster.links._tracker.trust()
         await cluster.heard.changes.until(lambda: ("found", "m1", 3) in cluster.heard.events)
         m2.server.announce_leader(stray)
         await cluster.say(1, b"done", 3)
         await cluster.heard.changes.until(lambda: ("received", b"done", 3) in cluster.heard.events)
-        assert set(cluster.links._links) == {m1.address, m2.address}
+        assert set(cluster.links._connections) == {m1.address, m2.address}
         await cluster.stop()
 
     asyncio.run(main())

@@ -68,7 +68,7 @@ def test_insecure_server_warns_once_and_takes_insecure_callers(run: Run) -> None
         with capture_logs() as logs:
             listening = await listen(credentials=INSECURE, is_insecure=True)
         assert [line["log_level"] for line in logs] == ["warning"]
-        assert "not authenticated" in logs[0]["event"]
+        assert "authentication is disabled" in logs[0]["event"]
         insecure = call(listening.address, make_identity(credentials=INSECURE))
         peer = await listening.received.peer()
         assert peer.principal == ""
@@ -208,8 +208,8 @@ def test_a_crowd_of_agents_is_told_of_a_leader_after_others_and_bit_by_bit(
         told.append((peer.name, leader.epoch))
         changes.note()
 
-    monkeypatch.setattr("protocol.transport.server.TOLD_AT_ONCE", 1)
-    monkeypatch.setattr(Peer, "tell_leader", tell)
+    monkeypatch.setattr("protocol.transport.server.ANNOUNCEMENT_BATCH", 1)
+    monkeypatch.setattr(Peer, "send_leader", tell)
 
     async def main() -> None:
         listening = await listen()
@@ -241,7 +241,7 @@ def test_stop_ends_all_links_and_frees_the_port(run: Run) -> None:
         raw, mute = await RawLink.greeted(listening.port), await RawLink.open(listening.port)
         await listening.server.stop()
         assert listening.server.peers == 0
-        assert listening.received.lost == ["the server stops"]
+        assert listening.received.lost == ["the server is shutting down"]
         await raw.hear_end()
         await mute.hear_end()
         await raw.close()
@@ -281,7 +281,9 @@ def test_port_in_use_is_named(run: Run) -> None:
             taken.listen()
             port = taken.getsockname()[1]
             server = Server(make_config(), {LinkRole.AGENT: Recorder()})
-            with pytest.raises(OSError, match=rf"cannot listen on {HOST}:{port}: another process"):
+            with pytest.raises(
+                OSError, match=rf"cannot listen on {HOST}:{port}: the address is in use"
+            ):
                 await server.start(HOST, port)
             await server.stop()
 

@@ -8,7 +8,7 @@ import pytest
 
 from protocol.errors import Broken, Overloaded, QuorateError
 from rlog.admin.compact_offline import compact, rewrite
-from rlog.admin.compact_online import Cleared, Clearing
+from rlog.admin.compact_online import CompactionResult, OnlineCompactor
 from rlog.messages import Entry
 from rlog.raft.membership import configuration_command, payload_command
 from rlog.storage.integrity.verify import verify_directory
@@ -29,19 +29,19 @@ def three(tmp_path: Path) -> Iterator[Cluster]:
     made.close()
 
 
-def clear(cluster: Cluster, site: Site, times: int = 1) -> list[Cleared | QuorateError]:
+def clear(cluster: Cluster, site: Site, times: int = 1) -> list[CompactionResult | QuorateError]:
     """Return what comes of asking so many times at once."""
 
-    async def ask() -> list[Cleared | QuorateError]:
-        outcomes: list[Cleared | QuorateError] = []
-        clearing = Clearing(site.log)
+    async def ask() -> list[CompactionResult | QuorateError]:
+        outcomes: list[CompactionResult | QuorateError] = []
+        clearing = OnlineCompactor(site.log)
         for _ in range(times):
             clearing.begin(outcomes.append)
         while len(outcomes) < times:  # noqa: ASYNC110 – told by a callback
             await asyncio.sleep(0.1)
         return outcomes
 
-    found: list[Cleared | QuorateError] = cluster.run(ask(), site)
+    found: list[CompactionResult | QuorateError] = cluster.run(ask(), site)
     return found
 
 
@@ -56,7 +56,7 @@ def test_member_drops_what_a_new_snapshot_covers_and_works_on(
     three.wait(0.5)  # so that followers know what is committed
     site = next(s for s in three.sites.values() if (s is leader) == is_leader)
     (cleared,) = clear(three, site)
-    assert isinstance(cleared, Cleared)
+    assert isinstance(cleared, CompactionResult)
     assert site.log.raft is not None
     assert cleared.index == site.log.applied == site.log.raft.storage.base_index
     assert (cleared.dropped, cleared.kept) == (cleared.index, 0)
@@ -64,22 +64,22 @@ def test_member_drops_what_a_new_snapshot_covers_and_works_on(
     three.wait(0.5)
     assert [other.reader.payloads[-1] for other in three.sites.values()] == [b"after"] * 3
     (again,) = clear(three, site)
-    assert isinstance(again, Cleared)
+    assert isinstance(again, CompactionResult)
     assert (again.index, again.dropped) == (cleared.index + 1, 1)
 
 
 def test_what_is_short_already_stays_as_it_is(three: Cluster) -> None:
     leader = three.wait_for_leader()
     (first,), (second,) = clear(three, leader), clear(three, leader)
-    assert isinstance(first, Cleared)
-    assert isinstance(second, Cleared)
+    assert isinstance(first, CompactionResult)
+    assert isinstance(second, CompactionResult)
     assert (second.index, second.dropped) == (first.index, 0)
 
 
 def test_one_compaction_at_a_time(three: Cluster) -> None:
     second, first = clear(three, three.wait_for_leader(), times=2)
     assert isinstance(second, Overloaded)
-    assert isinstance(first, Cleared)
+    assert isinstance(first, CompactionResult)
 
 
 # Of a stopped member

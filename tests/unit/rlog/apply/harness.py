@@ -3,7 +3,7 @@
 from typing import Any
 
 from rlog.apply.command_queue import LoopLimits
-from rlog.apply.loop import Loop
+from rlog.apply.loop import ApplyLoop
 from rlog.metrics_hooks import NullLoopHooks
 from tests.unit.rlog.apply.counter import Command, Count, Counter, Event
 from tests.unit.rlog.apply.memory_log import MemoryLog
@@ -34,7 +34,7 @@ class House:
         self.probe = Recorder()
         self.wall_ns = 1_000 * NS
         self.out: list[Any] = []
-        self.loop: Loop[Count, Command, Event, int, int] = Loop(
+        self.loop: ApplyLoop[Count, Command, Event, int, int] = ApplyLoop(
             self.machine, self.log, self.perform, lambda: self.wall_ns, self.probe, limits=limits
         )
         self.loop.on_lead = lambda term: self.out.append(("lead", term))

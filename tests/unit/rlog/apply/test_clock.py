@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from rlog.apply.clock import StampClock
+from rlog.apply.clock import LogClock
 from tests.unit.rlog.virtual_loop import VirtualLoop
 
 HOUR_NS = 3_600_000_000_000
@@ -23,7 +23,7 @@ class Wall:
 
 async def stamps_after(*steps_ns: int, stamp_ns: int = 0) -> list[int]:
     wall = Wall()
-    clock = StampClock(wall)
+    clock = LogClock(wall)
     clock.begin(stamp_ns)
     found = [clock.now_ns()]
     for step_ns in steps_ns:
@@ -39,7 +39,7 @@ def is_near(stamp_ns: int, other_ns: int) -> bool:
 async def stamps_beside(ahead_ns: int, seconds: int) -> list[int]:
     """Return how far each second's stamp is ahead of the pace, after the wall clock moved."""
     wall = Wall()
-    clock = StampClock(wall)
+    clock = LogClock(wall)
     clock.begin(0)
     wall.now_ns += ahead_ns
     found = []

@@ -2,7 +2,7 @@
 
 from protocol.errors import NotLeader, Overloaded
 from protocol.support.decision import Refused
-from rlog.apply.command_queue import OWED, LoopLimits
+from rlog.apply.command_queue import UNDROPPABLE, LoopLimits
 from tests.unit.rlog.apply.counter import Add, Count, Fail, Lend, Look
 from tests.unit.rlog.apply.harness import House, types_of
 
@@ -108,7 +108,7 @@ def test_loop_turns_away_more_than_its_queue_holds() -> None:
     assert types_of(house.taken()) == [Overloaded]
     house.submit(Add(1), size_bytes=101)
     assert types_of(house.taken()) == [Overloaded]
-    house.submit(*(Add(1) for _ in range(4)), size_bytes=OWED)
+    house.submit(*(Add(1) for _ in range(4)), size_bytes=UNDROPPABLE)
     assert house.taken() == []
     house.io.close()
 

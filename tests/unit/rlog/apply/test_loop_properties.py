@@ -10,7 +10,7 @@ from structlog.testing import capture_logs
 
 from protocol.errors import NotLeader, QuorateError
 from rlog.apply.command_queue import LoopLimits
-from rlog.apply.loop import Loop
+from rlog.apply.loop import ApplyLoop
 from tests.unit.rlog.apply.counter import Add, Command, Count, Counter, Event, Fail, Lend
 from tests.unit.rlog.apply.memory_log import MemoryLog
 from tests.unit.rlog.virtual_loop import VirtualLoop
@@ -33,7 +33,7 @@ class LoopOverLog(RuleBasedStateMachine):
         self.leads = 0
         self.effects: list[int] = []
         self.replies: dict[int, list[Any]] = {}
-        self.loop: Loop[Count, Command, Event, int, int] = Loop(
+        self.loop: ApplyLoop[Count, Command, Event, int, int] = ApplyLoop(
             self.machine,
             self.log,
             self.perform,

@@ -4,7 +4,7 @@ import asyncio
 
 import uvloop
 
-from rlog.apply.clock import StampClock
+from rlog.apply.clock import LogClock
 from rlog.apply.command_queue import LoopLimits
 from rlog.apply.ticker import Ticker
 
@@ -19,7 +19,7 @@ def test_ticker_that_is_due_at_once_may_be_set_again_and_fires_once() -> None:
             fired.append(None)
             has_fired.set()
 
-        stamps = StampClock(lambda: 0)
+        stamps = LogClock(lambda: 0)
         ticker = Ticker(stamps, LoopLimits(tick_s_min=0.0), fire)
         stamps.begin(0)
         for _ in range(3):

@@ -9,7 +9,7 @@ from protocol.support.decision import Refused
 from rlog.client.requests import Refusal
 from rlog.kv import commands
 from rlog.kv.commands import ChangeSpace
-from rlog.kv.reads import QUESTIONS, view
+from rlog.kv.reads import READS, view
 from rlog.kv.records import SpaceLimits, Spaces
 
 
@@ -51,7 +51,7 @@ class SpaceLeader:
 
     def answer(self, request: Any) -> Any:
         """Return what is committed at once, or `Refused`."""
-        if isinstance(request, QUESTIONS):
+        if isinstance(request, READS):
             return view(self.spaces, request, "p")
         found = commands.decide(self.spaces, ChangeSpace("p", request), 0, SpaceLimits())
         if isinstance(found, Refused):

@@ -11,7 +11,7 @@ from rlog.client import batching as grouping
 from rlog.client.batching import IN_FLIGHT_MAX, Batcher, run_as_task
 
 
-class No(QuorateError):
+class RefusedError(QuorateError):
     """The answer to a group that holds a question that is refused."""
 
 
@@ -30,11 +30,13 @@ class Oracle:
         if self.error is not None:
             raise self.error
         if min(numbers) < 0:
-            raise No(f"{min(numbers)} is negative")
+            raise RefusedError(f"{min(numbers)} is negative")
         return [number**2 for number in numbers]
 
     def grouping(self, items_max: int = 4, bytes_max: int = 1000) -> Batcher[int, int]:
-        return Batcher(run_as_task(self.answer), No, items_max=items_max, bytes_max=bytes_max)
+        return Batcher(
+            run_as_task(self.answer), RefusedError, items_max=items_max, bytes_max=bytes_max
+        )
 
 
 def play(scene: Callable[[Oracle], Coroutine[Any, Any, None]]) -> None:

@@ -34,7 +34,7 @@ def run(preparation: str) -> tuple[str, str]:
 def test_program_that_configured_no_log_hears_warnings_on_stderr() -> None:
     assert run("") == (
         "the program's own line\n",
-        "no link; trying on address=127.0.0.1:1 reason='connection refused'\n",
+        "connection failed; retrying address=127.0.0.1:1 reason='connection refused'\n",
     )
 
 
@@ -45,7 +45,7 @@ def test_program_that_configured_the_standard_log_has_ours_there() -> None:
 
 def test_program_that_configured_structlog_has_ours_there() -> None:
     said, heard = run("structlog.configure(processors=[structlog.processors.JSONRenderer()])")
-    assert (said.count('"event": "no link; trying on"'), heard) == (1, "")
+    assert (said.count('"event": "connection failed; retrying"'), heard) == (1, "")
 
 
 def test_connection_that_is_not_open_says_so_at_once() -> None:

@@ -92,7 +92,7 @@ def test_keys_and_values_that_do_not_match_change_nothing() -> None:
     call = Store(1, "s", "", "a\nb", pack([b"1"]))
     found = batch_put.decide_store(spaces, call, "p", LIMITS)
     assert isinstance(found, Refused)
-    assert (found.reason, found.text) == (SpaceReason.BAD_NAME, "2 keys cannot have 1 values")
+    assert (found.reason, found.text) == (SpaceReason.BAD_NAME, "2 keys do not match 1 values")
 
 
 def test_a_key_stored_twice_at_once_is_refused() -> None:

@@ -142,7 +142,7 @@ def test_quota_of_an_owner_is_named(house: House) -> None:
     call = Transact(1, "t", changes=(Change("b", b"v"),))
     refused = transactions.decide_transact(house.spaces, call, "p", limits)
     assert isinstance(refused, Refused)
-    assert refused.text.startswith("p in all spaces would have 4 bytes, at most 3: ")
+    assert refused.text.startswith("p in all spaces would have 4 bytes; the limit is 3: ")
 
 
 def test_lease_has_one_holder_and_its_tokens_grow(house: House) -> None:

@@ -19,9 +19,9 @@ from rlog.kv.messages import (
 )
 from rlog.kv.packed import pack
 from rlog.kv.records import (
-    STRANGERS_MAX,
+    SPACELESS_PRINCIPALS_MAX,
     TOKEN_CHARS_MAX,
-    TOKENS_FORGOTTEN,
+    TOKENS_EVICTED,
     TOKENS_MAX,
     Space,
     SpaceReason,
@@ -82,11 +82,11 @@ def test_long_token_of_an_older_log_is_not_kept(house: House) -> None:
 
 
 def test_principals_without_spaces_are_forgotten_oldest_first(house: House) -> None:
-    for number in range(STRANGERS_MAX + 2):
+    for number in range(SPACELESS_PRINCIPALS_MAX + 2):
         house.transact(Transact(1, "s", "one", changes=(Change("a"),)), f"p{number}")
         house.do(ChangeSpace(f"p{number}", RemoveSpace(2, "s", "two")))
     answered = house.spaces.answered
-    assert (len(answered), next(iter(answered))) == (STRANGERS_MAX, "p2")
+    assert (len(answered), next(iter(answered))) == (SPACELESS_PRINCIPALS_MAX, "p2")
 
 
 def test_tokens_of_all_spaces_are_forgotten_oldest_first(house: House) -> None:
@@ -96,6 +96,6 @@ def test_tokens_of_all_spaces_are_forgotten_oldest_first(house: House) -> None:
         transactions.apply_changed(house.spaces, SpaceChanged("st"[number % 2], f"t{number}"))
     house.fold()
     tokens = house.spaces.answered["p"]
-    kept = TOKENS_MAX + 1 - TOKENS_FORGOTTEN
-    oldest, forgotten = f"t{TOKENS_FORGOTTEN}", f"t{TOKENS_FORGOTTEN - 1}"
+    kept = TOKENS_MAX + 1 - TOKENS_EVICTED
+    oldest, forgotten = f"t{TOKENS_EVICTED}", f"t{TOKENS_EVICTED - 1}"
     assert (len(tokens), next(iter(tokens)), forgotten in tokens) == (kept, oldest, False)

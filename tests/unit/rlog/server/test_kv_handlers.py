@@ -24,7 +24,7 @@ from rlog.kv.messages import (
     Transacted,
 )
 from rlog.kv.packed import pack, pack_names
-from rlog.kv.reads import KEYS_LOOKED_THROUGH
+from rlog.kv.reads import LISTED_KEYS_PER_OPERATION
 from rlog.kv.records import Space, Spaces, Stored
 from rlog.server.kv_handlers import SpaceReceiver
 from rlog.server.rate_limit import BURST_S, OPERATION_BYTES, count_changed, count_read
@@ -138,7 +138,7 @@ def test_reads_that_came_in_groups_are_answered_at_the_rate_of_their_number() ->
 
 def test_names_of_a_big_space_count_for_several_requests() -> None:
     """Each page is looked for among all keys, which keeps everybody else waiting."""
-    keys = {f"{number}": Stored(b"", 1) for number in range(9 * KEYS_LOOKED_THROUGH)}
+    keys = {f"{number}": Stored(b"", 1) for number in range(9 * LISTED_KEYS_PER_OPERATION)}
 
     async def act(leader: Leader) -> None:
         link = Link()

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from protocol.support.settings import ConfigError
-from rlog.standalone.config import LoneConfig, load_config
+from rlog.standalone.config import StandaloneConfig, load_config
 
 
 def test_config_takes_limits_from_a_file(tmp_path: Path) -> None:
@@ -17,12 +17,12 @@ def test_config_takes_limits_from_a_file(tmp_path: Path) -> None:
 
 def test_config_names_members_and_not_masters() -> None:
     flags = {"listen": "127.0.0.1:7101", "peers": ["127.0.0.1:7103"], "insecure": True}
-    with pytest.raises(ConfigError, match="is not this member's address"):
+    with pytest.raises(ConfigError, match="does not include this member"):
         load_config("", flags)
-    config = LoneConfig(listen="a:7100", peers=("a:7100", "b:7100"), insecure=True)
+    config = StandaloneConfig(listen="a:7100", peers=("a:7100", "b:7100"), insecure=True)
     assert [warning.partition(";")[0] for warning in config.warnings()] == [
-        "peers: 2 members survive no more failures than 1",
-        "insecure: everybody who reaches a:7100 may read and change all that is kept",
+        "peers: 2 members tolerate no more failures than 1",
+        "insecure: any client that reaches a:7100 can read and change all stored data",
     ]
 
 

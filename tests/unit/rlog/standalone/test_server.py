@@ -30,8 +30,8 @@ from protocol.transport.reconnecting_client import ConnectionTimeouts
 from quorate.cli.dev.processes import free_ports
 from rlog.client import Connection, Election, Journal, connect
 from rlog.client.requests import Refusal
-from rlog.standalone.config import LoneConfig
-from rlog.standalone.server import LoneMember
+from rlog.standalone.config import StandaloneConfig
+from rlog.standalone.server import StandaloneMember
 from schedulers import Framework
 from schedulers.keeper import StateClient as FrameworkStateClient
 
@@ -56,7 +56,7 @@ class Place:
             path.write_text(SECRETS)
             path.chmod(0o600)
             credentials = str(path)
-        self.config = LoneConfig(
+        self.config = StandaloneConfig(
             listen=self.address,
             data_dir=str(directory / "data"),
             credentials=credentials,
@@ -65,8 +65,8 @@ class Place:
         (directory / "data").mkdir()
 
     @asynccontextmanager
-    async def running(self) -> AsyncIterator[LoneMember]:
-        member = LoneMember(self.config, time.time_ns, random.Random(1))
+    async def running(self) -> AsyncIterator[StandaloneMember]:
+        member = StandaloneMember(self.config, time.time_ns, random.Random(1))
         await member.start()
         try:
             yield member
@@ -301,7 +301,7 @@ def test_client_that_reaches_all_though_nobody_leads_says_where_to_look(place: P
     async def act() -> None:
         said = ""
         async with place.running(), place.connect(deadline_s=0.1) as log:
-            while "all can be reached: `quorate masters`" not in said:
+            while "all members are reachable; run `quorate masters`" not in said:
                 with pytest.raises(TimedOut) as raised:
                     await log.space("s").names()
                 said = str(raised.value)
