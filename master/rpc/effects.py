@@ -34,7 +34,6 @@ from master.core.effects import (
 from master.metrics_hooks import MasterHooks
 from master.rpc.sessions import Connection, Sessions
 from protocol.codecs.agent import encode_agent_message
-from protocol.codecs.fast_path import KEPT
 from protocol.codecs.framework import encode_framework_message
 from protocol.messages import agent as wire
 from protocol.messages.agent import (
@@ -50,6 +49,7 @@ from protocol.messages.framework import (
     FrameworkMessage,
     InverseOffers,
     InverseRescinded,
+    Kept,
     Offers,
     OperationUpdates,
     Recalls,
@@ -162,7 +162,7 @@ class EffectSender:
     def send_kv_response(self, connection: Connection, answer: bytes) -> None:
         """Send a key-value response immediately. It needs no batching or ordering."""
         if connection.is_open:
-            connection.send(KEPT.close(answer), self._epoch)
+            connection.send(encode_framework_message(Kept(answer)), self._epoch)
 
     def send(self, connection: Connection, message: Message) -> None:
         """Append a message to the connection's queue, merged with the previous one if possible."""
