@@ -66,7 +66,7 @@ class LogBuffer(ABC):
             raise CorruptLog(f"entries up to {self.committed} are missing, the last is {last}")
         self._tail_max = tail_max
         self._tail_first = max(self.first, last + 1 - tail_max)
-        self._tail = self._read(self._tail_first, last + 1)
+        self._tail: list[Entry] = self._read(self._tail_first, last + 1)
         self._tail_bytes = sum(size_of(entry) for entry in self._tail)
         self.version = self.taken_version = self.durable_version = self.term_version = 0
         self.durable = self._last_taken = self._durable_max = last

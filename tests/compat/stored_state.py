@@ -10,7 +10,8 @@ def read_states(archive, machine):
     """Return the dumped state at the snapshot, and after the entries that follow it."""
     state = machine.load(archive.snapshot_content())
     at_snapshot = machine.dump(state)
-    entries = list(archive.payloads(archive.outline.last))
+    summary = getattr(archive, "summary", None) or archive.outline  # its name in release 0.1.0
+    entries = list(archive.payloads(summary.last))
     assert entries, "the log has no entries after its snapshot"
     for entry in entries:
         state.now_ns, events = machine.decode(entry.payload)

@@ -20,6 +20,8 @@ def first_noticing(mutant: Mutant, seeds: range) -> tuple[int, str] | None:
         for seed in seeds:
             try:
                 World(Plan.of(seed, theme=mutant.theme)).run()
+            except (AttributeError, NameError, TypeError):
+                raise  # The mutant no longer fits the code, which is not a detection.
             except Exception as error:
                 return seed, repr(error)
     finally:

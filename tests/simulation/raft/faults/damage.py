@@ -35,7 +35,7 @@ def flip_in_row(store: Store, rng: random.Random) -> str:
 def flip_in_file(directory: str, rng: random.Random) -> bool:
     """Flip one bit of a data file behind its headers; False: it is not that long.
 
-    Of the headers one bit flips unseen, as docs/internals/rlog.md says.
+    tests/faults/rlog/test_corruption.py flips bits in the headers.
     """
     path = os.path.join(directory, "data.mdb")
     size = os.path.getsize(path) if os.path.isfile(path) else 0

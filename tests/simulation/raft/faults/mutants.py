@@ -301,7 +301,7 @@ def _mutants_of_memory() -> list[Mutant]:
             quarantine,
             "RECOVERY_PENDING",
             0,
-            Theme.WAL_DAMAGED,
+            Theme.DAMAGE,
             282,
         ),
         Mutant("a restored log joins its origin", restore, "id_of", _name_no_cluster, theme, 17),
