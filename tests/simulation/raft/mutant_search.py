@@ -1,6 +1,7 @@
 """Find the first seed that notices each mutant.
 
-`python -m tests.simulation.raft.mutant_search [SEEDS] [WORD]`: only mutants with this word in their name.
+`python -m tests.simulation.raft.mutant_search [SEEDS] [WORD]`: only mutants with this word in
+their name.
 """
 
 import sys
