@@ -74,8 +74,7 @@ class LogForwarder:
         try:
             close_all_but(sorted({*self._files, *self._files.values()}))
             set_process_name(PROCESS_NAME)
-            _join_cgroups(self._cgroups)
-            _forward(self._files)
+            _forward(self._files, self._cgroups)
         except BaseException:  # A forked child must never return into its parent's code.
             os._exit(1)
         os._exit(0)
@@ -92,19 +91,25 @@ def _join_cgroups(cgroups: CgroupPaths) -> None:
             file.write(b"0")
 
 
-def _forward(files: dict[int, int]) -> None:
+def _forward(files: dict[int, int], cgroups: CgroupPaths) -> None:
     """Copy each pipe to its file until all pipes reach end of file.
 
     Output that a file rejects, for example on a full disk, is dropped so that the task never
     blocks. MISSING marks the gap as soon as the file accepts data again.
+
+    The cgroups are joined at the first output, so the usage of a silent task is only its own.
     """
     poll = select.poll()
     for pipe in files:
         poll.register(pipe, select.POLLIN)
     open_pipes = set(files)
     with_gap: set[int] = set()
+    has_joined = False
     while open_pipes:
-        for pipe, _ in poll.poll():
+        for pipe, events in poll.poll():
+            if events & select.POLLIN and not has_joined:
+                _join_cgroups(cgroups)
+                has_joined = True
             try:
                 if pipe in with_gap:
                     os.lseek(files[pipe], 0, os.SEEK_END)

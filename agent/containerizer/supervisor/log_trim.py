@@ -62,7 +62,7 @@ def _trim(path: str, kept: int, threshold: int) -> tuple[int, int]:
             os.ftruncate(file, 0)
             return 0, 0
         _punch_hole(file, end)
-    except OSError:  # The disk monitor reports such errors.
+    except OSError:  # The agent's disk checks report such errors.
         return found.st_size, 0
     finally:
         os.close(file)

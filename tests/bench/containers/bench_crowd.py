@@ -1,4 +1,4 @@
-"""Many containers on one machine, beside runc, crun and bubblewrap: started, held, and ended."""
+"""Start and stop rates and memory overhead of many containers, against runc, crun and bwrap."""
 
 import argparse
 import asyncio
@@ -27,7 +27,7 @@ OVERHEAD_KIB_MAX = 4096  # The PSS budget for the supervisor, init and log forwa
 
 @dataclass(frozen=True, slots=True)
 class Result:
-    """Seconds for all, and what each kept in memory beside its task."""
+    """The total start and stop times, and the PSS beside each task."""
 
     name: str
     count: int
@@ -45,7 +45,7 @@ Step = Callable[[int], Awaitable[None]]
 
 
 async def for_all(count: int, step: Step) -> float:
-    """Return the seconds for a step with each, some at a time."""
+    """Run a step for each container, IN_FLIGHT at a time, and return the total seconds."""
     gate = asyncio.Semaphore(IN_FLIGHT)
 
     async def take(number: int) -> None:
@@ -59,8 +59,8 @@ async def for_all(count: int, step: Step) -> float:
     return time.perf_counter() - began_s
 
 
-def weigh(marks: Sequence[str]) -> float:
-    """Return the proportional KiB of all processes whose command has one of these words."""
+def sum_pss_kib(marks: Sequence[str]) -> float:
+    """Return the total PSS in KiB of the processes whose command line contains a mark."""
     total = 0
     for entry in Path("/proc").glob("[0-9]*"):
         try:
@@ -105,15 +105,15 @@ async def measure_ours(directory: Path, count: int) -> Result:
             await containers.end_of(f"c{number}")
             await containers.containerizer.destroy(f"c{number}")
 
-        before_kib = weigh([str(directory)])
+        before_kib = sum_pss_kib([str(directory)])
         started_s = await for_all(count, start)
         await wait_for_forwarders(containers, count + 1)
-        beside_kib = (weigh([str(directory)]) - before_kib) / count
+        beside_kib = (sum_pss_kib([str(directory)]) - before_kib) / count
         return Result("quorate", count, started_s, await for_all(count, end), beside_kib)
 
 
 async def measure_runtime(directory: Path, program: str, count: int) -> Result:
-    """Measure runc or crun; they leave nobody beside a container who would see it end."""
+    """Measure runc or crun; they keep no process that waits for the container's exit."""
     base, bundle = await prepare_bundle(directory, program, SLEEP), directory / "bundle"
     mark = f"bench{os.getpid()}-"
 
@@ -144,7 +144,7 @@ async def measure_bubblewrap(directory: Path, program: str, count: int) -> Resul
         await running[number].communicate()
 
     started_s = await for_all(count, start)
-    beside_kib = weigh([str(directory)]) / count
+    beside_kib = sum_pss_kib([str(directory)]) / count
     return Result("bubblewrap", count, started_s, await for_all(count, end), beside_kib)
 
 

@@ -1,4 +1,4 @@
-"""How long after its grace a task is gone that will not end, with all its processes."""
+"""The time from the end of the grace period until an unresponsive task is gone."""
 
 import asyncio
 import sys

@@ -1,4 +1,4 @@
-"""What tasks, and whoever launches some, feel of a neighbour on their machine that takes all."""
+"""The effect of a noisy neighbour on other tasks and on launch latency."""
 
 import argparse
 import asyncio

@@ -1,6 +1,6 @@
-"""How long one container takes with all isolation there is, beside runc, crun and bubblewrap.
+"""The start latency of one fully isolated container, against runc, crun and bubblewrap.
 
-Arguments: count, gap in ms. Where others use the machine: `setsid -w nice -n -20`.
+Arguments: the number of rounds and the gap in ms. On a shared host, use `setsid -w nice -n -20`.
 """
 
 import asyncio
@@ -22,7 +22,7 @@ CRUN_SHARE_MAX = 0.5  # The budget for the median start, as a share of the media
 
 
 class Contestant:
-    """Somebody who runs `true`, and how long that took each time."""
+    """A way to run `true` in a container, with its measured times."""
 
     def __init__(self, name: str, start: Callable[[int], Awaitable[None]]) -> None:
         self.name = name
@@ -50,8 +50,8 @@ def compare_with_crun(started: Contestant, others: Sequence[Contestant]) -> str:
     return f"start time / crun's time: {share:.2f} ({target}, {verdict})"
 
 
-async def invite_others(directory: Path) -> list[Contestant]:
-    """Return those that are here."""
+async def find_other_runtimes(directory: Path) -> list[Contestant]:
+    """Return the other runtimes that are installed."""
     found = []
     for name in ("runc", "crun"):
         if program := find_program(name):
@@ -70,7 +70,7 @@ async def invite_others(directory: Path) -> list[Contestant]:
 
 
 async def measure(count: int, gap_s: float) -> None:
-    """Print the table; everybody has a turn in each round."""
+    """Print the table. The runtimes alternate, so that all see the same load."""
     with bench_directory() as work_dir:
         (work_dir / "ours").mkdir()
         async with Containers(str(work_dir / "ours")) as containers:
@@ -86,7 +86,7 @@ async def measure(count: int, gap_s: float) -> None:
                 await containers.end_of(f"c{number}")
 
             ours = Contestant("quorate, request to end seen", start)
-            others = await invite_others(work_dir)
+            others = await find_other_runtimes(work_dir)
             for number in range(count):
                 for each in (ours, *others):
                     await asyncio.sleep(gap_s)
@@ -97,13 +97,13 @@ async def measure(count: int, gap_s: float) -> None:
             print(f"{'ms':<36}{'p10':>9}{'p50':>9}{'p90':>9}")
             print(*(started, ours, *others), sep="\n")
             print(compare_with_crun(started, others))
-            rate = await rush(containers)
+            rate = await measure_throughput(containers)
             print(f"{THROUGHPUT_COUNT} launches, {IN_FLIGHT} in flight: {rate:.0f}/s")
     print(describe_place())
 
 
-async def rush(containers: Containers) -> float:
-    """Return how many containers a second are started, ended and cleared away."""
+async def measure_throughput(containers: Containers) -> float:
+    """Return the containers per second that are started, run and destroyed."""
     gate = asyncio.Semaphore(IN_FLIGHT)
 
     async def take(name: str) -> None:

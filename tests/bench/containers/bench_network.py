@@ -1,4 +1,4 @@
-"""How exactly a container's network is held to its limits, and what having one takes."""
+"""The accuracy of a container's bandwidth limits, and the cost of a private network."""
 
 import asyncio
 import logging

@@ -1,4 +1,4 @@
-"""Milliseconds of CPU that one look at what 1,000 containers use takes, summed up and all."""
+"""The CPU time that one usage sample of 1,000 containers takes."""
 
 import argparse
 import os

@@ -1,4 +1,4 @@
-"""Other programs that start containers, to be measured beside ours: runc, crun and bubblewrap."""
+"""Run runc, crun and bubblewrap for comparison."""
 
 import asyncio
 import json

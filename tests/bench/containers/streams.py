@@ -1,4 +1,4 @@
-"""The two ends of a connection that is as fast as it may be."""
+"""A sender and a receiver that saturate a connection."""
 
 import contextlib
 import socket

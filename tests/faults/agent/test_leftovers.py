@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from agent.containerizer.host_features import name_tree
-from agent.tasks.mounts import find_memory
+from agent.tasks.mounts import find_tmpfs
 from protocol.messages.agent import KeepVolumes, Launch, LaunchTasks
 from protocol.messages.values import (
     Container,
@@ -150,7 +150,7 @@ def take_inventory(work_dir: Path, agent: AgentProcess) -> dict[str, int]:
     """Return how much of everything an agent holds, and has left on its machine."""
     assert agent.process is not None
     trees = [os.walk(path) for path in work_dir.iterdir() if path.name not in KEPT]
-    memory = Path(find_memory()).glob(f"quorate-*/{name_tree(str(work_dir))}/*")
+    memory = Path(find_tmpfs()).glob(f"quorate-*/{name_tree(str(work_dir))}/*")
     return {
         "descriptors": count_descriptors(agent.process.pid),
         "interfaces": len(socket.if_nameindex()),
