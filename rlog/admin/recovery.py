@@ -78,7 +78,7 @@ def _identify(directory: str) -> tuple[str, str]:
     with open_tables(directory) as (tables, txn):
         identity = tables.identity(txn)
     if identity is None:
-        raise Broken(f"{directory} contains no log: its member was never started")
+        raise Broken(f"{directory} holds no log: its member was never started")
     return identity.name, identity.cluster
 
 

@@ -22,7 +22,7 @@ class Election:
     appended: a replica that was presumed dead and its replacement can share a label. `ttl_s` is the
     lease TTL, and so bounds how long a crashed leader delays its successor.
 
-    The caller owns the client and keeps it open while the election is in use.
+    `keeper` is the `StateClient`. The caller keeps it open while the election is in use.
     """
 
     def __init__(self, keeper: StateClient, name: str, holder: str, ttl_s: float = TTL_S) -> None:

@@ -39,8 +39,8 @@ class Journal:
     """An append-only log of byte records, identified by `name` within a space.
 
     Any client of the space's owner can read the journal. To write, call `claim`, which also creates
-    the journal. The caller owns the client and keeps it open while the journal is in use. The
-    methods can also raise the errors listed for `StateClient`.
+    the journal. `keeper` is the `StateClient`, which the caller keeps open while the journal is in
+    use. The methods can also raise the errors that `StateClient` lists.
     """
 
     def __init__(self, keeper: StateClient, name: str) -> None:

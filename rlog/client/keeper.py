@@ -99,7 +99,9 @@ class StateClient:
     """
 
     def __init__(self, asking: RequestClient, space: str) -> None:
-        self.requests = self.asking = asking
+        """Use `space` through the connection `asking`, which the caller opens and closes."""
+        self.requests = asking
+        self.asking = asking  # Alias for programs that use the earlier name.
         self.space = space
         self._token_prefix = ""  # Random, so that no other client produces the same tokens.
         self._process = self._tokens = 0

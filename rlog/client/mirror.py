@@ -60,7 +60,9 @@ class Mirror:
     costs one small round trip. The copy holds every key and value in memory.
 
     `items` maps each key to its `Item` as of `revision`; do not modify it. The mirror does not
-    update between reads and needs no closing. The caller owns the client and keeps it open.
+    update between reads and needs no closing.
+
+    `keeper` is the `StateClient`, which the caller keeps open while the mirror is in use.
     """
 
     def __init__(self, keeper: StateClient, prefix: str = "") -> None:

@@ -107,7 +107,7 @@ class RequestClient:
         self._is_open = True
         return self
 
-    async def __aexit__(self, *what: object) -> None:
+    async def __aexit__(self, *exc_info: object) -> None:
         self._is_open = False
         await self._connections.stop()
         self._fail_all(Disconnected("closed locally"))

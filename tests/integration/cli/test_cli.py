@@ -370,5 +370,6 @@ def test_master_without_secrets_asks_for_them() -> None:
     ran = master("--listen", "127.0.0.1:7999")
     assert (ran.returncode, ran.stderr) == (
         2,
-        "quorate master: credentials: pass either --credentials FILE or, for local testing, --insecure\n",
+        "quorate master: credentials: "
+        "pass either --credentials FILE or, for local testing, --insecure\n",
     )

@@ -90,9 +90,9 @@ class Checkers:
             holder = self.leader_of.setdefault(loop.epoch, host.name)
             if holder != host.name:
                 raise BrokenPromiseError(f"epoch {loop.epoch} is led by {holder} and {host.name}")
-        fold = loop._fold
+        fold = loop._applied
         state = (fold, fold.committed)
-        if fold.is_at_rest and fold.committed and self.compared.get(host.name) != state:
+        if fold.is_committed and fold.committed and self.compared.get(host.name) != state:
             self.compared[host.name] = state
             self.seen["states compared"] += 1
             self.states.compare(host.name, fold.committed, master.state)
@@ -182,8 +182,8 @@ class Checkers:
 
     def _check_followers(self, leader: Host) -> None:
         """Nobody is left behind; that equal indexes are equal states was checked on the way."""
-        committed = leader.daemon._loop._fold.committed
+        committed = leader.daemon._loop._applied.committed
         for host in self.cluster.masters:
-            behind = committed - host.daemon._loop._fold.committed
+            behind = committed - host.daemon._loop._applied.committed
             if behind > FOLLOWERS_BEHIND_MAX:
                 raise BrokenPromiseError(f"{host.name} is {behind} entries behind after healing")

@@ -29,7 +29,7 @@ EPOCH_NS = 1_700_000_000_000_000_000
 RESOURCES = "cpus:4;mem:8GiB;disk:10GiB;ports:[31000-31999]"
 RACKS = 2
 AGENT_TIMEOUT_S = 6.0
-EXPECTED = ("the disk is full, this member takes no part",)  # errors that are what faults do
+EXPECTED = ("the disk is full; this member is suspended",)  # errors that are what faults do
 GONE = "AGENT_GONE"  # of a refusal that an operator wanted
 
 

@@ -56,14 +56,14 @@ def release_before_commit() -> AbstractContextManager[object]:
 
 def answer_unproven() -> AbstractContextManager[object]:
     """A leader refuses, and finds conditions met, by what it knows, though another may lead."""
-    hold = Outbox.put_unproven
+    hold = Outbox.put_unconfirmed
 
     def put(self: Outbox[Any], index: int, answers: Sequence[Answer[Any]]) -> int:
         number = hold(self, index, answers)
-        self.prove(number)
+        self.confirm(number)
         return number
 
-    return mock.patch.object(Outbox, "put_unproven", put)
+    return mock.patch.object(Outbox, "put_unconfirmed", put)
 
 
 def acknowledge_unlogged() -> AbstractContextManager[object]:
@@ -125,14 +125,14 @@ def append_under_old_epochs() -> AbstractContextManager[object]:
     def find(space: Any, call: Any) -> Any:
         return space.journals[call.name]
 
-    return mock.patch.object(journals, "_find_written", find)
+    return mock.patch.object(journals, "_find_for_writer", find)
 
 
 def forget_requests() -> AbstractContextManager[object]:
     """A request that is repeated is done again."""
     with contextlib.ExitStack() as stack:
         for module in (transactions, journals):
-            patch = mock.patch.object(module, "remember", lambda *known: None)
+            patch = mock.patch.object(module, "record_result", lambda *known: None)
             stack.enter_context(patch)
         return stack.pop_all()
 

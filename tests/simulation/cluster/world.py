@@ -256,7 +256,7 @@ class World:
             if self._is_calm:
                 return
             for host in victims():
-                is_busy = host.is_up and not host.daemon._loop._fold.is_at_rest
+                is_busy = host.is_up and not host.daemon._loop._applied.is_committed
                 if is_busy and self.rng.random() < AMBUSH_CHANCE:
                     self.kill_and_restart(host)
                     return

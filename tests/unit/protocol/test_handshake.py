@@ -229,7 +229,7 @@ def test_client_denies_a_welcome_that_asked_for_no_proof() -> None:
 
 def test_client_denies_a_server_of_another_name() -> None:
     client = ClientHandshake(make_identity(credentials=INSECURE, expects="m2"))
-    with pytest.raises(Denied, match="WRONG_NAME: m2 calls itself m1"):
+    with pytest.raises(Denied, match="WRONG_NAME: m2 advertises itself as m1"):
         client.receive(Welcome(1, 10**9, 1 << 20, name="m1", cluster="test"))
     assert client.agreement is None
 

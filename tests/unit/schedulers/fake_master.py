@@ -34,7 +34,7 @@ from protocol.transport.connection import Peer
 from protocol.transport.server import Server, ServerConfig
 from rlog.kv.codec import decode_space_request, encode_space_answer
 from rlog.kv.messages import SpaceRefused
-from tests.unit.rlog.client.leader import SpaceLeader
+from tests.unit.rlog.client.fake_leader import SpaceLeader
 
 MessageT = TypeVar("MessageT")
 

@@ -59,7 +59,7 @@ def test_ports_are_a_number() -> None:
     ("text", "fault"),
     [
         ("cpus:1;cpus:2", "given twice"),
-        ("ports:[1-2]", "a number of ports is expected"),
+        ("ports:[1-2]", "expected a number of ports"),
         ("vlans:[1-2]", "expected an amount, not ranges or a set"),
         ("mem:5", "a size needs a unit"),
         ("cpus", "not of the form name:value"),

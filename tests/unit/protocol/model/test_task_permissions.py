@@ -75,7 +75,7 @@ def test_directory_to_run_in_is_shown_like_any_other(image: str, forbidden: str)
         (Isolation(host_paths=(HostPath("data"),)), "must be absolute and normalized"),
         (Isolation(host_paths=(HostPath("/data", "/"),)), "cannot be mounted"),
         (Isolation(devices=("/etc/passwd",)), "not below /dev"),
-        (Isolation(devices=("/dev/null",) * 65), "more than 64"),
+        (Isolation(devices=("/dev/null",) * 65), "at most 64 each"),
         (Isolation(io_weight=2000), "1 to 1000"),
     ],
 )

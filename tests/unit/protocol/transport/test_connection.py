@@ -218,7 +218,10 @@ def end_of(raw_words: Callable[[RawLink], None]) -> tuple[str, int]:
     [
         (lambda raw: raw.writer.write(b"\xff" * 64), "malformed"),
         (lambda raw: raw.writer.write(struct.pack("<2I", 0, 2) + bytes(16)), "malformed"),
-        (lambda raw: raw.writer.write(struct.pack("<2I", 0, FRAME_BYTES_MAX)), "at most 1048576"),
+        (
+            lambda raw: raw.writer.write(struct.pack("<2I", 0, FRAME_BYTES_MAX)),
+            "the limit is 1048576",
+        ),
         (lambda raw: raw.say(Hello()), "Hello after the handshake"),
         (lambda raw: raw.say(Leader("evil:1", 99, True)), "Leader after the handshake"),
     ],

@@ -67,7 +67,7 @@ def test_frame_of_exactly_the_limit_is_taken() -> None:
 def test_frame_over_the_limit_is_refused_from_its_header(segments: Segments) -> None:
     splitter = FrameSplitter(64)
     splitter.feed(encode(segments)[:16])
-    with pytest.raises(TooLarge, match="at most 64"):
+    with pytest.raises(TooLarge, match="the limit is 64"):
         splitter.next_frame()
 
 

@@ -51,7 +51,7 @@ def test_directory_in_use_is_left_alone(bench: RaftBench) -> None:
 
 
 def test_directory_without_a_log_is_refused(tmp_path: Path) -> None:
-    with pytest.raises(Broken, match="contains no log"):
+    with pytest.raises(Broken, match="holds no log"):
         inspect(str(tmp_path))
     assert list(tmp_path.iterdir()) == []
 

@@ -145,7 +145,7 @@ class LoopOverLog(RuleBasedStateMachine):
         if self.log.is_leader:
             is_settled = self.log.head == self.log.committed
         else:
-            is_settled = self.loop._fold.is_at_rest
+            is_settled = self.loop._applied.is_committed
         if is_settled:
             assert self.loop.state.durable() == self.committed().durable()
         assert all(len(replies) <= 1 for replies in self.replies.values())

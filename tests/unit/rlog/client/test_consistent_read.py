@@ -13,7 +13,7 @@ from rlog.client.requests import RequestClient
 from rlog.kv import reads as views
 from rlog.kv.messages import Change, ListNames, Transact
 from rlog.kv.watch_history import HISTORY_MAX
-from tests.unit.rlog.client.leader import SpaceLeader
+from tests.unit.rlog.client.fake_leader import SpaceLeader
 from tests.unit.rlog.virtual_loop import VirtualLoop
 
 KEYS = [f"{first}{second}" for first in "xy" for second in "abcdef"]

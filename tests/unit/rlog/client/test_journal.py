@@ -7,7 +7,7 @@ from rlog.client import StateClient
 from rlog.client.journal import Journal
 from rlog.client.requests import RequestClient
 from rlog.kv.messages import AppendRecords
-from tests.unit.rlog.client.leader import SpaceLeader
+from tests.unit.rlog.client.fake_leader import SpaceLeader
 
 
 def test_appends_never_make_a_request_of_more_records_than_one_may_have() -> None:

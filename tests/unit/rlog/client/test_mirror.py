@@ -13,7 +13,7 @@ from rlog.client.mirror import Mirror
 from rlog.client.requests import RequestClient
 from rlog.kv.messages import Change, ReadChanges
 from rlog.kv.watch_history import HISTORY_MAX
-from tests.unit.rlog.client.leader import SpaceLeader
+from tests.unit.rlog.client.fake_leader import SpaceLeader
 
 
 def run(

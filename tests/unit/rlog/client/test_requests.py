@@ -15,7 +15,7 @@ from rlog.client.requests import Endpoint, Refusal, RequestClient
 from rlog.kv.codec import decode_space_request, encode_space_answer
 from rlog.kv.messages import Change, Fetch, Fetched, SpaceAnswer, SpaceRefused
 from rlog.kv.records import TOKEN_CHARS_MAX, Stored
-from tests.unit.rlog.client.leader import SpaceLeader
+from tests.unit.rlog.client.fake_leader import SpaceLeader
 from tests.unit.rlog.virtual_loop import VirtualLoop
 
 

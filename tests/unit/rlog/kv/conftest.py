@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.unit.rlog.kv.house import House
+from tests.unit.rlog.kv.harness import House
 
 
 @pytest.fixture

@@ -28,7 +28,7 @@ from rlog.kv.packed import count, pack, unpack
 from rlog.kv.reads import view
 from rlog.kv.records import RECORD_BYTES, Journal, SpaceLimits, SpaceReason, Spaces
 from rlog.kv.restore_floor import resume_spaces
-from tests.unit.rlog.kv.house import House, reason_of
+from tests.unit.rlog.kv.harness import House, reason_of
 
 
 class Desk(House):

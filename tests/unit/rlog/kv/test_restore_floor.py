@@ -8,7 +8,7 @@ from rlog.kv.messages import AppendRecords, ClaimJournal, Fence, RenewLease
 from rlog.kv.packed import pack
 from rlog.kv.records import SpaceReason
 from rlog.kv.restore_floor import floor_of, resume_at, resume_spaces
-from tests.unit.rlog.kv.house import House, reason_of
+from tests.unit.rlog.kv.harness import House, reason_of
 
 FLOOR = 1000
 

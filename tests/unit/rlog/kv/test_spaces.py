@@ -33,7 +33,7 @@ from rlog.kv.packed import pack_names
 from rlog.kv.reads import BYTES_MAX, NAMES_MAX, view
 from rlog.kv.records import SECOND_NS, SpaceLimits, SpaceReason
 from rlog.kv.watch_history import HISTORY_MAX
-from tests.unit.rlog.kv.house import House
+from tests.unit.rlog.kv.harness import House
 
 
 def test_stored_value_has_the_revision_that_wrote_it(house: House) -> None:

@@ -27,7 +27,7 @@ from rlog.kv.records import (
     SpaceReason,
     Spaces,
 )
-from tests.unit.rlog.kv.house import House
+from tests.unit.rlog.kv.harness import House
 
 
 def test_transaction_told_again_is_answered_as_before(house: House) -> None:

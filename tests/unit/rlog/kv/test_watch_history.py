@@ -8,7 +8,7 @@ from rlog.kv.invariants import check
 from rlog.kv.messages import AcquireLease, Change, Changes, ClaimJournal, Revision, Transact
 from rlog.kv.records import CHANGE_BYTES, Space, SpaceLimits, SpaceReason, Spaces
 from rlog.kv.watch_history import HISTORY_WEIGHT_MAX, OWNER_WEIGHT_MAX
-from tests.unit.rlog.kv.house import House
+from tests.unit.rlog.kv.harness import House
 
 BIG = bytes(250_000)
 

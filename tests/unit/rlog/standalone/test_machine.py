@@ -182,7 +182,10 @@ def test_limits_are_those_that_were_set() -> None:
     more = ChangeSpace("p", Transact(2, "s", changes=(Change("b", b""),)))
     refused = leader.machine.decide(leader.state, more, leader.now_ns)
     assert isinstance(refused, Refused)
-    assert refused.text == "space s would have 2 keys, at most 1: delete keys or truncate journals"
+    assert (
+        refused.text
+        == "space s would have 2 keys; the limit is 1: delete keys or truncate journals"
+    )
 
 
 def test_masters_log_is_none_of_ours() -> None:

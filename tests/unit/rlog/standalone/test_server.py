@@ -280,7 +280,7 @@ def test_schedulers_are_told_that_there_are_no_masters(place: Place) -> None:
     async def act() -> None:
         framework = Framework("web", masters=place.address)
         async with place.running(), FrameworkStateClient(framework, "s", pace=QUICK) as keeper:
-            with pytest.raises(Denied, match="takes no framework links"):
+            with pytest.raises(Denied, match="accepts no framework connections"):
                 await keeper.names()
 
     play(act)
