@@ -5,7 +5,7 @@ class QuorateError(Exception):
     """Base class of Quorate's network, protocol and storage errors."""
 
 
-class Unavailable(QuorateError):  # noqa: N818 - public name
+class Unavailable(QuorateError):
     """A temporary failure. Retry later, possibly on another server."""
 
 
@@ -29,7 +29,7 @@ class Overloaded(Unavailable):
     """A queue is full, so the request was not accepted."""
 
 
-class Malformed(QuorateError):  # noqa: N818 - public name
+class Malformed(QuorateError):
     """Data from a peer or a file is not a valid message. Close the peer's connection."""
 
 
@@ -45,7 +45,7 @@ class UnknownMessage(Malformed):
     """A well-formed message has a type that this version does not support."""
 
 
-class Denied(QuorateError):  # noqa: N818 - public name
+class Denied(QuorateError):
     """The server rejected the client or its request. Retrying does not help.
 
     `code` is the machine-readable reason and `text` is the explanation.
@@ -57,7 +57,7 @@ class Denied(QuorateError):  # noqa: N818 - public name
         self.text = text
 
 
-class Broken(QuorateError):  # noqa: N818 - public name
+class Broken(QuorateError):
     """A fatal error: the process must stop."""
 
 

@@ -28,7 +28,7 @@ S = TypeVar("S", bound="RequestClient")
 Done: TypeAlias = Callable[[SpaceAnswer | QuorateError], None]
 
 
-class Refusal(QuorateError):  # noqa: N818 - public name
+class Refusal(QuorateError):
     """The log refused a request, and this attempt had no effect.
 
     `reason` is a code such as CONFLICT, FENCED, HELD, OVER_QUOTA or COMPACTED. `is_repeated` is
