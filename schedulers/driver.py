@@ -81,10 +81,11 @@ TRANSIENT_REASONS = frozenset({"NOT_LEADER", "NOT_SUBSCRIBED", "OVERLOADED", "IN
 class Scheduler:
     """Base class of a framework's scheduler. Override the callbacks that you need.
 
-    The driver runs the callbacks one at a time and in order, on the event loop of `Driver.run`.
-    A callback must not block, but any callback may be `async`: the next one then starts when it has
-    finished, so it must not wait for a later callback. If a callback raises an exception, the driver
-    stops and `Driver.run` raises that exception. No callback runs after the driver has stopped.
+    The driver runs the callbacks one at a time and in order, on the event loop of `Driver.run`. A
+    callback must not block, but any callback may be `async`: the next one then starts when it has
+    finished, so it must not wait for a later callback. If a callback raises an exception, the
+    driver stops and `Driver.run` raises that exception. No callback runs after the driver has
+    stopped.
 
     Each subscription starts with `subscribed`. Offers, status updates and the results of calls
     follow in the order in which the leader sent them. If the connection is lost, the driver calls

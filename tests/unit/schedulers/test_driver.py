@@ -18,6 +18,7 @@ from protocol.messages.framework import (
     KillTasksCall,
     LaunchTask,
     Leave,
+    Note,
     Reconcile,
     Rescinded,
     Revive,
@@ -93,10 +94,14 @@ def test_driver_acknowledges_what_is_stored_first_after_that() -> None:
         stage.diary.storing = None
         stage.master.update("t1", TaskState.FINISHED, 1)  # as masters do without an answer
         stage.master.update("t2", TaskState.RUNNING, 1)
-        assert (await stage.master.hear(Acknowledge)).acknowledgements[0].task_id == "t2"
+        stage.master.offer()
+        while not stage.driver.offers:  # noqa: ASYNC110 - the driver has no event for this
+            await asyncio.sleep(0.001)
+        assert stage.master.all_of(Acknowledge) == []
+        assert (len(stage.diary.of("updated")), stage.diary.of("offered")) == (1, [])
         storing.set_result(None)
-        later = await stage.master.hear(Acknowledge, 2)
-        assert later.acknowledgements == (Acknowledgement("t1", stored.launch, 1),)
+        first, second = (await stage.master.hear(Acknowledge)).acknowledgements
+        assert (first, second.task_id) == (Acknowledgement("t1", stored.launch, 1), "t2")
         assert len(stage.diary.of("updated")) == 2
 
     play(act)
@@ -356,3 +361,47 @@ def test_driver_ends_when_no_master_lets_it_in() -> None:
 
     with capture_logs(), pytest.raises(Denied, match="WRONG_SECRET"):
         asyncio.run(main())
+
+
+def test_async_callbacks_of_every_kind_run_one_at_a_time_in_order():
+    steps = []
+
+    def recording(name):
+        async def callback(driver, *arguments):
+            steps.append(f"begin {name}")
+            for _ in range(20):
+                await asyncio.sleep(0)
+            steps.append(f"end {name}")
+
+        return callback
+
+    async def act(stage):
+        stage.diary.offered, stage.diary.updated = recording("offered"), recording("updated")
+        stage.diary.noted = recording("noted")  # the earlier name of `framework_message`
+        stage.master.offer()
+        stage.master.update("t1", TaskState.RUNNING, 1)
+        stage.master.send(Note("executor", b"hello"))
+        stage.master.update("t1", TaskState.FINISHED, 2)
+        await stage.master.until(
+            lambda: sum(len(a.acknowledgements) for a in stage.master.all_of(Acknowledge)) == 2
+        )
+        names = ("offered", "updated", "noted", "updated")
+        assert steps == [f"{edge} {name}" for name in names for edge in ("begin", "end")]
+
+    play(act)
+
+
+def test_deferred_acknowledgement_delays_no_other_callback():
+    async def act(stage):
+        stored = asyncio.get_running_loop().create_future()
+        stage.diary.updated = lambda driver, status: (
+            driver.defer_acknowledgement(stored) if status.task_id == "t1" else None
+        )
+        stage.master.update("t1", TaskState.FINISHED, 1)
+        stage.master.update("t2", TaskState.RUNNING, 1)
+        [first] = (await stage.master.hear(Acknowledge)).acknowledgements
+        stored.set_result(None)
+        [second] = (await stage.master.hear(Acknowledge, 2)).acknowledgements
+        assert (first.task_id, second.task_id) == ("t2", "t1")
+
+    play(act)
