@@ -1,7 +1,7 @@
 """Daemons and tools of other versions of this program, made of the one that there is.
 
-`python -m tests.faults.harness.other_version VERSION MODULE ARGUMENT…`. To version 1 quotas are unknown:
-its codec has no reader for them. In version 2 they are new: entries with a quota need it.
+`python -m tests.faults.harness.other_version VERSION MODULE ARGUMENT…`. To version 1 quotas are
+unknown: its codec has no reader for them. In version 2 they are new: entries with a quota need it.
 """
 
 import runpy

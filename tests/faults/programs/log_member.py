@@ -1,10 +1,10 @@
 """One member of a log as a process: appends numbers while it leads, and says what it knows.
 
-`python -m tests.faults.programs.log_member PLACE DIRECTORY BALLAST NAME NAME NAME`, with so many bytes that
-mean nothing in its snapshots; then on its input `hold` to be told what it holds, and `read` for
-what a client may read of it. On its output: `LEADS name term`, `FOLLOWS name`, `ACK first-last` of
-what it acknowledges, `HELD first-last …` in the order of the log, the same after `READ`, or
-`REFUSED`, `TAKEN index` of a snapshot of its own, and `INSTALLED index` of a leader's.
+`python -m tests.faults.programs.log_member PLACE DIRECTORY BALLAST NAME NAME NAME`, with so many
+bytes that mean nothing in its snapshots; then on its input `hold` to be told what it holds, and
+`read` for what a client may read of it. On its output: `LEADS name term`, `FOLLOWS name`, `ACK
+first-last` of what it acknowledges, `HELD first-last …` in the order of the log, the same after
+`READ`, or `REFUSED`, `TAKEN index` of a snapshot of its own, and `INSTALLED index` of a leader's.
 """
 
 import asyncio

@@ -1,7 +1,7 @@
 """A master that starts with a log of many events and no snapshot: bounded memory, and progress.
 
-`python -m tests.faults.programs.long_replay [--events 10000000]`. Two operators have it compact its log,
-twice each, while it folds; then it is killed, and starts again.
+`python -m tests.faults.programs.long_replay [--events 10000000]`. Two operators have it compact its
+log, twice each, while it folds; then it is killed, and starts again.
 """
 
 import argparse

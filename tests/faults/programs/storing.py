@@ -1,7 +1,7 @@
 """A process that writes a log, says what is durable, and dies where it is told to.
 
-`python -m tests.faults.programs.storing DIRECTORY POINT [FILE CALL]`: kills itself at POINT (`-`: nowhere);
-with FILE and CALL it makes that system call fail once it has written for a while.
+`python -m tests.faults.programs.storing DIRECTORY POINT [FILE CALL]`: kills itself at POINT (`-`:
+nowhere); with FILE and CALL it makes that system call fail once it has written for a while.
 """
 
 import os

@@ -108,7 +108,7 @@ def test_operators_are_told_whose_disk_is_full(tmp_path: Path) -> None:
             for command in (("log", "status"), ("masters",)):
                 ran = log.quorate(*command)
                 (row,) = [line for line in ran.stdout.splitlines() if line.startswith(full)]
-                assert row.split()[1] == "aside"
+                assert row.split()[1] == "suspended"
                 assert f"{full}: its disk is full; it is suspended until space" in ran.stderr
                 assert ran.returncode == 0  # the others are enough
             (view,) = [each for each in log.ask("log", "status") if each["address"] == full]

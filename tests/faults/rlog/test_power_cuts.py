@@ -1,4 +1,6 @@
-"""Three power cuts, fifty with `--long`; others: `python -m tests.faults.programs.power_cuts --cuts N`."""
+"""Three power cuts, fifty with `--long`; others: `python -m tests.faults.programs.power_cuts --cuts
+N`.
+"""
 
 import random
 import sys

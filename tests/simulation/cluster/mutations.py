@@ -180,7 +180,7 @@ MUTATIONS: dict[str, Mutation] = {
     "answer-unproven": Mutation(answer_unproven, "keeping"),
     "obey-old-leases": Mutation(obey_old_leases, "keeping"),
     "append-under-old-epochs": Mutation(append_under_old_epochs, "keeping"),
-    "forget-requests": Mutation(forget_requests, "keeping"),
-    "number-requests": Mutation(number_requests, "keeping"),
-    "end-leases-at-takeover": Mutation(end_leases_at_takeover, "keeping"),
+    "forget-requests": Mutation(forget_requests, "keeping", 2),
+    "number-requests": Mutation(number_requests, "keeping", 4),
+    "end-leases-at-takeover": Mutation(end_leases_at_takeover, "keeping", 37),
 }
