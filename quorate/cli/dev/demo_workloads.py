@@ -58,9 +58,9 @@ class Workload:
         except TimeoutError:
             raise CommandError(f"{self.name} has not ended in {seconds_max:.0f} s") from None
         if status != self._status:
-            said = "\n".join(self._lines)
+            output = "\n".join(self._lines)
             raise CommandError(
-                f"{self.name} ended with status {status} instead of {self._status}:\n{said}"
+                f"{self.name} ended with status {status} instead of {self._status}:\n{output}"
             )
 
     def stop(self) -> None:

@@ -111,7 +111,7 @@ def test_files_are_listed_and_copied(cluster: Cluster, tmp_path: Path) -> None:
     refused = cluster.quorate("files", "seen-0", "made/below/link", "--save", "-")
     assert (refused.returncode, refused.stderr) == (
         1,
-        "quorate: skipped made/below/link: symbolic links are not followed\n",
+        "quorate: made/below/link: symbolic links are not followed\n",
     )
 
 

@@ -178,8 +178,8 @@ def test_policy_is_remembered_until_it_is_removed(cluster: Cluster) -> None:
     ran = cluster.quorate("policy", "remove", "heavy")
     assert (ran.returncode, ran.stdout) == (0, "heavy: no policy\n")
     assert "no policies" in cluster.quorate("policy").stderr
-    ran = cluster.quorate("policy", "set", "heavy", "--least", "cpus:many")
-    assert (ran.returncode, "--least" in ran.stderr) == (2, True)
+    ran = cluster.quorate("policy", "set", "heavy", "--min-offer", "cpus:many")
+    assert (ran.returncode, "--min-offer" in ran.stderr) == (2, True)
 
 
 def test_logs_prints_one_output_or_the_other(cluster: Cluster) -> None:

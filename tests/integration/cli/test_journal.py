@@ -56,7 +56,7 @@ def test_records_are_appended_read_and_truncated_from_a_shell(cluster: Cluster) 
     assert found == {"position": 3, "value": "three"}
     told = cluster.quorate("journal", "read", "shell", "events", "--from", "1")
     assert (told.returncode, told.stderr.count("\n")) == (1, 1)
-    assert "COMPACTED: records before position 3 are gone" in told.stderr
+    assert "COMPACTED: records before position 3 were deleted" in told.stderr
 
 
 def test_fenced_writer_is_told_who_writes_now(cluster: Cluster) -> None:

@@ -128,7 +128,7 @@ def test_undrain_calls_a_drain_off_before_its_deadline(cluster: Cluster) -> None
     assert agent_of(cluster, host)["duty"] == "draining"
     again = cluster.quorate("agent", "drain", host)
     assert again.returncode == 1
-    assert "is draining already" in again.stderr
+    assert "is already draining" in again.stderr
     waited = cluster.quorate("agent", "drain", host, "--wait", "0.1")
     assert waited.returncode == 1
     assert "1 task left; 0 of 1 frameworks agreed to leave, killed in" in waited.stdout

@@ -162,8 +162,8 @@ def describe_drain(view: AgentView, now_ns: int) -> str:
     if view.duty != "draining":
         return view.duty
     if view.kill_ns > now_ns:
-        said = f"; {view.accepted} of {view.asked} frameworks agreed to leave" if view.asked else ""
-        return f"draining, {left}{said}, killed in {format_age(view.kill_ns - now_ns)}"
+        text = f"; {view.accepted} of {view.asked} frameworks agreed to leave" if view.asked else ""
+        return f"draining, {left}{text}, killed in {format_age(view.kill_ns - now_ns)}"
     return f"draining, {left}" + ("" if view.state == "connected" else f", {view.state}")
 
 
@@ -270,11 +270,11 @@ async def _find_disconnected(
 async def _await_empty(target: Target, agent_id: str, wait_s: float) -> None:
     """Print progress until the agent has no tasks. The wait survives a change of leader."""
     deadline_s = monotonic() + wait_s
-    said = ""
+    text = ""
     while True:
         views = await fetch_list(target, ListAgents())
         found = [view for view in views if view.agent_id == agent_id]
-        said = _say(agent_id, describe_drain(found[0], now_ns()) if found else "gone", said)
+        text = _say(agent_id, describe_drain(found[0], now_ns()) if found else "gone", text)
         if not found or (found[0].duty == "drained" and not found[0].marks_gone):
             return
         if found[0].duty not in ("draining", "drained"):

@@ -132,8 +132,10 @@ def _set(target: Target, wanted: dict[str, Texts], *, is_forced: bool, is_plan: 
     done = run(ask(target, request, Done))
     planned = describe_plan(done) if is_plan else ""
     for role, texts in wanted.items():
-        said = ", ".join(f"{word} {text}" for word, text in zip(WORDS, texts, strict=True) if text)
-        sys.stdout.write(f"{role}: {said or 'no quota'}{planned}\n")
+        summary = ", ".join(
+            f"{word} {text}" for word, text in zip(WORDS, texts, strict=True) if text
+        )
+        sys.stdout.write(f"{role}: {summary or 'no quota'}{planned}\n")
 
 
 def _parse(subject: str, text: str) -> "tuple[Quantity, ...]":
