@@ -53,6 +53,11 @@ class Demand:
         theirs = [(want.amounts, want.constraints, want.count) for want in other.wants]
         return mine == theirs
 
+    def exceeds(self, before: "Demand | None") -> bool:
+        """Return whether this request has a task that the remainder of `before` does not have."""
+        earlier = [] if before is None else before.all_left
+        return any(_count_of(want, self.all_left) > _count_of(want, earlier) for want in self.wants)
+
     def may_use(self, supply: Mapping[str, int]) -> bool:
         """Return whether the supply fits a task of any wanted size, ignoring constraints."""
         return any(want.fits(supply) for want in self.wants)
@@ -92,6 +97,12 @@ class Demand:
             if self.counts[index] and want.amounts == amounts:
                 self.counts[index] -= 1
                 return
+
+
+def _count_of(want: Want, counts: Iterable[tuple[Want, int]]) -> int:
+    """Return the number of tasks that have the size and the constraints of `want`."""
+    kind = want.amounts, want.constraints
+    return sum(count for each, count in counts if (each.amounts, each.constraints) == kind)
 
 
 def take(

@@ -255,6 +255,7 @@ class DeclineFilter:
 
     resources: Resources
     until_ns: int
+    is_default: bool = False  # The framework specified no duration.
 
 
 @dataclass(frozen=True, slots=True)

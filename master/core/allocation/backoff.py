@@ -21,6 +21,12 @@ def pause_ns(rounds: int) -> int:
     return min(SECOND_NS << min(beyond - 1, 8), PAUSE_NS_MAX) if beyond > 0 else 0
 
 
+def is_backed_off(state: State, framework_id: FrameworkId, role: str) -> bool:
+    """Return whether offers to the framework are paused in this role."""
+    back_off = back_off_of(state, framework_id, role)
+    return back_off is not None and back_off.is_paused
+
+
 def record_unused(builder: DecisionBuilder, state: State, offers: Iterable[Offer]) -> None:
     """Count a round of unused offers, and pause offers if there have been too many.
 
@@ -65,7 +71,7 @@ def reset_backoff(
 def try_end_pause(
     builder: DecisionBuilder, state: State, framework_id: FrameworkId, role: str
 ) -> bool:
-    """End the pause on a revive. Returns True if the pause continues instead.
+    """End the pause on a revive or a larger request. Returns True if the pause continues instead.
 
     It continues if the previous revive is more recent than the length of the pause. Otherwise a
     framework could alternate between revive and decline indefinitely.

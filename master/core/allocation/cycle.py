@@ -1,6 +1,6 @@
 """The allocation pass, which turns free resources into offers."""
 
-from collections.abc import Iterable
+from collections.abc import Container, Iterable
 from functools import partial
 from itertools import islice
 
@@ -93,11 +93,16 @@ def run_allocation_pass(builder: DecisionBuilder, state: State) -> None:
 
 
 def serve_request(
-    builder: DecisionBuilder, state: State, framework_id: FrameworkId, stated: tuple[str, Demand]
+    builder: DecisionBuilder,
+    state: State,
+    framework_id: FrameworkId,
+    stated: tuple[str, Demand],
+    skipped: Container[AgentId] = (),
 ) -> bool:
     """Serve a new request immediately from the resources that the last pass left idle.
 
     The search is bounded, and the next pass continues it. Returns whether the request is fully met.
+    The regular resources of the `skipped` agents are left for a pass.
     """
     soft, settings, (role, demand) = state.soft, builder.settings, stated
     if soft.ledger is None:
@@ -109,7 +114,7 @@ def serve_request(
     offered: tuple[AgentId, ...] = ()
     if not takes_only_revocable(state, framework_id):
         is_more, offered = _serve_from_idle(
-            builder, state, (framework_id, role), (demand, candidates)
+            builder, state, (framework_id, role), (demand, candidates), skipped
         )
     if framework_id in soft.takers and any(left):
         claim = framework_id, role
@@ -124,6 +129,7 @@ def _serve_from_idle(
     state: State,
     claim: tuple[FrameworkId, str],
     request: tuple[Demand, Candidates],
+    skipped: Container[AgentId],
 ) -> tuple[bool, tuple[AgentId, ...]]:
     """Offer idle agents. Returns whether more remain to be examined, and the agents offered."""
     soft, settings, (demand, candidates) = state.soft, builder.settings, request
@@ -131,7 +137,9 @@ def _serve_from_idle(
     fitting = (
         agent_id
         for agent_id, rest in examined
-        if agent_id not in soft.touched and demand.may_use(rest.quantities)
+        if agent_id not in soft.touched
+        and agent_id not in skipped
+        and demand.may_use(rest.quantities)
     )
     agent_ids = tuple(islice(fitting, settings.request_offers_max))
     supplies = _supplies(state, agent_ids, candidates)

@@ -3,13 +3,17 @@
 from dataclasses import dataclass
 
 from master.allocator.demand import Demand, Want
+from master.core.allocation.backoff import is_backed_off, try_end_pause
 from master.core.allocation.cycle import serve_request
 from master.core.allocation.demand_state import DemandStated, cover_offers, demand_of
 from master.core.allocation.dirty_agents import IdleAgentsDirty
+from master.core.allocation.eligibility import FrameworkRole
 from master.core.allocation.policies import policy_of, schedule_preemption
 from master.core.decision_builder import DecisionBuilder, Outcome
 from master.core.frameworks.filters import check_constraints, check_patterns
+from master.core.leader_state import DeclineFilterExpired
 from master.core.reasons import Reason
+from master.core.records import REVOCABLE_SUFFIX
 from master.core.settings import Settings
 from master.core.state import State, find_framework
 from master.core.timers import TimerKind
@@ -36,6 +40,8 @@ def decide_request(
 ) -> Outcome:
     """Record the request, and offer matching resources from idle agents.
 
+    If those do not meet the request, agents that the framework declined earlier are offered too.
+
     Refuses: UNKNOWN_FRAMEWORK, FRAMEWORK_REMOVED, NOT_ITS_ROLE, BAD_RESOURCES, TOO_MANY, BAD_NAME.
     """
     framework = find_framework(state, command.framework_id)
@@ -53,7 +59,9 @@ def decide_request(
         Want(amounts_of(each.amounts), each.count, each.constraints) for each in wants if each.count
     )
     before = demand_of(state, framework.id, role)
-    if before is not None and before.is_same(demand):
+    is_growing = demand.exceeds(before)
+    filters = _filters_to_clear(state, (framework.id, role), is_growing=is_growing)
+    if before is not None and before.is_same(demand) and not filters:
         return Decision()
     cover_offers(state, framework.id, role, demand)
     builder = DecisionBuilder(now_ns, settings)
@@ -61,14 +69,43 @@ def decide_request(
     if role in framework.suppressed:
         return builder.decision()
     if policy_of(state, role).is_open:
+        is_met = demand.is_met
         builder.soft.append(IdleAgentsDirty(now_ns))  # The role may have reservations to offer.
     else:
-        is_met = serve_request(builder, state, framework.id, (role, demand))
+        declined = {each.agent_id for each in filters}
+        is_met = serve_request(builder, state, framework.id, (role, demand), declined)
         if not is_met:
             builder.set_timer(TimerKind.EARLY_RESCIND, (), 0)
         if wants and policy_of(state, role).reclaims:
             schedule_preemption(builder, state, settings.preemption_delay_ns)
+    if not is_met:
+        # Declined agents come last, so a framework that cannot use one agent reaches the others.
+        for each in filters:
+            builder.soft.append(each)
+            builder.mark_dirty(each.agent_id)
+        was_paused = is_backed_off(state, framework.id, role)
+        if is_growing and was_paused and not try_end_pause(builder, state, framework.id, role):
+            builder.soft.append(IdleAgentsDirty(now_ns + settings.allocation_delay_ns))
     return builder.decision()
+
+
+def _filters_to_clear(
+    state: State, claim: FrameworkRole, *, is_growing: bool
+) -> list[DeclineFilterExpired]:
+    """Return the removal of each decline filter that a request overrides.
+
+    A request for more than before overrides all filters of the role. Any other request overrides
+    only filters of the default duration, and none during a backoff, which bounds a loop of declines
+    and requests.
+    """
+    framework_id, role = claim
+    if not is_growing and is_backed_off(state, framework_id, role):
+        return []
+    return [
+        DeclineFilterExpired(framework_id, name, agent_id)
+        for (name, agent_id), each in state.soft.refusals.get(framework_id, {}).items()
+        if name.removesuffix(REVOCABLE_SUFFIX) == role and (is_growing or each.is_default)
+    ]
 
 
 def _check_wants(wants: tuple[wire.Want, ...]) -> Refused | None:

@@ -259,7 +259,7 @@ def _install_filter(
     offer, resources = refused
     if resources:
         until_ns = builder.now_ns + (refuse_ns or builder.settings.refuse_default_ns)
-        refusal = DeclineFilter(resources, until_ns)
+        refusal = DeclineFilter(resources, until_ns, is_default=not refuse_ns)
         role = offer.role + REVOCABLE_SUFFIX if offer.is_revocable else offer.role
         builder.soft.append(DeclineFilterSet(offer.framework_id, role, offer.agent_id, refusal))
         # Other agents may satisfy the request.
