@@ -97,7 +97,7 @@ def test_masters_are_upgraded_one_by_one_and_back_until_something_new_is_used(
     mixed.lead(0)
     mixed.do("weight", "web", "3")
     told = mixed.refusal(*QUOTA)
-    assert "needs version 2 of the log" in told
+    assert "needs log version 2" in told
     assert f"supports versions up to 1; upgrade {addresses[1]} first" in told
     mixed.restart(0, EARLIER)
     mixed.do("weight", "web", "4")
