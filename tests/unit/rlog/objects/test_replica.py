@@ -10,7 +10,7 @@ from pysyncobj.batteries import ReplCounter, ReplDict, ReplList, ReplQueue, Repl
 from protocol.errors import TimedOut
 from rlog.client import Journal, StateClient, keeper
 from rlog.objects import ObjectReplica, ReplicationError
-from tests.unit.rlog.client.leader import SpaceLeader
+from tests.unit.rlog.client.fake_leader import SpaceLeader
 
 
 class Account(SyncObjConsumer):
