@@ -6,6 +6,12 @@ Each name is imported on first use, so that the command line starts quickly.
 import importlib
 
 EXPORTS = {
+    "schedulers.sdk": (
+        "Backoff DeclarativeScheduler Home Instance InstanceSpec Instances Launch "
+        "LeadershipLostError PlacementRule PortSpec Record Replica ReplicaSet ReplicaSets "
+        "Revision Store Table Term Timers UpdatePolicy VolumeSpec is_failure run_replica"
+    ),
+    "quorate.testing": "SimulatedAgent SimulatedCluster SimulatedReplica SimulatedTask simulate",
     "schedulers.driver": "Driver Scheduler",
     "schedulers.identity": "Framework",
     "schedulers.executor": "Executor serve",

@@ -9,10 +9,13 @@ from collections.abc import Iterator
 from enum import Enum
 from typing import Any
 
+import msgspec
+
 import quorate
 from quorate.reference.markdown import field_comments, prose, table
 
-OWN_PACKAGES = ("protocol", "rlog", "schedulers")
+OWN_PACKAGES = ("protocol", "quorate", "rlog", "schedulers")
+HIDDEN = ("Alias", "Deprecated alias", "Internal:")  # the starts of docstrings to leave out
 
 
 def render() -> Iterator[str]:
@@ -34,13 +37,13 @@ def _class(kind: type) -> Iterator[str]:
     own = [each for each in kind.__mro__ if each.__module__.startswith(OWN_PACKAGES)]
     if issubclass(kind, Exception):
         yield f"Subclass of `{kind.__mro__[1].__name__}`."
-    for each in own[:1] if issubclass(kind, Exception) else own:
+    for each in own[:1] if issubclass(kind, Exception | msgspec.Struct) else own:
         if each.__doc__ and not each.__doc__.startswith(f"{each.__name__}("):
             yield prose(inspect.cleandoc(each.__doc__))
     if issubclass(kind, Enum):
         comments = field_comments(kind)
         yield table(("Member", "Meaning"), ((f"`{m.name}`", comments[m.name]) for m in kind))
-    elif dataclasses.is_dataclass(kind):
+    elif dataclasses.is_dataclass(kind) or issubclass(kind, msgspec.Struct):
         yield table(("Field", "Type", "Description"), _fields(kind))
     members = {name: value for each in reversed(own) for name, value in vars(each).items()}
     for name, member in members.items():
@@ -48,14 +51,15 @@ def _class(kind: type) -> Iterator[str]:
         if not inspect.isfunction(function) or not function.__doc__:
             continue
         is_public = not name.startswith("_") or name == "__init__"
-        is_alias = function.__name__ != name or function.__doc__.startswith("Alias")
+        is_alias = function.__name__ != name or function.__doc__.startswith(HIDDEN)
         if is_public and not is_alias:
             yield from _function(function, kind.__name__, is_property=isinstance(member, property))
 
 
-def _fields(kind: type) -> Iterator[tuple[str, str, str]]:
+def _fields(kind: Any) -> Iterator[tuple[str, str, str]]:
     comments = field_comments(kind)
-    for field in dataclasses.fields(kind):
+    is_struct = issubclass(kind, msgspec.Struct)
+    for field in msgspec.structs.fields(kind) if is_struct else dataclasses.fields(kind):
         if not field.name.startswith("_"):
             text = (
                 field.type if isinstance(field.type, str) else inspect.formatannotation(field.type)
@@ -75,7 +79,7 @@ def _function(function: Any, owner: str = "", *, is_property: bool = False) -> I
     keywords = [
         (parameter, default)
         for parameter, default in zip(parameters.kwonlyargs, parameters.kw_defaults, strict=True)
-        if "# Alias" not in lines[parameter.lineno - 1]
+        if "alias" not in lines[parameter.lineno - 1].lower()
     ]
     parameters.kwonlyargs = [parameter for parameter, _ in keywords]
     parameters.kw_defaults = [default for _, default in keywords]

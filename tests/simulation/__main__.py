@@ -14,9 +14,9 @@ import signal
 import sys
 import zlib
 
+from quorate.testing.loop import collect_seldom, quiet_leftovers
 from tests.simulation.cluster.mutations import MUTATIONS
 from tests.simulation.engine.campaign import WORLDS, Campaign, deal
-from tests.simulation.engine.loop import collect_seldom, quiet_leftovers
 
 
 def main() -> int:

@@ -5,8 +5,8 @@ from __future__ import annotations
 import asyncio
 from abc import ABC, abstractmethod
 
+from quorate.testing.loop import Process
 from tests.simulation.cluster.cluster import Cluster
-from tests.simulation.engine.loop import Process
 
 
 class ClientHost(ABC):

@@ -19,11 +19,11 @@ from agent.config import AgentConfig
 from agent.metrics_hooks import NullAgentHooks
 from master.config import MasterConfig
 from master.master import Master
+from quorate.testing.loop import Process, VirtualLoop
 from rlog.local_log import LocalLog, LocalLogConfig
 from rlog.storage.data_dir import DiskSpacePoller
 from rlog.storage.integrity.verify import verify_directory
 from tests.simulation.cluster.machines import Machine, SimulatedContainerizer
-from tests.simulation.engine.loop import Process, VirtualLoop
 
 EPOCH_NS = 1_700_000_000_000_000_000
 RESOURCES = "cpus:4;mem:8GiB;disk:10GiB;ports:[31000-31999]"

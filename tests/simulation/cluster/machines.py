@@ -22,7 +22,7 @@ from agent.containerizer.interface import (
 from agent.disk.unlinked import UnlinkedFiles
 from agent.usage.pressure import Memory
 from protocol.messages.values import ContainerUsage
-from tests.simulation.engine.loop import Process, VirtualLoop
+from quorate.testing.loop import Process, VirtualLoop
 
 LAUNCH_MEAN_S = 0.004
 MARK = "mark"  # a file that a task leaves in its volume

@@ -20,12 +20,12 @@ from master.core.state import State
 from master.core.tasks import status_updates
 from protocol.resources import Resources
 from protocol.support.decision import Decision
+from quorate.testing.loop import PROCESS, Process, VirtualLoop
 from rlog.apply.outbox import Answer, Outbox
 from rlog.client import keeper
 from rlog.kv import journals, transactions
 from rlog.kv.commands import LeaseRuns
 from rlog.kv.records import Spaces
-from tests.simulation.engine.loop import PROCESS, Process, VirtualLoop
 
 Patch = Callable[[], AbstractContextManager[object]]
 

@@ -9,6 +9,7 @@ from functools import partial
 from typing import TypeAlias, TypeVar
 
 from protocol.errors import QuorateError
+from quorate.testing.loop import Process
 from rlog.client.election import Election, Leadership
 from rlog.client.journal import Journal, Writer
 from rlog.client.mirror import Mirror
@@ -18,7 +19,6 @@ from schedulers.keeper import HeldLease, Refusal, StateClient
 from tests.simulation.cluster.checkers import BrokenPromiseError
 from tests.simulation.cluster.client import ClientHost
 from tests.simulation.cluster.cluster import Cluster
-from tests.simulation.engine.loop import Process
 from tests.simulation.kv.checker import KEYS, Appended, Fenced, Found, Ledger, Transaction
 
 SPACE, LED, JOURNAL = "seeded", "led", "seeded"

@@ -6,10 +6,10 @@ from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
 
+from quorate.testing.loop import Process
 from rlog.client.journal import Journal
 from tests.simulation.cluster.checkers import BrokenPromiseError
 from tests.simulation.cluster.world import Faults, World, run_seed
-from tests.simulation.engine.loop import Process
 from tests.simulation.engine.outcome import Outcome, Shape
 from tests.simulation.kv.checker import Ledger
 from tests.simulation.kv.clients import JOURNAL, LED, KeeperHost, Leaders, Onlooker

@@ -5,7 +5,7 @@ import sys
 import time
 from collections import Counter
 
-from tests.simulation.engine.loop import collect_seldom
+from quorate.testing.loop import collect_seldom
 from tests.simulation.raft.checker import Violation
 from tests.simulation.raft.plan import LOAD_S, Plan, Theme
 from tests.simulation.raft.world import World

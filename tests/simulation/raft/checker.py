@@ -18,7 +18,7 @@ from tests.simulation.engine.linearizability import (
 Item = tuple[int, int]  # a client and its operation
 
 
-class Violation(Exception):  # noqa: N818  # it is named for what happened
+class Violation(Exception):
     """A promise was broken."""
 
 

@@ -11,12 +11,12 @@ from protocol.messages.link import Leader, LinkRole
 from protocol.security.handshake import LinkIdentity
 from protocol.transport.reconnecting_client import parse_address
 from protocol.transport.server import Server, ServerConfig
+from quorate.testing.loop import Process, VirtualLoop
 from rlog.admin.membership import MembershipManager
 from rlog.config import LogConfig
 from rlog.log import Committed
 from rlog.replicated_log import ReplicatedLog
 from rlog.storage.writer import LogWriter
-from tests.simulation.engine.loop import Process, VirtualLoop
 from tests.unit.rlog.raft.harness import RecordingReader
 
 NAMES = ("m1:7000", "m2:7000", "m3:7000")

@@ -380,7 +380,7 @@ def test_async_callbacks_of_every_kind_run_one_at_a_time_in_order():
         stage.diary.noted = recording("noted")  # the earlier name of `framework_message`
         stage.master.offer()
         stage.master.update("t1", TaskState.RUNNING, 1)
-        stage.master.send(Note("executor", b"hello"))
+        stage.master.say(Note("executor", b"hello"))
         stage.master.update("t1", TaskState.FINISHED, 2)
         await stage.master.until(
             lambda: sum(len(a.acknowledgements) for a in stage.master.all_of(Acknowledge)) == 2

@@ -2,7 +2,7 @@
 
 import random
 
-from tests.simulation.engine.loop import Process, VirtualLoop
+from quorate.testing.loop import Process, VirtualLoop
 
 
 def test_a_paused_process_runs_nothing_that_was_cancelled_before_its_turn() -> None:

@@ -7,11 +7,11 @@ from typing import Any, cast
 
 from structlog.testing import capture_logs
 
+from quorate.testing.loop import VirtualLoop
 from rlog.admin.membership_log import BACKLOG_MIN, PROGRESS_INTERVAL_S, MembershipLogger
 from rlog.config import LogConfig
 from rlog.raft.membership import Configuration
 from rlog.raft.node import Raft
-from tests.simulation.engine.loop import VirtualLoop
 
 CONFIG = LogConfig("m1:7000", ("m1:7000",), "")
 

@@ -9,9 +9,9 @@ from typing import Any
 
 import pytest
 
+from quorate.testing.loop import VirtualLoop
 from rlog.client.election import TERM_S_MIN, Election
 from rlog.client.keeper import HeldLease, StateClient
-from tests.simulation.engine.loop import VirtualLoop
 
 TTL_S = 1.5
 

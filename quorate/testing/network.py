@@ -8,7 +8,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from tests.simulation.engine.loop import Process, VirtualLoop
+    from quorate.testing.loop import Process, VirtualLoop
 
 DELAY_MEAN_S = 0.0005
 SEGMENT_BYTES = 65_536
@@ -19,7 +19,7 @@ Address = tuple[str, int]
 
 
 class Network:
-    """Who listens where, who can reach whom, and how long it takes."""
+    """The listeners, the partitions and the delay between simulated hosts."""
 
     def __init__(self, loop: VirtualLoop, rng: random.Random) -> None:
         self._loop = loop
@@ -79,13 +79,13 @@ class Network:
     def delay(self) -> float:
         return self._rng.expovariate(1 / self.delay_mean_s)
 
-    # -- faults
+    # Faults
     def block(self, a: str, b: str) -> None:
-        """From now on bytes from host a to host b wait."""
+        """Hold back the bytes from host `a` to host `b`."""
         self._blocked[a, b] = None
 
     def heal(self) -> None:
-        """Everybody reaches everybody; what waited is delivered."""
+        """End all partitions and deliver the bytes that were held back."""
         self._blocked.clear()
         for stream in list(self._streams):
             stream.deliver_held()
@@ -94,13 +94,13 @@ class Network:
         return (a, b) in self._blocked
 
     def reset(self, a: str, b: str) -> None:
-        """Break every stream between two hosts."""
+        """Reset every connection between two hosts."""
         for stream in list(self._streams):
             if {stream.process.host, stream.peer_host} == {a, b}:
                 stream.fail(ConnectionResetError(104, "Connection reset by peer"))
 
     def drop_process(self, process: Process) -> None:
-        """A process died: its listeners vanish, its peers' streams end."""
+        """Remove a dead process's listeners and reset its connections."""
         for listener in list(self._listeners.values()):
             if listener.process is process:
                 self.forget(listener)
@@ -117,7 +117,7 @@ class Network:
 
 
 class _Socket:
-    """As much of a listening socket as servers look at."""
+    """The part of a listening socket that servers use."""
 
     def __init__(self, address: Address) -> None:
         self._address = address
@@ -171,7 +171,7 @@ class Listener(asyncio.AbstractServer):
 
 
 class Stream(asyncio.Transport):
-    """One end of a connection. Bytes arrive in order, late, and perhaps never."""
+    """One end of a connection. Bytes arrive in order and with a delay, or not at all."""
 
     other: Stream
 
@@ -200,7 +200,7 @@ class Stream(asyncio.Transport):
         for chunk in early:
             protocol.data_received(chunk)
 
-    # -- what protocols call
+    # The transport interface
     def write(self, data: bytes | bytearray | memoryview) -> None:
         if self._is_closing or self._is_lost or not data:
             return
@@ -225,7 +225,7 @@ class Stream(asyncio.Transport):
         loop.arrive_at(self._arrives_s, self._arrive, chunk)
 
     def _next_arrival(self) -> float:
-        """Strictly behind what is on its way: timers of one moment ring in any order."""
+        """Return a time strictly after the previous arrival, since equal timers have no order."""
         return max(self._arrives_s + ORDER_S, self._network.loop.time() + self._network.delay())
 
     def _arrive(self, chunk: bytes) -> None:
@@ -260,13 +260,13 @@ class Stream(asyncio.Transport):
         if not self._is_closing:
             self._is_closing = True
             self._lose(None)
-            self._tell_other(None)
+            self._close_other(None)
 
     def abort(self) -> None:
         if not self._is_lost:
             self._is_closing = True
             self._lose(None)
-            self._tell_other(ConnectionResetError(104, "Connection reset by peer"))
+            self._close_other(ConnectionResetError(104, "Connection reset by peer"))
 
     def is_closing(self) -> bool:
         return self._is_closing or self._is_lost
@@ -296,20 +296,20 @@ class Stream(asyncio.Transport):
     def get_extra_info(self, name: str, default: Any = None) -> Any:
         return super().get_extra_info(name, default)
 
-    # -- ends
+    # Closing
     def fail(self, error: Exception) -> None:
         """Both ends lose the connection."""
         self._lose(error)
         self.other._lose(error)
 
     def vanish(self) -> None:
-        """This end's process is gone; the other end learns it if it can be reached."""
+        """Handle the death of this end's process. The other end sees a reset if it is reachable."""
         self._is_lost = True
         self._network.remove(self)
-        self._tell_other(ConnectionResetError(104, "Connection reset by peer"))
+        self._close_other(ConnectionResetError(104, "Connection reset by peer"))
 
-    def _tell_other(self, error: Exception | None) -> None:
-        """The end of the stream travels behind its last byte."""
+    def _close_other(self, error: Exception | None) -> None:
+        """Close the other end after the bytes that are in flight."""
         if self._network.is_blocked(self.process.host, self.peer_host):
             return
         loop = self._network.loop

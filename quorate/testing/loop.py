@@ -1,9 +1,10 @@
-"""An event loop in virtual time: waiting is free, and a killed process never runs again."""
+"""An event loop on virtual time, whose callbacks belong to simulated processes."""
 
 from __future__ import annotations
 
 import asyncio
 import collections
+import contextlib
 import contextvars
 import functools
 import gc
@@ -14,18 +15,18 @@ from collections.abc import Callable, Coroutine
 from typing import Any
 
 from protocol.errors import DiskFull
-from tests.simulation.engine.network import Network
+from quorate.testing.network import Network
 
 DISK_MEAN_S = 0.002
 PROCESS: contextvars.ContextVar[Process | None] = contextvars.ContextVar("process", default=None)
 ROUNDING_S = 1e-6
-RESOLUTION_S = 1e-9  # of the clock: what is due within it is due together
-SCHEDULED_MIN = 100  # calls, before those that were cancelled are looked for
-START_S = 1000.0  # not 0: a forgotten "never" of 0.0 would look like now
+RESOLUTION_S = 1e-9  # callbacks that are due within this time run in the same iteration
+SCHEDULED_MIN = 100  # the heap is searched for cancelled timers only above this size
+START_S = 1000.0  # not 0, so that a timestamp of 0.0 for "never" does not look recent
 
 
 class Process:
-    """One incarnation of a simulated process: what was started in it dies or stops with it."""
+    """One run of a simulated process. Its callbacks and tasks die or pause with it."""
 
     def __init__(self, host: str) -> None:
         self.host = host
@@ -33,22 +34,22 @@ class Process:
         self.paused_until_s = 0.0
         self.held: collections.deque[Call] = collections.deque()
         self.tasks: list[asyncio.Task[Any]] = []
-        self.working: dict[functools.partial[Any], None] = {}  # what its threads will have done
+        self.working: dict[functools.partial[Any], None] = {}  # the pending work of its threads
 
     def enter(self) -> contextvars.Context:
-        """A context in which everything belongs to this process."""
+        """Return a context whose callbacks and tasks belong to this process."""
         context = contextvars.copy_context()
         context.run(PROCESS.set, self)
         return context
 
 
 class Call(asyncio.TimerHandle):
-    """A callback of a process, which runs only while that lives; of nobody, when it has none."""
+    """A callback that runs only while its process is alive. Without a process it always runs."""
 
     __slots__ = ("process",)
     _when: float
 
-    def __init__(  # the base's asks its loop for more than a simulated one has to say
+    def __init__(  # the base constructor needs parts of a real loop
         self,
         loop: VirtualLoop,
         process: Process | None,
@@ -61,25 +62,25 @@ class Call(asyncio.TimerHandle):
         self._cancelled = self._scheduled = False
 
     def cancel(self) -> None:
-        """Never run."""
+        """Cancel the callback."""
         if not self._cancelled:
             self._cancelled = True
             self._loop._timer_cancelled_count += self._scheduled
 
 
 class _Moment(float):
-    """When a call is due; floats are compared without a step of Python."""
+    """A call's due time. As a float, it is compared in C."""
 
     __slots__ = ("call",)
     call: Call
 
 
 class VirtualLoop(asyncio.BaseEventLoop):
-    """Deterministic: the order of callbacks depends on nothing but the code and the seed."""
+    """A deterministic loop: the order of callbacks depends only on the code and the seed."""
 
     _ready: collections.deque[Call]
     _scheduled: list[_Moment]
-    _timer_cancelled_count: int  # of those that are scheduled
+    _timer_cancelled_count: int  # the cancelled calls that are still in the heap
     _stopping: bool
 
     def __init__(self, rng: random.Random) -> None:
@@ -88,16 +89,17 @@ class VirtualLoop(asyncio.BaseEventLoop):
         self.rng = rng
         self.network = Network(self, rng)
         self.disk_mean_s: dict[str, float] = {}
-        self.full_until_s: dict[str, float] = {}  # when a host's disk has room again
+        self.full_until_s: dict[str, float] = {}  # when each host's disk stops being full
         self.set_task_factory(_make_task)
         self.set_exception_handler(self._record)
         self.failures: list[str] = []
-        self._graveyard: list[Process] = []  # kept, so that no `finally` of theirs ever runs
+        # keeps the `finally` blocks of dead processes from running
+        self._dead: list[Process] = []
 
     def time(self) -> float:
         return self._now_s
 
-    # -- callbacks, which run only while their process lives
+    # Callbacks
     def call_soon(  # type: ignore[override]
         self,
         callback: Callable[..., object],
@@ -131,19 +133,19 @@ class VirtualLoop(asyncio.BaseEventLoop):
         return self.call_at(self._now_s + delay, callback, *args, context=context)
 
     def arrive_at(self, when: float, callback: Callable[..., object], *args: Any) -> None:
-        """Call something that is on its way, whatever becomes of who sent it."""
+        """Schedule a delivery that happens even if its sender dies."""
         self._schedule(when, Call(self, None, callback, args, contextvars.copy_context()))
 
     def call_soon_threadsafe(  # type: ignore[override]
         self, callback: Callable[..., object], *args: Any, context: None = None
     ) -> Call:
-        """Let the base class end an asynchronous generator that nobody holds any more."""
+        """Let the base class finalize an unreferenced asynchronous generator."""
         call = Call(self, None, callback, args, contextvars.copy_context())
         self._ready.append(call)
         return call
 
     def call_in(self, process: Process, callback: Callable[..., object], *args: Any) -> None:
-        """Call something soon as part of a process."""
+        """Schedule a callback in a process."""
         self._ready.append(Call(self, process, callback, args, process.enter()))
 
     def _schedule(self, when: float, call: Call) -> Call:
@@ -154,7 +156,7 @@ class VirtualLoop(asyncio.BaseEventLoop):
         return call
 
     def _run_once(self) -> None:
-        """Run what is ready, after the time that passes until something is."""
+        """Run the ready callbacks. If there are none, advance the clock to the next timer."""
         self._drop_cancelled()
         scheduled, ready = self._scheduled, self._ready
         if not ready and not self._stopping:
@@ -188,7 +190,7 @@ class VirtualLoop(asyncio.BaseEventLoop):
             self.call_exception_handler({"message": f"in {name}", "exception": error})
 
     def _drop_cancelled(self) -> None:
-        """Forget calls that were cancelled: the next ones, or all when they are the most."""
+        """Drop the cancelled calls at the top of the heap, or all if they are the majority."""
         scheduled = self._scheduled
         if len(scheduled) > SCHEDULED_MIN and 2 * self._timer_cancelled_count > len(scheduled):
             self._scheduled = [moment for moment in scheduled if not moment.call._cancelled]
@@ -200,29 +202,29 @@ class VirtualLoop(asyncio.BaseEventLoop):
             self._timer_cancelled_count -= 1
 
     def is_full(self, host: str) -> bool:
-        """Whether nothing can be written there now."""
+        """Return whether the host's disk is full."""
         return self.full_until_s.get(host, 0.0) > self._now_s
 
     def pause(self, process: Process, for_s: float) -> None:
-        """Stop a process as SIGSTOP would; what happens to it meanwhile happens afterwards."""
+        """Pause a process as SIGSTOP does. Its callbacks run when it resumes."""
         process.paused_until_s = self._now_s + for_s
         self.call_later(for_s, self._resume, process)
 
     def _resume(self, process: Process) -> None:
         if process.paused_until_s > self._now_s + ROUNDING_S:
-            return  # stopped again meanwhile, for longer
+            return  # it was paused again, for longer
         process.paused_until_s = 0.0
         held, process.held = process.held, collections.deque()
-        self._ready.extendleft(reversed(held))  # before what has come since
+        self._ready.extendleft(reversed(held))  # they are older than the ready callbacks
 
     def kill(self, process: Process) -> None:
-        """End a process as SIGKILL would: nothing of it runs again, its links break."""
+        """End a process as SIGKILL does: none of its code runs again, and its connections break."""
         process.is_dead = True
         process.held.clear()
-        self._graveyard.append(process)
+        self._dead.append(process)
         self.network.drop_process(process)
 
-    # -- the world outside
+    # Network and disk
     async def create_connection(  # type: ignore[override]
         self, factory: Callable[[], asyncio.Protocol], host: str, port: int, **_: Any
     ) -> tuple[asyncio.Transport, asyncio.Protocol]:
@@ -240,7 +242,7 @@ class VirtualLoop(asyncio.BaseEventLoop):
     def run_in_executor(  # type: ignore[override]
         self, executor: object, func: Callable[..., Any], *args: Any
     ) -> asyncio.Future[Any]:
-        """Do the work after a disk's delay, or never if the process is killed before."""
+        """Run the function after a simulated disk delay, unless the process is killed first."""
         future: asyncio.Future[Any] = self.create_future()
         process = PROCESS.get()
         mean_s = self.disk_mean_s.get(process.host if process else "", DISK_MEAN_S)
@@ -269,15 +271,25 @@ class VirtualLoop(asyncio.BaseEventLoop):
     async def shutdown_default_executor(self, timeout: float | None = None) -> None:  # noqa: ASYNC109
         return
 
-    # -- what went wrong
+    # Failures
     def _record(self, _: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
         error = context.get("exception")
         if isinstance(error, AssertionError | RuntimeError | KeyError | TypeError | AttributeError):
             self.failures.append(f"{context.get('message')}: {error!r}")
 
     def spawn(self, process: Process, work: Coroutine[Any, Any, object]) -> asyncio.Task[Any]:
-        """Run a coroutine as part of a process."""
+        """Run a coroutine in a process."""
         return process.enter().run(self.create_task, work)
+
+    def discard(self) -> None:
+        """Close the loop and the coroutines of all processes, without running the loop again."""
+        for task in asyncio.all_tasks(self):
+            coroutine: Any = task.get_coro()
+            while coroutine.cr_frame is not None:
+                # A `finally` block that awaits makes `close` fail, and the next call continues.
+                with contextlib.suppress(BaseException):
+                    coroutine.close()
+        self.close()
 
 
 def _make_task(
@@ -288,16 +300,16 @@ def _make_task(
     if process is not None:
         task._log_destroy_pending = False  # type: ignore[attr-defined]
         process.tasks.append(task)
-        task.add_done_callback(lambda done: process.tasks.remove(done))
+        task.add_done_callback(process.tasks.remove)
     return task
 
 
 def quiet_leftovers() -> None:
-    """Coroutines of killed processes are closed by the collector; what they say then is noise."""
+    """Silence the errors of dead processes' coroutines, which the garbage collector closes."""
     sys.unraisablehook = lambda _: None
 
 
 def collect_seldom() -> None:
-    """Look for garbage after many objects: a seed has few cycles, and ends soon."""
+    """Collect garbage rarely, because a simulation is short and makes few reference cycles."""
     gc.freeze()
     gc.set_threshold(100_000, 50, 100)

@@ -1,0 +1,83 @@
+"""A cached list of the cluster's agents, for explanations, feasibility checks and `spread`."""
+
+import asyncio
+import contextlib
+import random
+from collections.abc import Callable
+
+from protocol.errors import QuorateError
+from protocol.messages.link import LinkRole
+from protocol.messages.operator import Agents, AgentView, ListAgents
+from protocol.security.handshake import LinkIdentity
+from protocol.transport.operator_client import OperatorClient
+from schedulers.identity import Framework
+from schedulers.sdk.placement import Host
+
+DEADLINE_S = 5.0
+POLL_S = 5.0
+POLL_S_PER_AGENT = 0.005  # a listing of 10,000 agents is expensive, so it is repeated less often
+
+
+class AgentDirectory:
+    """Lists agents through the operator API, if the framework's principal has the operator role."""
+
+    def __init__(self, framework: Framework, rng: random.Random) -> None:
+        self.hosts: list[Host] | None = None  # The agents that accept tasks. None: not known.
+        self.on_change: Callable[[], None] = lambda: None
+        self._framework, self._rng = framework, rng
+        self._client: OperatorClient | None = None
+        self._lock = asyncio.Lock()
+        self._listings = 0
+        principal, credentials = framework.identify().principal, framework.credentials
+        self._is_allowed = credentials.is_insecure or credentials.may(principal, LinkRole.OPERATOR)
+        self._identity = LinkIdentity(
+            LinkRole.OPERATOR, framework.name, principal, credentials, framework.cluster
+        )
+
+    async def refresh(self) -> None:
+        """Read the list again. Concurrent callers share a listing. A failure keeps the old list."""
+        if not self._is_allowed:
+            return
+        started = self._listings
+        async with self._lock:
+            if self._listings > started:
+                return  # A listing began after this call did.
+            self._listings += 1
+            with contextlib.suppress(QuorateError):
+                self.hosts = [_host_of(view) for view in await self._list() if _accepts_tasks(view)]
+                self.on_change()
+
+    async def run(self) -> None:
+        """Refresh the list periodically until cancelled."""
+        try:
+            while True:
+                await self.refresh()
+                await asyncio.sleep(max(POLL_S, POLL_S_PER_AGENT * len(self.hosts or ())))
+        finally:
+            self._is_allowed = False
+            if self._client is not None:
+                await self._client.close()
+
+    async def _list(self) -> list[AgentView]:
+        if self._client is None:
+            addresses = self._framework.addresses
+            self._client = await OperatorClient.connect(
+                addresses, self._identity, DEADLINE_S, self._rng
+            )
+        views: list[AgentView] = []
+        while True:
+            page = await self._client.ask(ListAgents(after=views[-1].agent_id if views else ""))
+            if not isinstance(page, Agents):
+                raise QuorateError(f"the masters refused to list the agents: {page}")
+            views += page.agents
+            if not page.is_more:
+                return views
+
+
+def _accepts_tasks(view: AgentView) -> bool:
+    return view.duty in ("", "active") and view.state != "unreachable"
+
+
+def _host_of(view: AgentView) -> Host:
+    free = view.total - (view.total & view.allocated)
+    return Host(view.agent_id, view.hostname, view.attributes, view.total, free)

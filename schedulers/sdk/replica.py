@@ -1,0 +1,157 @@
+"""Run one replica of a highly available scheduler: election, fencing, takeover and step-down."""
+
+import asyncio
+import os
+import random
+import socket
+import time
+from collections.abc import Callable, Coroutine
+from dataclasses import replace
+from typing import Any, Generic, TypeVar
+
+from protocol.errors import Denied, Unavailable
+from protocol.messages.values import Label
+from protocol.support.library_logging import log
+from rlog.client import Election, Leadership, Refusal
+from rlog.client.election import TTL_S
+from schedulers.identity import Framework
+from schedulers.keeper import StateClient
+from schedulers.sdk.agents import AgentDirectory
+from schedulers.sdk.context import Term
+from schedulers.sdk.scheduler import DeclarativeScheduler
+from schedulers.sdk.session import Session
+from schedulers.sdk.store import Store
+from schedulers.sdk.timers import Timers
+
+ADDRESS_LABEL = "quorate.http"  # the framework label that publishes the leader's HTTP address
+ADDRESS_KEY = "leader-address"
+FAILOVER_TIMEOUT_S = 7 * 86_400.0  # tasks outlive a week without any replica
+DEPOSED = ("FENCED", "REPLACED")  # another replica has taken over
+
+S = TypeVar("S", bound=DeclarativeScheduler)
+
+
+class Replica(Generic[S]):
+    """One of several processes that run the same framework. One leads, and the others stand by.
+
+    The state lives in the space of the masters' log that has the framework's name. `scheduler` is
+    the current scheduler while this replica leads, and None otherwise.
+    """
+
+    def __init__(
+        self,
+        framework: Framework,
+        make_scheduler: Callable[[Term], S],
+        *,
+        address: str = "",
+        lease_s: float = TTL_S,
+        now: Callable[[], float] = time.time,
+        rng: random.Random | None = None,
+    ) -> None:
+        """`address` is this replica's HTTP address, which is published while it leads.
+
+        A standby takes over about `lease_s` after the leader dies. A framework without a failover
+        timeout gets one of a week.
+        """
+        self.scheduler: S | None = None
+        self.address = address
+        labels = (Label(ADDRESS_LABEL, address),) if address else ()
+        self.framework = replace(
+            framework,
+            labels=framework.labels + labels,
+            failover_timeout_s=framework.failover_timeout_s or FAILOVER_TIMEOUT_S,
+        )
+        self._make_scheduler, self._lease_s, self._now = make_scheduler, lease_s, now
+        self._rng = rng or random.Random()
+        self._client = StateClient(self.framework, framework.name, rng=self._rng)
+        self._holder = f"{socket.gethostname()}-{os.getpid()}"
+        self._is_removed = False
+
+    async def run(self) -> None:
+        """Lead whenever elected, until cancelled. Tasks keep running when this ends.
+
+        Raises: Denied if the masters reject the credentials or an operator tears the framework
+        down; Refusal if the space belongs to another principal or is full; an exception of the
+        scheduler.
+        """
+        async with self._client:
+            election = Election(self._client, "leader", self._holder, self._lease_s)
+            while True:
+                try:
+                    async with election.leading() as leadership:
+                        await self._lead(leadership)
+                    reason = "the lease expired"
+                except Unavailable as error:
+                    reason = str(error)
+                except (Denied, Refusal) as error:
+                    code = error.reason if isinstance(error, Refusal) else error.code
+                    self._is_removed = code == "FRAMEWORK_REMOVED"
+                    if code not in (*DEPOSED, "COMPACTED", "FRAMEWORK_REMOVED"):
+                        raise
+                    reason = str(error)
+                log.warning("stepping down", framework=self.framework.name, reason=reason)
+
+    async def leader_address(self) -> str:
+        """Return the HTTP address of the latest leader, or "". Raises: TimedOut."""
+        item = (await self._client.fetch(ADDRESS_KEY)).get(ADDRESS_KEY)
+        return item.value.decode() if item else ""
+
+    async def _lead(self, leadership: Leadership) -> None:
+        store = Store(self._client, self._holder)
+        await store.load()
+        if leadership.lost.is_set():
+            return
+        identity = store.table("sdk.identity", str)
+        if "token" not in identity or self._is_removed:
+            identity["token"] = f"{self._rng.getrandbits(128):032x}"
+        framework = replace(self.framework, token=identity["token"], epoch=leadership.token)
+        timers, agents = Timers(self._now), AgentDirectory(framework, self._rng)
+        scheduler = self._make_scheduler(
+            Term(framework, store, timers, agents, self._now, self._rng)
+        )
+        session = Session(scheduler)
+        scheduler.started()
+
+        async def subscribe() -> None:
+            await store.flush()  # A token that is lost would orphan the framework's tasks.
+            self.scheduler = scheduler
+            await self._client.store(ADDRESS_KEY, self.address.encode(), held=[leadership.held])
+            log.info("leading", framework=framework.name, epoch=leadership.token)
+            await session.driver.run()
+
+        async def run_scheduler() -> None:
+            await scheduler.run()
+            await asyncio.Event().wait()
+
+        try:
+            await _until_first_ends(
+                leadership.lost.wait(),
+                store.run(),
+                timers.run(),
+                agents.run(),
+                subscribe(),
+                run_scheduler(),
+            )
+        finally:
+            self.scheduler = None
+
+
+async def run_replica(framework: Framework, make_scheduler: Callable[[Term], S]) -> None:
+    """Run one replica of a scheduler until cancelled. Start several for high availability.
+
+    Pass a subclass of `DeclarativeScheduler` as `make_scheduler`. Raises: as `Replica.run`.
+    """
+    await Replica(framework, make_scheduler).run()
+
+
+async def _until_first_ends(*coroutines: Coroutine[Any, Any, object]) -> None:
+    tasks = [asyncio.ensure_future(each) for each in coroutines]
+    try:
+        done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+    finally:
+        for task in tasks:
+            task.cancel()
+        await asyncio.gather(*tasks, return_exceptions=True)
+    for task in tasks:
+        if task in done:
+            task.result()

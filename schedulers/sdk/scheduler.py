@@ -1,0 +1,60 @@
+"""The base class of schedulers that declare their instances and leave the rest to the SDK."""
+
+from protocol.messages.values import TaskDescription
+from schedulers.sdk.context import Term
+from schedulers.sdk.drains import Drains
+from schedulers.sdk.instance import Instance
+from schedulers.sdk.instances import Instances
+from schedulers.sdk.replica_sets import ReplicaSet, ReplicaSets
+
+
+class DeclarativeScheduler:
+    """A scheduler that says which instances should exist. Run it with `run_replica`.
+
+    A new object is made for each term as leader, after the stored state has been loaded and before
+    the framework subscribes. Keep everything that must survive a failover in `store` tables.
+
+    - `instances`, `replica_sets`: declare single instances, or sets with rolling updates.
+    - `store`: your own durable tables. They are committed together with the instances.
+    - `timers`, `now`: timers and the wall clock. Timers are not stored, so set them in `started`.
+    - `agents`: the cached list of agents.
+
+    The hooks run on the event loop and must not block. They see changes before those are durable,
+    so use `store.after_commit` for anything that leaves the process. An exception ends
+    `run_replica`.
+    """
+
+    def __init__(self, term: Term) -> None:
+        self.term = term
+        self.store, self.timers, self.agents, self.now = (
+            term.store,
+            term.timers,
+            term.agents,
+            term.now,
+        )
+        self.drains = Drains()
+        self.instances = Instances(term)
+        self.replica_sets = ReplicaSets(term, self.instances, self.drains)
+        self.framework_id = ""  # Known after the first subscription.
+        self.is_subscribed = False
+
+    def started(self) -> None:
+        """Called once per term, before the framework subscribes."""
+
+    async def run(self) -> None:
+        """Runs in the background from `started` until it returns or the term ends."""
+
+    def instance_changed(self, before: Instance | None, after: Instance | None) -> None:
+        """Called for each change of an instance. None stands for an absent instance.
+
+        A launch has ended if `after.last` is not `before.last`.
+        """
+
+    def replica_set_changed(self, before: ReplicaSet | None, after: ReplicaSet | None) -> None:
+        """Called for each change of a replica set, such as the end of an update."""
+
+    def prepare_task(
+        self, instance: Instance, index: int, task: TaskDescription
+    ) -> TaskDescription:
+        """Return the task to launch. Override it to use the ports in `instance.launch`."""
+        return task

@@ -1,0 +1,89 @@
+"""Connect a declarative scheduler to the driver for one term as leader."""
+
+from collections.abc import Sequence
+
+from protocol.messages.framework import InverseOffer, Offer
+from protocol.messages.values import TaskState, TaskStatus
+from protocol.model.task import is_ended
+from schedulers.calls import RECONCILE_MAX
+from schedulers.driver import Driver, Scheduler
+from schedulers.sdk.killer import Killer
+from schedulers.sdk.launcher import Launcher
+from schedulers.sdk.pending import PendingQueue
+from schedulers.sdk.scheduler import DeclarativeScheduler
+
+SWEEP_S = 60.0  # between deletions of unused specs
+
+
+class Session(Scheduler):
+    """Routes the driver's callbacks to the parts of the SDK."""
+
+    def __init__(self, scheduler: DeclarativeScheduler) -> None:
+        term, instances = scheduler.term, scheduler.instances
+        self.driver = Driver(term.framework, self, rng=term.rng)
+        self._term, self._scheduler, self._instances = term, scheduler, instances
+        pending = PendingQueue(term, instances, scheduler.drains)
+        self._launcher = Launcher(term, self.driver, instances, pending, scheduler.prepare_task)
+        self._killer = Killer(term, self.driver, instances, self._launcher)
+        # The scheduler's hook comes last, because it may change instances itself.
+        instances.listeners.append(scheduler.instance_changed)
+        scheduler.replica_sets.on_change = scheduler.replica_set_changed
+        term.timers.set("sweep", term.now() + SWEEP_S, self._sweep)
+
+    def subscribed(self, driver: Driver, tasks: Sequence[TaskStatus]) -> None:
+        self._scheduler.framework_id, self._scheduler.is_subscribed = driver.framework_id, True
+        for status in tasks:
+            self._apply(status)
+        listed = {status.task_id for status in tasks}
+        doubtful = []
+        for instance in self._instances.values():
+            # The driver itself resolves the launches that are in flight.
+            if instance.launch is not None and not self._launcher.is_in_flight(instance):
+                doubtful += [each for each in instance.launch.task_ids if each not in listed]
+                self._killer.schedule(instance)
+        for start in range(0, len(doubtful), RECONCILE_MAX):
+            driver.reconcile(doubtful[start : start + RECONCILE_MAX])
+        self._launcher.request_soon()
+
+    def disconnected(self, driver: Driver) -> None:
+        self._scheduler.is_subscribed = False
+        self._scheduler.drains.remove()
+
+    def offered(self, driver: Driver, offers: Sequence[Offer]) -> None:
+        self._launcher.offered(offers)
+
+    def done(self, driver: Driver, call: int) -> None:
+        self._launcher.done(call)
+
+    def refused(self, driver: Driver, call: int, reason: str, text: str) -> None:
+        self._launcher.refused(call, reason, text)
+
+    def updated(self, driver: Driver, status: TaskStatus) -> None:
+        self._apply(status)
+        if status.sequence and is_ended(status.state):
+            driver.defer_acknowledgement(self._term.store.flush())
+
+    def inverse_offers(self, driver: Driver, offers: Sequence[InverseOffer]) -> None:
+        self._scheduler.drains.add(offers)
+        for offer in offers:
+            affected = filter(None, map(self._instances.of_task, offer.tasks))
+            can_leave = all(
+                each.home is None and each.group in self._scheduler.replica_sets
+                for each in affected
+            )
+            driver.answer_inverse_offers([offer.offer_id], is_leaving=can_leave)
+
+    def inverse_offers_rescinded(self, driver: Driver, offers: Sequence[str]) -> None:
+        self._scheduler.drains.remove(offers)
+        self._launcher.request_soon()
+
+    def _apply(self, status: TaskStatus) -> None:
+        instance = self._instances.of_task(status.task_id)
+        if instance is not None:
+            self._instances.update(instance, status)
+        elif not is_ended(status.state) and status.state != TaskState.UNKNOWN:
+            self._killer.kill((status.task_id,))
+
+    def _sweep(self) -> None:
+        self._instances.drop_unused_specs(self._scheduler.replica_sets.spec_ids())
+        self._term.timers.set("sweep", self._term.now() + SWEEP_S, self._sweep)
