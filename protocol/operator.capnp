@@ -153,6 +153,7 @@ struct FrameworkView {
   frameworkId @0 :Text; name @1 :Text; principal @2 :Text; user @3 :Text; roles @4 :List(Text); state @5 :Text;
   # `borrowed` is the resources used by revocable tasks.
   tasks @6 :UInt32; offers @7 :UInt32; allocated @8 :V.Resources; subscribedNs @9 :Int64; failoverTimeoutNs @10 :Int64; hostname @11 :Text; borrowed @12 :V.Resources;
+  labels @13 :List(V.Label);
 }
 struct TaskView {
   status @0 :V.TaskStatus; description @1 :V.TaskDescription; role @2 :Text;

@@ -1841,6 +1841,7 @@ _FRAMEWORK_VIEW__SUBSCRIBED_NS = _FRAMEWORK_VIEW["subscribedNs"]
 _FRAMEWORK_VIEW__FAILOVER_TIMEOUT_NS = _FRAMEWORK_VIEW["failoverTimeoutNs"]
 _FRAMEWORK_VIEW__HOSTNAME = _FRAMEWORK_VIEW["hostname"]
 _FRAMEWORK_VIEW__BORROWED = _FRAMEWORK_VIEW["borrowed"]
+_FRAMEWORK_VIEW__LABELS = _FRAMEWORK_VIEW["labels"]
 
 
 def read_framework_view(reader: Any) -> FrameworkView:
@@ -1859,6 +1860,7 @@ def read_framework_view(reader: Any) -> FrameworkView:
         get(_FRAMEWORK_VIEW__FAILOVER_TIMEOUT_NS),
         get(_FRAMEWORK_VIEW__HOSTNAME),
         read_resources(get(_FRAMEWORK_VIEW__BORROWED)),
+        loader.read_structs(get(_FRAMEWORK_VIEW__LABELS), read_label, 2),
     )
 
 
@@ -1890,6 +1892,8 @@ def write_framework_view(message: FrameworkView, builder: Any) -> None:
         put(_FRAMEWORK_VIEW__HOSTNAME, message.hostname)
     if message.borrowed:
         write_resources(message.borrowed, builder._init_by_field(_FRAMEWORK_VIEW__BORROWED))
+    if message.labels:
+        loader.write_structs(builder, _FRAMEWORK_VIEW__LABELS, message.labels, write_label)
 
 
 _TASK_VIEW = _OPERATOR.TaskView.schema.fields
@@ -2302,7 +2306,7 @@ def read_frameworks(reader: Any) -> Frameworks:
     get = reader._get_by_field
     return Frameworks(
         get(_FRAMEWORKS__CALL),
-        loader.read_structs(get(_FRAMEWORKS__FRAMEWORKS), read_framework_view, 18),
+        loader.read_structs(get(_FRAMEWORKS__FRAMEWORKS), read_framework_view, 19),
         get(_FRAMEWORKS__IS_MORE),
     )
 

@@ -628,6 +628,7 @@ class FrameworkView:
     failover_timeout_ns: int = 0
     hostname: str = ""
     borrowed: Resources = EMPTY
+    labels: tuple[Label, ...] = ()
 
 
 @record

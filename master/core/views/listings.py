@@ -292,6 +292,7 @@ def _view_framework(state: State, framework: Framework) -> FrameworkView:
         failover_timeout_ns=framework.failover_timeout_ns,
         hostname=framework.hostname,
         borrowed=Resources(borrowed),
+        labels=framework.labels,
     )
 
 

@@ -1,0 +1,1 @@
+"""The commands of the shipped frameworks, and the code that they share."""

@@ -1,0 +1,185 @@
+"""An HTTP client for a replicated scheduler, which follows failovers."""
+
+import base64
+import http.client
+import json
+import time
+from collections.abc import Iterator, Mapping
+from contextlib import closing
+from typing import Any
+from urllib.parse import quote, urlencode, urlsplit
+
+from protocol.credentials import CredentialsError, load_credentials
+from protocol.messages.link import LinkRole
+from quorate.cli.commands.frameworks.options import SchedulerTarget
+from quorate.cli.target import CommandError, MisuseError, find_target
+
+DEADLINE_S = 20.0  # longer than a failover of the masters followed by one of the scheduler
+CONNECT_S = 2.0
+RESPONSE_S = 30.0
+READ_RESPONSE_S = 8.0  # a read is repeated sooner, because the leader may be paused
+RETRY_S = 0.25
+NOT_APPLIED_HEADER = "quorate-not-applied"
+
+Query = Mapping[str, Any] | None
+
+
+class ApiError(CommandError):
+    """The scheduler responded with an error. `body` is the decoded response."""
+
+    def __init__(self, status: int, body: Any) -> None:
+        message = body.get("message") if isinstance(body, dict) else None
+        remedy = "; check --credentials" if status == 401 else ""
+        super().__init__(f"{message or f'the scheduler responded with status {status}'}{remedy}")
+        self.status, self.body = status, body
+
+
+class SchedulerClient:
+    """Sends requests with the user's credentials to the leader, or to the replica at `--url`."""
+
+    def __init__(self, scheduler: SchedulerTarget) -> None:
+        """Raises: MisuseError if the credentials are missing or not valid."""
+        self._scheduler = scheduler
+        self.url = scheduler.url  # The address of the latest request.
+        try:
+            target = find_target(scheduler.masters, scheduler.credentials, scheduler.is_insecure)
+        except MisuseError:
+            if not scheduler.url:
+                raise
+            target = find_target(scheduler.masters, "", is_insecure=True)
+        self.target = target  # The cluster.
+        self._headers = {} if target.is_insecure else _authorization(target.credentials)
+
+    def request(
+        self,
+        method: str,
+        path: str,
+        body: Any = None,
+        *,
+        query: Query = None,
+        is_idempotent: bool = False,
+    ) -> Any:
+        """Send `body` as JSON, and return the response: decoded JSON, text, or None if it is empty.
+
+        `path` is not yet quoted. A request that certainly had no effect is retried for
+        `DEADLINE_S`. One with an unknown outcome is retried only if it is a GET or `is_idempotent`.
+        Raises: ApiError, CommandError.
+        """
+        is_idempotent |= method == "GET"
+        connection, response = self._open(method, path, body, query, {}, is_idempotent)
+        with closing(connection):
+            return _decode(response)
+
+    def get(self, path: str, query: Query = None) -> Any:
+        """Send a GET request. See `request`."""
+        return self.request("GET", path, query=query)
+
+    def events(self, path: str, query: Query = None) -> Iterator[tuple[str, Any]]:
+        """Yield the type and the data of server-sent events, reconnecting after each failover.
+
+        Each connection starts with `("", None)`. Read the current state then, because events may
+        have been missed. Raises: as `request`.
+        """
+        headers = {"Accept": "text/event-stream"}
+        while True:
+            connection, response = self._open("GET", path, None, query, headers, True)
+            with closing(connection), closing(response):
+                yield "", None
+                fields: dict[str, str] = {}
+                try:
+                    for raw in response:
+                        name, _, value = raw.decode().rstrip("\r\n").partition(":")
+                        fields[name] = value.removeprefix(" ")
+                        if not raw.strip() and "data" in fields:
+                            if "id" in fields:
+                                headers["Last-Event-ID"] = fields["id"]
+                            yield fields.get("event", "message"), json.loads(fields["data"])
+                            fields = {}
+                except (OSError, http.client.HTTPException):
+                    pass  # The leader has failed or is silent, so look it up again.
+            time.sleep(RETRY_S)
+
+    def _open(
+        self,
+        method: str,
+        path: str,
+        body: Any,
+        query: Query,
+        headers: Mapping[str, str],
+        is_idempotent: bool,
+    ) -> tuple[http.client.HTTPConnection, http.client.HTTPResponse]:
+        headers = {"Content-Type": "application/json", **self._headers, **headers}
+        content = None if body is None else json.dumps(body).encode()
+        target = quote(path, errors="replace") + (f"?{urlencode(query, True)}" if query else "")
+        deadline = time.monotonic() + DEADLINE_S
+        while True:
+            connection, prefix = self._make_connection()
+            may_be_applied = False
+            try:
+                connection.connect()
+                connection.sock.settimeout(READ_RESPONSE_S if method == "GET" else RESPONSE_S)
+                may_be_applied = True
+                connection.request(method, prefix + target, content, headers)
+                response = connection.getresponse()
+                if response.status < 300:
+                    return connection, response
+                error = ApiError(response.status, _decode(response))
+                if response.status != 503:
+                    connection.close()
+                    raise error
+                may_be_applied, reason = not response.getheader(NOT_APPLIED_HEADER), str(error)
+            except (OSError, http.client.HTTPException) as failure:
+                reason = getattr(failure, "strerror", "") or str(failure)
+            connection.close()
+            where = f"the scheduler {self._scheduler.name} at {self.url}"
+            if may_be_applied and not is_idempotent:
+                raise CommandError(
+                    f"{where} did not confirm the change ({reason}); it may have been applied, so "
+                    "check before you retry"
+                )
+            if time.monotonic() > deadline:
+                raise CommandError(
+                    f"{where} is unavailable ({reason}); check that "
+                    f"`quorate {self._scheduler.group} serve` is running"
+                )
+            self.url = self._scheduler.url
+            time.sleep(RETRY_S)
+
+    def _make_connection(self) -> tuple[http.client.HTTPConnection, str]:
+        if not self.url:
+            from quorate.cli.commands.frameworks.discovery import find_scheduler
+
+            self.url = find_scheduler(self._scheduler, self.target)
+        kinds = {"http": http.client.HTTPConnection, "https": http.client.HTTPSConnection}
+        try:
+            url = urlsplit(self.url if "://" in self.url else f"http://{self.url}")
+            if url.scheme in kinds and url.hostname:
+                host = url.hostname.encode("idna").decode()
+                port = url.port or (443 if url.scheme == "https" else 80)
+                return kinds[url.scheme](host, port, timeout=CONNECT_S), url.path.rstrip("/")
+        except (ValueError, http.client.InvalidURL):
+            pass
+        raise MisuseError(f"{self.url!r} is not a scheduler's URL; expected http://HOST:PORT")
+
+
+def _authorization(path: str) -> dict[str, str]:
+    try:
+        credentials = load_credentials(path)
+        is_operator = any(
+            credentials.may(each, LinkRole.OPERATOR) for each in credentials.principals
+        )
+        name = credentials.principal_for(LinkRole.OPERATOR if is_operator else LinkRole.FRAMEWORK)
+    except CredentialsError as error:
+        raise MisuseError(str(error)) from None
+    token = base64.b64encode(f"{name}:{credentials.secret_of(name)}".encode()).decode()
+    return {"Authorization": f"Basic {token}"}
+
+
+def _decode(response: http.client.HTTPResponse) -> Any:
+    try:
+        content = response.read()
+        if content and "json" in response.getheader("content-type", ""):
+            return json.loads(content)
+    except (OSError, ValueError, http.client.HTTPException) as error:
+        raise CommandError(f"the scheduler's response is incomplete: {error!r}") from None
+    return content.decode(errors="replace") or None

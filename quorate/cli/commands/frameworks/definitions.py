@@ -1,0 +1,114 @@
+"""Load a definition file in JSON, YAML or TOML as plain JSON values."""
+
+import codecs
+import datetime
+import json
+import math
+import os
+import sys
+import tomllib
+from typing import Any
+
+from quorate.cli.target import CommandError
+
+FILE_BYTES_MAX = 4 << 20  # the limit of a request body
+DEPTH_MAX = 64  # the limit of a request body
+TOO_DEEP = f"the content is nested more than {DEPTH_MAX} levels deep"
+FORMATS = {".json": "json", ".yaml": "yaml", ".yml": "yaml", ".toml": "toml"}
+# The UTF-32 marks come first, because one of them starts with a UTF-16 mark.
+ENCODINGS = {
+    (codecs.BOM_UTF32_LE, codecs.BOM_UTF32_BE): "utf-32",
+    (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE): "utf-16",
+}
+
+
+class DefinitionError(CommandError):
+    """A definition file cannot be parsed. The message names the file and, if known, the line."""
+
+    def __init__(self, source: str, problem: str, line: int = 0) -> None:
+        super().__init__(f"{source}{f' line {line}' if line else ''}: {problem}")
+
+
+def load_definition(path: str) -> Any:
+    """Return the object or the list in a file, or in stdin if `path` is `-`.
+
+    The extension selects the format. Without a known one, the content does. Several YAML documents
+    become a list. Raises: DefinitionError, OSError.
+    """
+    source = "stdin" if path == "-" else path
+    text = _read(path, source)
+    form = FORMATS.get(os.path.splitext(path)[1].lower()) or _guess_format(text)
+    try:
+        value = _plain(_parse(text, form, source), 1, "") if text.strip() else None
+    except json.JSONDecodeError as error:
+        raise DefinitionError(source, f"{error.msg} (column {error.colno})", error.lineno) from None
+    except RecursionError:
+        raise DefinitionError(source, TOO_DEEP) from None
+    except ValueError as error:  # TOML errors include their line.
+        raise DefinitionError(source, str(error)) from None
+    if not isinstance(value, (dict, list)) or not value:
+        raise DefinitionError(source, "it holds no definition; expected an object or a list")
+    return value
+
+
+def _read(path: str, source: str) -> str:
+    if path == "-":
+        content = sys.stdin.buffer.read(FILE_BYTES_MAX + 1)
+    else:
+        with open(path, "rb") as file:
+            content = file.read(FILE_BYTES_MAX + 1)
+    if len(content) > FILE_BYTES_MAX:
+        raise DefinitionError(source, f"it exceeds {FILE_BYTES_MAX} bytes; split it")
+    marked = (name for marks, name in ENCODINGS.items() if content.startswith(marks))
+    try:
+        return content.decode(next(marked, "utf-8-sig"))
+    except UnicodeDecodeError as error:
+        line = content.count(b"\n", 0, error.start) + 1
+        raise DefinitionError(source, "the text is not valid; save it as UTF-8", line) from None
+
+
+def _guess_format(text: str) -> str:
+    lines = (line.strip() for line in text.splitlines())
+    first = next((line for line in lines if line and not line.startswith("#")), "")
+    if first.startswith("["):
+        return "toml" if first.lstrip("[ ")[:1].isalpha() else "json"
+    if first.startswith("{"):
+        return "json"
+    return "toml" if "=" in first.partition(":")[0] else "yaml"
+
+
+def _parse(text: str, form: str, source: str) -> Any:
+    if form == "json":
+        return json.loads(text, object_pairs_hook=_without_duplicates)
+    if form == "toml":
+        return tomllib.loads(text)
+    from quorate.cli.commands.frameworks.yaml_documents import YamlError, load_yaml
+
+    try:
+        return load_yaml(text, DEPTH_MAX)
+    except YamlError as error:
+        raise DefinitionError(source, str(error), error.line) from None
+
+
+def _without_duplicates(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+    result: dict[str, Any] = {}
+    for key, value in pairs:
+        if key in result:
+            raise ValueError(f"the key {key!r} appears twice in one object")
+        result[key] = value
+    return result
+
+
+def _plain(value: Any, depth: int, field: str) -> Any:
+    """Return the value with only JSON's types. Raises: ValueError."""
+    if isinstance(value, (dict, list)) and depth > DEPTH_MAX:
+        raise ValueError(TOO_DEEP)
+    if isinstance(value, dict):
+        return {key: _plain(each, depth + 1, key) for key, each in value.items()}
+    if isinstance(value, list):
+        return [_plain(each, depth + 1, field) for each in value]
+    if isinstance(value, (datetime.date, datetime.time)):
+        return value.isoformat()
+    if isinstance(value, float) and not math.isfinite(value):
+        raise ValueError(f"{field}: {value} is not a finite number")
+    return value

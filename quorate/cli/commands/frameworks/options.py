@@ -1,0 +1,127 @@
+"""The options that the commands of all frameworks share. This module imports nothing heavy."""
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Annotated, Literal
+
+import typer
+
+from protocol.support.flags import Command, Principal, with_option_group
+from quorate.cli.options import Credentials, Insecure, Masters
+from quorate.cli.target import Target, find_target
+
+Name = Annotated[
+    str,
+    typer.Option(
+        "--name", metavar="NAME", help="The scheduler's framework name, which its replicas share."
+    ),
+]
+Listen = Annotated[
+    str,
+    typer.Option(
+        metavar="HOST:PORT", help="The address on which to serve HTTP. Port 0 selects a free port."
+    ),
+]
+Advertise = Annotated[
+    str,
+    typer.Option(
+        metavar="HOST[:PORT]",
+        help="The address at which clients and other replicas reach this replica.",
+        show_default="the --listen address",
+    ),
+]
+Roles = Annotated[
+    list[str] | None,
+    typer.Option(
+        "--role",
+        metavar="ROLE",
+        help="A role in which to run tasks. Can be repeated; the first is the default for tasks.",
+        show_default="default",
+    ),
+]
+NoHttpAuth = Annotated[
+    bool,
+    typer.Option(
+        "--no-http-auth",
+        help="Accept HTTP requests without credentials. Any client can then run tasks.",
+    ),
+]
+LogFormat = Annotated[Literal["console", "json"], typer.Option(help="The format of log lines.")]
+Url = Annotated[
+    str,
+    typer.Option(
+        "--url",
+        metavar="URL",
+        help="The HTTP address of one of the scheduler's replicas.",
+        show_default="found through the masters",
+    ),
+]
+DefinitionFile = Annotated[
+    str, typer.Argument(metavar="FILE", help="A JSON, YAML or TOML file, or - for stdin.")
+]
+
+
+@dataclass(frozen=True, slots=True)
+class ServeOptions:
+    """The settings of one replica of a scheduler."""
+
+    target: Target
+    name: str
+    listen: str
+    advertise: str = ""
+    roles: tuple[str, ...] = ("default",)
+    principal: str = ""
+    authenticates: bool = True
+    log_format: str = "console"
+
+
+@dataclass(frozen=True, slots=True)
+class SchedulerTarget:
+    """The scheduler that a command talks to. `group` is the command's group, such as `cron`."""
+
+    group: str
+    name: str
+    url: str = ""
+    masters: str = ""
+    credentials: str = ""
+    is_insecure: bool = False
+
+
+def serve_options(default_name: str, default_port: int) -> Callable[[Command], Command]:
+    """Return a decorator that adds the `serve` flags and passes `ServeOptions` first."""
+
+    def gather(
+        listen: Listen = f"127.0.0.1:{default_port}",
+        advertise: Advertise = "",
+        name: Name = default_name,
+        roles: Roles = None,
+        masters: Masters = "",
+        credentials: Credentials = "",
+        principal: Principal = "",
+        insecure: Insecure = False,
+        no_http_auth: NoHttpAuth = False,
+        log_format: LogFormat = "console",
+    ) -> ServeOptions:
+        target, listed = find_target(masters, credentials, insecure), tuple(roles or ["default"])
+        return ServeOptions(
+            target, name, listen, advertise, listed, principal, not no_http_auth, log_format
+        )
+
+    return with_option_group(gather)
+
+
+def on_scheduler(group: str, default_name: str) -> Callable[[Command], Command]:
+    """Return a decorator that adds the client flags and passes `SchedulerTarget` first."""
+
+    def gather(
+        scheduler: Annotated[
+            str, typer.Option(metavar="NAME", help="The --name with which the scheduler runs.")
+        ] = default_name,
+        url: Url = "",
+        masters: Masters = "",
+        credentials: Credentials = "",
+        insecure: Insecure = False,
+    ) -> SchedulerTarget:
+        return SchedulerTarget(group, scheduler, url, masters, credentials, insecure)
+
+    return with_option_group(gather)

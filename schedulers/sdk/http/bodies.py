@@ -1,0 +1,104 @@
+"""Read request bodies within limits, and build JSON and server-sent event responses."""
+
+import asyncio
+import codecs
+import re
+from collections.abc import AsyncIterable, AsyncIterator, Mapping
+from typing import Any, TypeVar
+
+import msgspec
+from starlette.requests import Request
+from starlette.responses import Response, StreamingResponse
+
+from schedulers.sdk.http.errors import HttpError
+
+BODY_BYTES_MAX = 4 << 20  # a few thousand definitions
+BODY_S_MAX = 30.0
+DEPTH_MAX = 64  # nested arrays and objects
+_NAMED_FIELD = re.compile(r"Object (contains unknown|missing required) field `(.*)`", re.DOTALL)
+
+T = TypeVar("T")
+
+
+async def receive_body(request: Request) -> None:
+    """Store the whole body in `request.state.body`. Raises: HttpError, ClientDisconnect."""
+    too_large = HttpError(413, f"the request body exceeds the limit of {BODY_BYTES_MAX} bytes")
+    if int(request.headers.get("content-length", 0)) > BODY_BYTES_MAX:
+        raise too_large
+    body = bytearray()
+    try:
+        async with asyncio.timeout(BODY_S_MAX):
+            async for chunk in request.stream():
+                body += chunk
+                if len(body) > BODY_BYTES_MAX:
+                    raise too_large
+    except TimeoutError:
+        raise HttpError(408, f"the request body did not arrive in {BODY_S_MAX:g} s") from None
+    request.state.body = bytes(body)
+
+
+def read_json(request: Request, kind: type[T] | Any = Any, *, status: int = 400) -> T:
+    """Decode the request's body as a msgspec type.
+
+    Raises: HttpError, with 400 if the body is not JSON and with `status` if it has another type.
+    """
+    too_deep = HttpError(400, f"the request body is nested more than {DEPTH_MAX} levels deep")
+    try:
+        value = msgspec.json.decode(request.state.body.removeprefix(codecs.BOM_UTF8))
+    except RecursionError:
+        raise too_deep from None
+    except (msgspec.DecodeError, UnicodeError) as error:
+        raise HttpError(400, f"the request body is not valid JSON: {error}") from None
+    level = [value]
+    for _ in range(DEPTH_MAX):
+        level = [
+            child
+            for each in level
+            if isinstance(each, (dict, list))
+            for child in (each.values() if isinstance(each, dict) else each)
+            if isinstance(child, (dict, list))
+        ]
+    if level:
+        raise too_deep
+    return convert(value, kind, status=status)
+
+
+def convert(value: Any, kind: type[T] | Any, *, status: int = 400, field: str = "") -> T:
+    """Convert decoded JSON to a msgspec type. `field` is the value's own path in the request.
+
+    Raises: HttpError, which names the field.
+    """
+    try:
+        converted: T = msgspec.convert(value, kind)
+    except msgspec.ValidationError as error:
+        message, separator, path = str(error).rpartition(" - at `$")
+        message, path = (message, path.removesuffix("`")) if separator else (path, "")
+        if named := _NAMED_FIELD.fullmatch(message):
+            is_unknown = named[1] == "contains unknown"
+            message = "this field is not known" if is_unknown else "this field is required"
+            path += f".{named[2]}"
+        message = message[0].lower() + message[1:]
+        raise HttpError(status, message, field=(field + path).lstrip(".")) from None
+    return converted
+
+
+def json_response(
+    value: Any, status: int = 200, headers: Mapping[str, str] | None = None
+) -> Response:
+    """Return a JSON response for any value that msgspec can encode."""
+    return Response(msgspec.json.encode(value), status, headers, "application/json")
+
+
+def event_stream(events: AsyncIterable[tuple[str, Any] | tuple[str, Any, str]]) -> Response:
+    """Return a stream of server-sent events from `(type, data)` or `(type, data, id)` tuples.
+
+    The data is encoded as JSON. The stream ends when the replica steps down.
+    """
+
+    async def encode() -> AsyncIterator[bytes]:
+        async for kind, data, *ids in events:
+            head = "".join(f"id: {each}\n" for each in ids) + f"event: {kind}\ndata: "
+            yield head.encode() + msgspec.json.encode(data) + b"\n\n"
+
+    headers = {"cache-control": "no-cache"}
+    return StreamingResponse(encode(), headers=headers, media_type="text/event-stream")

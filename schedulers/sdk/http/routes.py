@@ -1,0 +1,38 @@
+"""The routes of a scheduler's HTTP API."""
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Any, Generic, TypeVar
+
+from starlette.requests import Request
+
+from schedulers.sdk.replica import Replica
+from schedulers.sdk.scheduler import DeclarativeScheduler
+
+S = TypeVar("S", bound=DeclarativeScheduler)
+
+
+@dataclass(frozen=True, slots=True)
+class Route(Generic[S]):
+    """A route that the leader serves. A standby forwards its requests.
+
+    `path` has Starlette's syntax, and the first matching route is used. The handler may be `async`.
+    It returns a `Response`, None for a 204, or a value to encode as JSON, or it raises `HttpError`.
+    `request.state.body` holds the body and `request.state.principal` the authenticated principal.
+
+    Each part of the response is sent only after all changes made so far are durable. An error
+    undoes no change, so validate the whole request first.
+    """
+
+    method: str
+    path: str
+    handler: Callable[[S, Request], Any]
+
+
+@dataclass(frozen=True, slots=True)
+class LocalRoute(Generic[S]):
+    """A route that each replica serves itself. Its handler gets the replica."""
+
+    method: str
+    path: str
+    handler: Callable[[Replica[S], Request], Any]

@@ -1,0 +1,143 @@
+"""Listen on a socket, and run a replica together with its HTTP server."""
+
+import asyncio
+import contextlib
+import ipaddress
+import re
+import socket
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+
+import uvicorn
+from uvicorn.protocols.http.h11_impl import H11Protocol
+
+from protocol.support.library_logging import log
+from schedulers.sdk.http.app import make_app
+from schedulers.sdk.http.routes import LocalRoute, Route, S
+from schedulers.sdk.replica import Replica
+
+CONNECTIONS_MAX = 400  # a forwarded request takes two of the usual 1,024 file descriptors
+HEAD_BYTES_MAX = 32 << 10
+IDLE_S_MAX = 15.0  # for a request's line and headers to arrive
+SHUTDOWN_S_MAX = 2
+_ADDRESS = re.compile(r"(?:\[([0-9A-Fa-f:.]+)\]|([A-Za-z0-9._-]*))(?::([0-9]{1,5}))?")
+
+
+@dataclass(frozen=True, slots=True)
+class Listener:
+    """A bound socket, and the `host:port` at which clients and other replicas reach it."""
+
+    socket: socket.socket
+    address: str
+
+
+def listen(address: str = "127.0.0.1:0", advertise: str = "") -> Listener:
+    """Bind `host:port`. Port 0 selects a free port, and an empty host means loopback.
+
+    `advertise` is `host` or `host:port`. It defaults to the bound address, or to this machine's
+    host name if the socket listens on all interfaces.
+
+    Raises: ValueError if an address is not valid; OSError if the address cannot be bound.
+    """
+    host, port = _split(address)
+    public_host, public_port = _split(advertise)
+    if port is None:
+        raise ValueError(f"{address!r} has no port; expected host:port")
+    host = host or "127.0.0.1"
+    family = socket.AF_INET6 if ":" in host else socket.AF_INET
+    try:
+        bound = socket.create_server((host, port), family=family, backlog=CONNECTIONS_MAX)
+    except OSError as error:
+        reason = (error.strerror or "").partition(" (while")[0]
+        raise OSError(f"cannot listen on {address}: {reason}") from None
+    # Accepted sockets inherit this option, which keeps a body from waiting behind its headers.
+    bound.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    bound_host, port = bound.getsockname()[:2]
+    is_wildcard = ipaddress.ip_address(bound_host).is_unspecified
+    host = public_host or (socket.gethostname() if is_wildcard else host)
+    return Listener(bound, f"{f'[{host}]' if ':' in host else host}:{public_port or port}")
+
+
+async def serve_replica(
+    replica: Replica[S],
+    routes: Sequence[Route[S] | LocalRoute[S]],
+    listener: Listener,
+    *,
+    authenticates: bool = True,
+) -> None:
+    """Run the replica and serve its routes until cancelled, then close the listener.
+
+    Create the replica with `address=listener.address`. `/ping` needs no authentication.
+    Raises: as `Replica.run`.
+    """
+    config = uvicorn.Config(
+        make_app(replica, routes, authenticates=authenticates),
+        interface="asgi3",
+        log_config=None,
+        access_log=False,
+        server_header=False,
+        proxy_headers=False,
+        lifespan="off",
+        http=_Connection,
+        ws="none",
+        backlog=CONNECTIONS_MAX,
+        h11_max_incomplete_event_size=HEAD_BYTES_MAX,
+        timeout_graceful_shutdown=SHUTDOWN_S_MAX,
+    )
+    server = _SignalFreeServer(config)
+    serving = asyncio.ensure_future(server.serve(sockets=[listener.socket]))
+    log.info("serving HTTP", url=f"http://{listener.address}")
+    try:
+        await replica.run()
+    finally:
+        server.should_exit = True
+        await serving
+
+
+class _Connection(H11Protocol):
+    """Limits the number of connections and their idle time, which uvicorn does not."""
+
+    _check: asyncio.TimerHandle | None = None
+
+    def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
+        super().connection_made(transport)
+        if len(self.connections) > CONNECTIONS_MAX:
+            transport.abort()
+        else:
+            self._restart_check()
+
+    def on_response_complete(self) -> None:
+        self._restart_check()
+        super().on_response_complete()
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        if self._check is not None:
+            self._check.cancel()
+        super().connection_lost(exc)
+
+    def _restart_check(self) -> None:
+        if self._check is not None:
+            self._check.cancel()
+        self._check = self.loop.call_later(IDLE_S_MAX, self._close_if_idle)
+
+    def _close_if_idle(self) -> None:
+        is_sending = self.cycle is not None and self.transport.get_write_buffer_size() > 0
+        if (self.cycle is None or self.cycle.response_complete) and not is_sending:
+            self.transport.abort()
+        else:
+            self._restart_check()
+
+
+class _SignalFreeServer(uvicorn.Server):
+    """A uvicorn server that leaves the program's signal handlers alone."""
+
+    @contextlib.contextmanager
+    def capture_signals(self) -> Iterator[None]:
+        yield
+
+
+def _split(address: str) -> tuple[str, int | None]:
+    match = _ADDRESS.fullmatch(address)
+    if match is None or int(match[3] or 0) > 65_535:
+        raise ValueError(f"{address!r} is not an address; expected host:port")
+    return match[1] or match[2], int(match[3]) if match[3] else None
