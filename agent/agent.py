@@ -38,6 +38,7 @@ from agent.disk.gc import GarbageCollector
 from agent.host_resources import new_agent_id
 from agent.metrics_hooks import AgentHooks
 from agent.paths import Paths
+from agent.rpc.advertised_address import AdvertisedAddress
 from agent.rpc.effects import EffectRunner
 from agent.rpc.handlers import Handlers
 from agent.rpc.master_session import Session
@@ -92,8 +93,9 @@ class Agent:
     """Recovers from its checkpoint, adopts running containers and serves the leading master.
 
     `config` must contain the hostname, boot id, resources and advertised host, because this class
-    detects nothing. `on_broken` is called once if the process must stop. Containers keep running in
-    that case.
+    detects nothing. If `follows_address` is set, the advertised host later follows the local
+    address of the connections to the masters. `on_broken` is called once if the process must stop.
+    Containers keep running in that case.
     """
 
     def __init__(
@@ -107,6 +109,7 @@ class Agent:
         hooks: AgentHooks,
     ) -> None:
         self.address = ""  # host:port of the agent's own server, set by `start`
+        self.follows_address = False
         self.on_broken: Callable[[Broken], None] = lambda error: None
         self.paths = Paths(config.work_dir, config.disk_directories)
         self._config = config
@@ -197,15 +200,28 @@ class Agent:
             collector.watch_full_disk(self._loop),
             self._network.repair_periodically(),
         )
-        self._background_tasks = [
-            asyncio.get_running_loop().create_task(task) for task in coroutines
-        ]
+        self._background_tasks += map(asyncio.create_task, coroutines)
         session.start()
 
     def _connect_handlers(self, session: Session) -> None:
         handlers = Handlers(self._loop, session, self._build_registration())
         handlers.on_framework_message = self._starter.executor_server.forward_message
         self._starter.executor_server.on_framework_message = session.send_framework_message
+        if self.follows_address:
+            self._follow_address(session, handlers)
+
+    def _follow_address(self, session: Session, handlers: Handlers) -> None:
+        assert self._server is not None
+        advertised = AdvertisedAddress(*split_address(self.address), lambda: session.local_hosts)
+
+        def find_address() -> str:
+            self.address = advertised.refresh()
+            return self.address
+
+        handlers.find_address = find_address
+        listen_host = split_address(self._config.listen, port_min=0)[0]
+        following = advertised.follow(self._server, listen_host, handlers.register)
+        self._background_tasks.append(asyncio.create_task(following))
 
     async def stop(self) -> None:
         """Stop immediately. Tasks keep running and are adopted at the next start."""
@@ -250,7 +266,7 @@ class Agent:
 
     async def _open_checkpoint(self) -> None:
         """Replay the checkpoint and wait until it accepts commands. Assign an id on first start."""
-        led: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        led: asyncio.Future[Broken | None] = asyncio.get_running_loop().create_future()
 
         def on_lead(term: int) -> None:
             if not led.done():
@@ -260,12 +276,13 @@ class Agent:
             if led.done():
                 self.on_broken(error)
             else:
-                led.set_exception(error)
+                led.set_result(error)  # Not an exception, which would be logged if `start` raises.
 
         self._loop.on_lead = on_lead
         self._loop.on_broken = on_broken
         await self._loop.start()
-        await led
+        if (failure := await led) is not None:
+            raise failure
         if not self._loop.state.agent_id:
             name = new_agent_id(self._config.hostname, self._rng.getrandbits(24))
             await self._submit_startup_command(NameAgent(name))

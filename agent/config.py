@@ -46,7 +46,7 @@ class AgentConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_on
     # usage. Port 0 reuses the previous port if it is free, and otherwise picks a free one.
     listen: str = "0.0.0.0:0"
     # Host name or IP address that clients use to reach this agent. If empty, the agent uses the
-    # host of `listen` or, for a wildcard, the local address on the route to the first master.
+    # host of `listen` or, for a wildcard, the local address of its connections to the masters.
     advertise: str = ""
     # Host name that the agent registers with. If empty, the system's host name is used.
     hostname: str = ""

@@ -13,6 +13,7 @@ from agent.paths import Paths
 from protocol.model.ranges import Ranges, intersect_ranges, merge_ranges, remove_ranges
 from protocol.resources import DISKS, Resources, is_indivisible, parse_resources
 from protocol.support.settings import ConfigError
+from protocol.transport.sockets import bind_listener
 
 MIB = 1 << 20
 MEMORY_RESERVED_MIN = 512 * MIB  # Left for the kernel and system daemons.
@@ -95,13 +96,10 @@ def find_port(path: Path, host: str) -> int:
     text = _read(path).strip()
     if not text.isdecimal() or int(text) > PORT_MAX:
         return 0
-    family = socket.AF_INET6 if ":" in host else socket.AF_INET
-    with socket.socket(family, socket.SOCK_STREAM) as trial:
-        trial.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        try:
-            trial.bind((host, int(text)))
-        except OSError:
-            return 0
+    try:
+        bind_listener(host, int(text)).close()
+    except OSError:
+        return 0
     return int(text)
 
 

@@ -4,10 +4,8 @@ import asyncio
 import fcntl
 import os
 import random
-import signal
 import sys
 import time
-from collections.abc import Callable
 from typing import Annotated, NoReturn
 
 import msgspec
@@ -48,6 +46,8 @@ from protocol.resources import format_resources, parse_resources
 from protocol.support import flags
 from protocol.support.fd_limit import raise_descriptor_limit
 from protocol.support.settings import ConfigError
+from protocol.support.stop_signals import handle_stop_signals, ignore_hangup_during_startup
+from protocol.transport.sockets import ANY_IPV4, ANY_IPV6, choose_listen_host
 from rlog.local_log import LocalLog, LocalLogConfig
 from rlog.storage.writer import INLINE_WRITE_S_MAX, LogWriter
 
@@ -186,6 +186,7 @@ def run(
     Tasks keep running when the agent is stopped or restarted.
     """
     given = locals()
+    ignore_hangup_during_startup()
     overrides = {
         key: given[key]
         for key in AgentConfig.__struct_fields__
@@ -209,7 +210,7 @@ def run(
     except (ConfigError, WorkDirInUse, CredentialsError, OSError, ValueError) as error:
         _exit_with_error(error, 2)
     try:
-        uvloop.run(serve_until_stopped(complete))
+        uvloop.run(serve_until_stopped(complete, follows_address=_detects_address(chosen)))
     except StorageLost as error:
         _exit_with_error(f"{error}; tasks keep running", 1)
     except (QuorateError, OSError, ValueError) as error:
@@ -244,14 +245,15 @@ def lock_work_dir(paths: Paths) -> int:
 def detect(config: AgentConfig, paths: Paths) -> AgentConfig:
     """Return the settings with the port, hostname, address, resources and boot id filled in."""
     host, port = split_address(config.listen, port_min=0)
-    port = port or find_port(paths.port, host)
     hostname = config.hostname or detect_hostname()
-    advertise = config.advertise
-    if not advertise and host in ("0.0.0.0", "::"):  # noqa: S104 - only compared, not bound
+    advertise = config.advertise.strip("[]") or host
+    if _detects_address(config):
         try:
             advertise = detect_address(config.masters[0])
         except OSError:
             advertise = hostname
+    host = choose_listen_host(host, advertise)
+    port = port or find_port(paths.port, host)
     resources = config.resources
     if not resources:
         disk_bytes = offered_disk_bytes(paths.disk, paths.work_dir)
@@ -261,7 +263,7 @@ def detect(config: AgentConfig, paths: Paths) -> AgentConfig:
         config,
         listen=join_address(host, port),
         hostname=hostname,
-        advertise=advertise or host,
+        advertise=advertise,
         resources=resources,
         boot_id=config.boot_id or read_boot_id(),
     )
@@ -281,24 +283,31 @@ def detect(config: AgentConfig, paths: Paths) -> AgentConfig:
     return complete
 
 
-async def serve_until_stopped(config: AgentConfig) -> None:
-    """Run the agent until SIGTERM or SIGINT arrives or its checkpoint fails.
+def _detects_address(config: AgentConfig) -> bool:
+    """Return whether the settings leave the advertised host open."""
+    host = split_address(config.listen, port_min=0)[0]
+    return not config.advertise and host in (ANY_IPV4, ANY_IPV6)
+
+
+async def serve_until_stopped(config: AgentConfig, *, follows_address: bool = False) -> None:
+    """Run the agent until a signal stops it or its checkpoint fails.
 
     Raises: Fault or OSError, with a message for the operator.
     """
-    loop = asyncio.get_running_loop()
-    stopped: asyncio.Future[str] = loop.create_future()
-    for number in (signal.SIGTERM, signal.SIGINT):
-        loop.add_signal_handler(number, _request_stop, stopped, signal.Signals(number).name)
+    reasons: asyncio.Queue[str | Broken] = asyncio.Queue()  # Only the first reason counts.
+    handle_stop_signals(reasons.put_nowait)
     registry = CollectorRegistry()
     agent = assemble(config, AgentMetrics(registry))
-    agent.on_broken = _failure_handler(stopped)
+    agent.follows_address = follows_address
+    agent.on_broken = reasons.put_nowait
     exporter = await _export(config, registry)
     try:
         await agent.start()
         save_port(Paths(config.work_dir).port, split_address(agent.address)[1])
         log.info("agent started", agent=agent.state.agent_id, address=agent.address)
-        reason = await stopped
+        reason = await reasons.get()
+        if isinstance(reason, Broken):
+            raise reason
         log.info("agent stopping; tasks keep running", reason=reason, tasks=len(agent.state.live))
     finally:
         await agent.stop()
@@ -326,19 +335,6 @@ async def _export(config: AgentConfig, registry: CollectorRegistry) -> Exporter 
         return None
     host, port = split_address(config.metrics, port_min=0)
     return await serve(host, port, registry)
-
-
-def _request_stop(stopped: "asyncio.Future[str]", reason: str) -> None:
-    if not stopped.done():
-        stopped.set_result(reason)
-
-
-def _failure_handler(stopped: "asyncio.Future[str]") -> Callable[[Broken], None]:
-    def on_broken(error: Broken) -> None:
-        if not stopped.done():
-            stopped.set_exception(error)
-
-    return on_broken
 
 
 def _exit_with_error(error: Exception | str, code: int) -> NoReturn:

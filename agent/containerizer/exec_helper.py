@@ -35,6 +35,7 @@ from agent.containerizer.linux.processes import (
     find_session,
     has_ended,
     kill_all,
+    open_pidfd,
     open_process,
 )
 from agent.containerizer.linux.userns import find_owner, read_first_id
@@ -172,7 +173,7 @@ def _open_terminal(outside: tuple[int, int]) -> tuple[int, int]:
 
 def _wait_for_command(control: socket.socket, command: int, task: int) -> int:
     """Relay signals and return the wait status. Hang up if the task exits or the client leaves."""
-    ended = os.pidfd_open(command)
+    ended = open_pidfd(command)
     poll = select.poll()
     for descriptor in (ended, task, control.fileno()):
         poll.register(descriptor, select.POLLIN)

@@ -314,6 +314,7 @@ def main() -> None:
         sys.exit("another launcher is running in this work directory")
     daemonize(work_dir)
     reset_inherited_signals()
+    signal.signal(signal.SIGHUP, signal.SIG_IGN)  # It may be sent to all of the agent's processes.
     Launcher(work_dir, sys.argv[3], sys.argv[4], lock, listener).serve()
 
 

@@ -53,6 +53,7 @@ class Handlers:
         self._registration = registration
         self._registrations = 0
         self.on_framework_message: Callable[[int, bytes], None] = lambda executor, content: None
+        self.find_address: Callable[[], str] = lambda: registration.address
         session.on_leader = self.register
         session.on_message = self.handle
         session.on_gone = lambda: self._submit(KillAll())
@@ -76,7 +77,7 @@ class Handlers:
                 whole = replace(
                     self._registration, tasks=inventory.tasks, volumes=inventory.volumes
                 )
-                self._session.register(whole)
+                self._session.register(replace(whole, address=self.find_address()))
 
         self._loop.submit(GetInventory(), done)
 

@@ -71,6 +71,11 @@ class Session:
         """The identity of the masters' cluster, or "" until a master is found."""
         return self._connections.origin
 
+    @property
+    def local_hosts(self) -> list[str]:
+        """The local IP addresses of the open connections, starting with that to the leader."""
+        return self._connections.local_hosts
+
     def start(self) -> None:
         """Start connecting to the masters."""
         self.on_led(False)

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import socket
 from collections.abc import Iterator
 
 import structlog
 import uvicorn
 from prometheus_client import CollectorRegistry, make_asgi_app
 from uvicorn.protocols.http.h11_impl import H11Protocol
+
+from protocol.transport.sockets import bind_listener, format_address
 
 log = structlog.get_logger()
 
@@ -67,16 +68,12 @@ async def serve(host: str, port: int, registry: CollectorRegistry) -> Exporter:
 
     Raises: OSError, naming the address, if it cannot be bound.
     """
-    listener = socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET)
     try:
-        listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        listener.bind((host, port))
+        listener = bind_listener(host, port)
         listener.listen(CONNECTIONS_MAX)
     except OSError as error:
-        listener.close()
-        raise OSError(
-            error.errno, f"metrics address {host}:{port} cannot be used: {error.strerror}"
-        ) from error
+        text = f"metrics address {format_address(host, port)} cannot be used: {error.strerror}"
+        raise OSError(error.errno, text) from error
     config = uvicorn.Config(
         make_asgi_app(registry),
         log_config=None,
@@ -90,7 +87,7 @@ async def serve(host: str, port: int, registry: CollectorRegistry) -> Exporter:
         timeout_graceful_shutdown=SHUTDOWN_S_MAX,
     )
     server = _SignalFreeServer(config)
-    address = f"{host}:{listener.getsockname()[1]}"
+    address = format_address(host, listener.getsockname()[1])
     serving = asyncio.get_running_loop().create_task(server.serve(sockets=[listener]))
     log.info("serving metrics", url=f"http://{address}/metrics")
     return Exporter(server, serving, address)

@@ -91,6 +91,7 @@ class Peer(Sender):
         self.role = LinkRole.UNSET
         self.host = ""  # The remote IP address.
         self.address = ""  # The remote ip:port.
+        self.local_host = ""  # The local IP address.
         self.cluster = ""
         # Set if the server refused, or failed the client's checks.
         self.refusal: LinkRefused | None = None
@@ -164,6 +165,7 @@ class Peer(Sender):
         self._last_received_s = self._last_sent_s = self._handshake_step_s = self._loop.time()
         transport.set_write_buffer_limits(high=WRITE_HIGH_BYTES)
         self.host, self.address = name_remote(transport.get_extra_info("peername"))
+        self.local_host = name_remote(transport.get_extra_info("sockname"))[0]
         tune(transport.get_extra_info("socket"))
         self._owner.opened(self)
         if self._ends_s is None and self._hello is not None:

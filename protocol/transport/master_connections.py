@@ -96,6 +96,12 @@ class MasterConnections:
             if connection.peer is None
         }
 
+    @property
+    def local_hosts(self) -> list[str]:
+        """The local IP addresses of the open connections, starting with that to the leader."""
+        peers = (self.leader, *(connection.peer for connection in self._connections.values()))
+        return [peer.local_host for peer in peers if peer is not None]
+
     def start(self) -> None:
         """Start connecting to all masters."""
         for connection in self._connections.values():

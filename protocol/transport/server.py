@@ -23,6 +23,7 @@ from protocol.transport.framing import FRAME_BYTES_HARD_MAX, FRAME_BYTES_MAX, HA
 from protocol.transport.keepalive import KeepaliveMonitor
 from protocol.transport.read_budget import ReadBudget
 from protocol.transport.sender import FlushQueue
+from protocol.transport.sockets import ANY_IPV6, bind_listener, format_address
 
 BACKLOG = 4096  # A whole cluster can reconnect at once; the default of 100 adds seconds.
 REFUSED_MAX = 256  # Connections over the limit that get a refusal message; more are aborted.
@@ -103,19 +104,17 @@ class Server:
         self._is_stopping = False
         handshake_config = self._handshake_config()
         loop = asyncio.get_running_loop()
+
+        def accept() -> Peer:
+            handshake = ServerHandshake(handshake_config)
+            return Peer(handshake, self, config.silence_s, self._read_budget, self._flushes)
+
         try:
-            self._listening = await loop.create_server(
-                lambda: Peer(
-                    ServerHandshake(handshake_config),
-                    self,
-                    config.silence_s,
-                    self._read_budget,
-                    self._flushes,
-                ),
-                host,
-                port,
-                backlog=BACKLOG,
-            )
+            if host == ANY_IPV6:  # The event loop's own socket would refuse IPv4.
+                listener = bind_listener(host, port)
+                self._listening = await loop.create_server(accept, sock=listener, backlog=BACKLOG)
+            else:
+                self._listening = await loop.create_server(accept, host, port, backlog=BACKLOG)
         except OSError as error:
             raise OSError(error.errno, _explain_refused_port(error, host, port)) from error
         if config.is_insecure:
@@ -238,8 +237,9 @@ class Server:
 
 
 def _explain_refused_port(error: OSError, host: str, port: int) -> str:
+    address = format_address(host, port)
     if error.errno == errno.EADDRINUSE:
-        return f"cannot listen on {host}:{port}: the address is in use; choose another port"
+        return f"cannot listen on {address}: the address is in use; choose another port"
     if error.errno == errno.EACCES:
-        return f"cannot listen on {host}:{port}: not permitted; choose a port above 1023"
-    return f"cannot listen on {host}:{port}: {error.strerror or error}"
+        return f"cannot listen on {address}: not permitted; choose a port above 1023"
+    return f"cannot listen on {address}: {error.strerror or error}"

@@ -3,7 +3,6 @@
 import asyncio
 import contextlib
 import os
-import signal
 import sys
 from collections.abc import Awaitable, Callable
 from typing import Any, NoReturn, Protocol
@@ -13,6 +12,7 @@ import uvloop
 
 from protocol.errors import Broken, CorruptLog, NewerLog, QuorateError
 from protocol.support.settings import ConfigError
+from protocol.support.stop_signals import handle_stop_signals, ignore_hangup_during_startup
 from rlog.server.config import MemberConfig
 from rlog.server.malloc_tuning import retain_free_memory
 from rlog.server.serving import ServedMember
@@ -61,6 +61,7 @@ def _serve_with_repair(config: MemberConfig, serve: Serve) -> None:
     is_repairing = config.repair == "auto"
     corruption: CorruptLog | None = None
     while True:
+        ignore_hangup_during_startup()
         _log_large_file(config.data_dir)
         is_new = prepare(config.data_dir, config.name, config.cluster, is_repairing=is_repairing)
         if corruption is not None and not is_new:
@@ -86,28 +87,23 @@ async def _await(serve: Serve) -> None:
 async def serve_until_stopped(
     member: ServedMember[Any], config: MemberConfig, export: Export | None = None
 ) -> None:
-    """Run a member until SIGTERM, SIGINT or a fatal error of its log.
+    """Run a member until a signal stops it, or until a fatal error of its log.
 
     Raises: Fault or OSError, with a message for the operator.
     """
     noun = config.NOUN
-    loop = asyncio.get_running_loop()
-    stopped: asyncio.Future[str] = loop.create_future()
-    for number in (signal.SIGTERM, signal.SIGINT):
-        loop.add_signal_handler(number, _settle, stopped, signal.Signals(number).name)
-
-    def on_broken(error: Broken) -> None:
-        if not stopped.done():
-            stopped.set_exception(error)
-
-    member.on_broken = on_broken
+    reasons: asyncio.Queue[str | Broken] = asyncio.Queue()  # Only the first reason counts.
+    handle_stop_signals(reasons.put_nowait)
+    member.on_broken = reasons.put_nowait
     exporter = None
     try:
         if export is not None:
             exporter = await export()
         await member.start()
         log.info(f"{noun} started", name=config.name, voters=",".join(config.voters))
-        reason = await stopped
+        reason = await reasons.get()
+        if isinstance(reason, Broken):
+            raise reason
         log.info(f"{noun} stopping", reason=reason, is_leader=member.is_leading)
     finally:
         await member.stop()
@@ -119,8 +115,3 @@ def exit_with_error(command: str, text: str, code: int) -> NoReturn:
     """Print one line for the operator and exit."""
     print(f"{command}: {text}", file=sys.stderr)  # noqa: T201 - the message is for the operator
     sys.exit(code)
-
-
-def _settle(stopped: "asyncio.Future[str]", reason: str) -> None:
-    if not stopped.done():
-        stopped.set_result(reason)

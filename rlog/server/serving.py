@@ -10,6 +10,7 @@ from protocol.errors import Broken
 from protocol.messages.link import Leader
 from protocol.transport.reconnecting_client import parse_address
 from protocol.transport.server import Server
+from protocol.transport.sockets import choose_listen_host
 from rlog.apply.loop import ApplyLoop
 from rlog.core.state_machine import Timestamped
 from rlog.replicated_log import ReplicatedLog
@@ -66,9 +67,11 @@ class ServedMember(Generic[StateT]):
         self._log.membership_logger.on_members = self._announce
         self._log.on_turn = self._loop.on_answered = self._server.flush
         self._loop.on_lead, self._loop.on_follow = self._lead, self._follow
+        host, port = parse_address(self._config.listen)
+        host = choose_listen_host(host, parse_address(self._config.name)[0])
         await self._loop.start()
         try:
-            await self._server.start(*parse_address(self._config.listen))
+            await self._server.start(host, port)
         except OSError:
             await self._loop.stop()
             raise

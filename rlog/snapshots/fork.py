@@ -28,6 +28,7 @@ FAILURE_BYTES_MAX = 500
 _HEADER = struct.Struct("<QII")  # Size, checksum of the content, number of chunk checksums.
 _FAILED = (1 << 64) - 1  # In the size field, this means that an error text follows.
 _PR_SET_PDEATHSIG = 1
+_SYS_PIDFD_OPEN = 434
 _SIGNALS = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGCHLD, signal.SIGUSR1)
 
 _libc = ctypes.CDLL(None, use_errno=True)
@@ -62,7 +63,7 @@ class ForkedDump:
         self._head, self._partial = bytearray(), bytearray()
         self._received = 0
         self._loop = asyncio.get_running_loop()
-        self._pipe = self._process = -1
+        self._pipe = self._process = self._pid = -1
         self._is_listening = False
         try:
             self._fork(dump)
@@ -87,7 +88,7 @@ class ForkedDump:
         self._close_pipe()
         self._chunks.clear()
         if self._process >= 0:
-            signal.pidfd_send_signal(self._process, signal.SIGKILL)
+            os.kill(self._pid, signal.SIGKILL)  # The pid is not reused until the child is reaped.
 
     def _fork(self, dump: Callable[[], bytes]) -> None:
         self._pipe, theirs = os.pipe()
@@ -105,8 +106,8 @@ class ForkedDump:
             signal.pthread_sigmask(signal.SIG_SETMASK, mask)
             os.close(theirs)
         os.set_blocking(self._pipe, False)
-        self._process = os.pidfd_open(pid)
-        self._loop.add_reader(self._process, self._reap, pid)
+        self._pid, self._process = pid, _open_pidfd(pid)
+        self._loop.add_reader(self._process, self._reap)
 
     def _listen(self) -> None:
         if not self._is_listening and self._pipe >= 0 and len(self._chunks) < AHEAD_CHUNKS:
@@ -171,12 +172,22 @@ class ForkedDump:
             self.failure = text or f"the child exited after {self._received} bytes"
             self._wake()
 
-    def _reap(self, pid: int) -> None:
+    def _reap(self) -> None:
         self._loop.remove_reader(self._process)
         os.close(self._process)
         self._process = -1
-        os.waitpid(pid, 0)
+        os.waitpid(self._pid, 0)
         self._wake()
+
+
+def _open_pidfd(pid: int) -> int:
+    """Return a pidfd. Pythons built for old kernels, such as conda-forge's, have no wrapper."""
+    if wrapper := getattr(os, "pidfd_open", None):  # It also knows the numbers of MIPS and Alpha.
+        return int(wrapper(pid))
+    handle = int(_libc.syscall(_SYS_PIDFD_OPEN, pid, 0))
+    if handle < 0:
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+    return handle
 
 
 def _run_child(dump: Callable[[], bytes], pipe: int, parent: int) -> NoReturn:

@@ -7,6 +7,9 @@ import select
 import signal
 import time
 
+from agent.containerizer.linux.namespaces import check, libc
+
+SYS_PIDFD_SEND_SIGNAL, SYS_PIDFD_OPEN = 424, 434  # The same everywhere but on MIPS and Alpha.
 STOP_PASSES_MAX = 50  # Each pass stops the processes that were forked during the one before.
 # These errors do not mean that a process is gone.
 RESOURCE_ERRNOS = (errno.EMFILE, errno.ENFILE, errno.ENOMEM)
@@ -44,13 +47,21 @@ def read_start_ticks(pid: int) -> int:
     return int(fields[19]) if fields else 0
 
 
+def open_pidfd(pid: int) -> int:
+    """Return a pidfd. Pythons built for old kernels, such as conda-forge's, have no wrapper.
+
+    Raises: OSError.
+    """
+    return check(int(libc.syscall(SYS_PIDFD_OPEN, pid, 0)), "pidfd_open")
+
+
 def open_process(pid: int, start_ticks: int) -> int | None:
     """Return a pidfd for the process with this pid and start time, or None if it has exited.
 
     Raises: OSError if the caller is out of descriptors or memory.
     """
     try:
-        handle = os.pidfd_open(pid)
+        handle = open_pidfd(pid)
     except OSError as error:
         if error.errno in RESOURCE_ERRNOS:
             raise
@@ -75,7 +86,7 @@ def has_ended(handle: int) -> bool:
 def send_signal(handle: int, number: int) -> bool:
     """Send a signal through a pidfd. Return False if the process is gone."""
     try:
-        signal.pidfd_send_signal(handle, number)
+        check(libc.syscall(SYS_PIDFD_SEND_SIGNAL, handle, number, None, 0), "pidfd_send_signal")
     except ProcessLookupError:
         return False
     return True

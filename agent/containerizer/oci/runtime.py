@@ -7,6 +7,7 @@ import select
 import signal
 
 from agent.containerizer.linux.privileges import could_leave_setuid_files
+from agent.containerizer.linux.processes import open_pidfd
 from agent.containerizer.linux.seccomp import forbid_setuid_modes
 from agent.containerizer.oci.cgroups import hide_unused_cgroups
 from agent.containerizer.runtime_dir import LaunchSpec, StepError
@@ -48,7 +49,7 @@ def run_runtime(spec: LaunchSpec, directory: str, *arguments: str) -> None:
             os.execve(spec.runtime, argv, {"PATH": PATH_DEFAULT})  # noqa: S606
         finally:
             os._exit(127)
-    timed_out = not select.select([os.pidfd_open(pid)], [], [], RUNTIME_S_MAX)[0]
+    timed_out = not select.select([open_pidfd(pid)], [], [], RUNTIME_S_MAX)[0]
     if timed_out:
         os.kill(pid, signal.SIGKILL)
     status = os.waitpid(pid, 0)[1]

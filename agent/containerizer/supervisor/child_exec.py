@@ -23,7 +23,8 @@ from agent.containerizer.runtime_dir import LaunchSpec, StepError
 PATH_DEFAULT = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 NAME_CHARS_MAX = 100  # A longer command name is cut, so that the reason still fits the error.
 LOOKUP, EXEC = "lookup", "exec"  # Failed steps: the command was not found, or is not executable.
-HANDLED_SIGNALS = (signal.SIGPIPE, signal.SIGXFSZ, signal.SIGTERM)  # by Python or the launcher
+# Python or the launcher handles or ignores these signals.
+HANDLED_SIGNALS = (signal.SIGPIPE, signal.SIGXFSZ, signal.SIGTERM, signal.SIGHUP)
 
 
 def reset_process_state(oom_score: str) -> None:

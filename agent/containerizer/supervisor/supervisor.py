@@ -20,6 +20,7 @@ from agent.cgroups.hierarchy import Counters, Hierarchy
 from agent.cgroups.mounts import restore_hierarchy
 from agent.containerizer import runtime_dir
 from agent.containerizer.cgroup_setup import decode_cgroup_paths
+from agent.containerizer.grace_period import STOPPING, find_task_processes
 from agent.containerizer.linux.namespaces import (
     CLONE_NEWPID,
     block_all_signals,
@@ -31,6 +32,7 @@ from agent.containerizer.linux.processes import (
     end_descendants,
     kill_all,
     kill_descendants,
+    open_pidfd,
     read_start_ticks,
 )
 from agent.containerizer.linux.template_namespaces import TemplateNamespaces
@@ -56,6 +58,8 @@ EMPTY_TRIES_MAX = 2000  # At 5 ms each: a killed cgroup gets 10 s to become empt
 # A task that exits within this time needs no log forwarder: a pipe buffers 64 KiB.
 FORWARDER_DELAY_S = 0.02
 FORWARDER_RETRY_S = 0.1  # After a failed fork.
+# The interval at which a stopping container is checked for processes. It doubles up to the maximum.
+STOPPING_POLL_S_MIN, STOPPING_POLL_S_MAX = 0.002, 0.1
 RECORD_TRIES_MAX = 60  # At 1 s each: a full disk may have space again by then.
 
 
@@ -195,17 +199,35 @@ class Supervisor:
         )
 
     def _wait_for_exit(self) -> tuple[int, resource.struct_rusage]:
-        """Return the task's wait status and usage. Keep a log forwarder running until then."""
+        """Return the task's wait status and usage. Keep a log forwarder running until then.
+
+        During the grace period of a kill, also wait for the other processes of the container.
+        """
         forwarder = self._forwarder
         start_at_s = time.monotonic() + FORWARDER_DELAY_S if forwarder else None
+        ended, pause_s = None, STOPPING_POLL_S_MIN
         while True:
-            pid, status, usage = os.wait4(-1, os.WNOHANG)
-            if pid == self._task:
-                return status, usage
-            if pid == 0:
+            try:
+                pid, status, usage = os.wait4(-1, os.WNOHANG)
+            except ChildProcessError:
+                assert ended is not None
+                return ended
+            if pid == self._task and ended is None:
+                ended = status, usage
+                if STOPPING not in signal.sigpending():
+                    return ended
+            elif pid == 0:
+                if ended and not self._has_processes():
+                    return ended
                 if forwarder and start_at_s is not None and time.monotonic() >= start_at_s:
                     start_at_s = _start_forwarder(forwarder)
-                if _wait_for_signal(start_at_s) == signal.SIGTERM:
+                wake_at_s = start_at_s
+                if ended:  # Init reaps the orphans, so their exits send no SIGCHLD here.
+                    wake_at_s = time.monotonic() + pause_s
+                    pause_s = min(2 * pause_s, STOPPING_POLL_S_MAX)
+                if _wait_for_signal(wake_at_s) == signal.SIGTERM:
+                    if ended:
+                        return ended
                     self._kill_container()
             elif pid == self._init:  # It was killed from outside, and the task with it.
                 self._init = 0
@@ -213,6 +235,15 @@ class Supervisor:
                 forwarder.pid = 0
                 if status:  # It was killed. Status 0 means that the task closed its output.
                     start_at_s = time.monotonic()
+
+    def _has_processes(self) -> bool:
+        """Return whether a process of the task is still running."""
+        try:
+            spec = runtime_dir.read_spec(self._directory)
+        except FileNotFoundError:  # The container was destroyed meanwhile.
+            return False
+        hierarchy = restore_hierarchy(spec.hierarchy) if spec.hierarchy else None
+        return bool(find_task_processes(os.getpid(), hierarchy, spec.container))
 
     def _kill_container(self) -> None:
         if self._init:
@@ -281,7 +312,7 @@ class Supervisor:
 
 def _restore_pid_namespace() -> None:
     """Create later children and threads in the supervisor's pid namespace, not the container's."""
-    own = os.pidfd_open(os.getpid())
+    own = open_pidfd(os.getpid())
     join_namespaces(own, CLONE_NEWPID)
     os.close(own)
 

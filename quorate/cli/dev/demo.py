@@ -18,6 +18,7 @@ from rich.markup import escape
 
 from protocol.errors import QuorateError, Unavailable
 from protocol.messages.operator import ListTasks, MasterView, TaskView
+from protocol.support.stop_signals import discard_closed_output
 from protocol.support.text import count_of
 from protocol.transport.operator_client import OperatorClient
 from quorate.cli.client import identify, list_all, now_ns, query_all_masters, silence_logging
@@ -66,6 +67,7 @@ async def _run(masters: int, agents: int) -> int:
     try:
         await playing
     except asyncio.CancelledError:
+        discard_closed_output()
         console.print("\n[bold]interrupted[/]: stopping the cluster")
         return 1 if console.quiet else 130
     except (CommandError, QuorateError, TimeoutError) as error:

@@ -10,6 +10,7 @@ from pathlib import Path
 import uvloop
 
 from protocol.support.stdout import print_line
+from protocol.support.stop_signals import discard_closed_output
 from protocol.support.text import count_of
 from quorate.cli.client import silence_logging
 from quorate.cli.dev.cluster import EmbeddedCluster
@@ -34,8 +35,15 @@ def run_dev(masters: int, agents: int, directory: str) -> None:
 async def _run(cluster: EmbeddedCluster) -> None:
     loop = asyncio.get_running_loop()
     stopped = asyncio.Event()
+
+    def stop(number: signal.Signals) -> None:
+        discard_closed_output()
+        print_line(f"received {number.name}")
+        stopped.set()
+
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
-        loop.add_signal_handler(number, stopped.set)
+        if number != signal.SIGHUP or signal.getsignal(number) != signal.SIG_IGN:  # See nohup(1).
+            loop.add_signal_handler(number, stop, number)
     starting = loop.create_task(cluster.start())
     stopping = loop.create_task(stopped.wait())
     try:

@@ -15,6 +15,7 @@ from agent.containerizer.linux.processes import (
     find_descendants,
     find_session,
     has_ended,
+    open_pidfd,
     open_process,
     read_boot_id,
     read_start_ticks,
@@ -62,7 +63,7 @@ def test_process_that_cannot_be_looked_at_is_not_taken_for_ended() -> None:
 
 def test_signal_to_an_ended_process_reports_it() -> None:
     child = subprocess.Popen(["sleep", "60"])
-    handle = os.pidfd_open(child.pid)
+    handle = open_pidfd(child.pid)
     assert send_signal(handle, signal.SIGKILL)
     while not has_ended(handle):
         pass

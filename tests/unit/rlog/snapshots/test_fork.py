@@ -111,7 +111,7 @@ def test_child_that_is_killed_in_the_middle_shows_as_a_failure() -> None:
         while not dumping.is_ready:
             woken.clear()
             await woken.wait()
-        signal.pidfd_send_signal(dumping._process, signal.SIGKILL)
+        os.kill(dumping._pid, signal.SIGKILL)
         assert len(await take_all(dumping, woken)) < len(BIG)
         assert dumping.failure.startswith("the child exited after ")
         await until_reaped(dumping, woken)
