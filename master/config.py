@@ -52,6 +52,9 @@ class MasterConfig(MemberConfig, frozen=True, forbid_unknown_fields=True, kw_onl
     # Seconds after which an unanswered, unrequested offer is rescinded if another framework that
     # could use it holds no offers.
     offer_turn_s: Seconds = 10.0
+    # Seconds for which freed resources are first held for a large task that is next in the
+    # fair-share order. 0 disables holds.
+    hold_s: Annotated[float, msgspec.Meta(ge=0, le=86_400)] = 15.0
     # Seconds between a task's preemption notice and its kill.
     reclaim_grace_s: Seconds = 10.0
 

@@ -145,6 +145,7 @@ def _settings(config: MasterConfig) -> Settings:
         offer_timeout_ns=config.offer_timeout_ns,
         offer_turn_ns=int(config.offer_turn_s * SECOND_NS),
         offer_yield_ns=config.offer_yield_ns,
+        hold_ns=int(config.hold_s * SECOND_NS),
         reclaim_grace_ns=config.reclaim_grace_ns,
         sorter=config.sorter,
         fairness_excludes=frozenset(config.fairness_excludes),

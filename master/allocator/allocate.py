@@ -4,17 +4,16 @@ A framework without a resource request gets the whole agent, unless quotas allow
 with a request gets the requested amounts.
 """
 
-from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass, field, replace
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
 from functools import partial
-from typing import Protocol
 
 from master.allocator.drf_sorter import DrfSorter
+from master.allocator.entitlement import WHOLE, entitle
+from master.allocator.matcher import NO_HOLDS, Candidates, Contenders, Hold, Matcher
 from master.allocator.quota_tracker import Quota, QuotaTracker
-from master.allocator.role_tree import WEIGHT_MILLI, MakeOrder, Order, RoleTree, is_within
-from protocol.resources import EMPTY, Resources, sum_resources
-
-STEPS = 4  # Steps in which an agent is divided among frameworks that have large requests.
+from master.allocator.role_tree import WEIGHT_MILLI, MakeOrder, Order, RoleTree
+from master.allocator.supply import Grant, Supply, merge_grants
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,64 +25,6 @@ class Claimant:
     amounts: Mapping[str, int]
     is_paused: bool = False  # The allocator currently skips it.
     turn: int = 0  # Sequence number of its last offer.
-
-
-@dataclass(frozen=True, slots=True)
-class ReservedSupply:
-    """The offerable part of one reservation, which only its role and sub-roles may use."""
-
-    reservation: str
-    role: str
-    resources: Resources
-    volumes: tuple[str, ...] = ()
-    volume_bytes: int = 0  # Total size of `volumes`.
-
-    def less(self, part: "ReservedSupply | None") -> "ReservedSupply":
-        """Return the remainder after `part` is taken. The volumes go with the first part."""
-        if part is None:
-            return self
-        if part.volumes:
-            return ReservedSupply(self.reservation, self.role, self.resources - part.resources)
-        return replace(self, resources=self.resources - part.resources)
-
-
-@dataclass(frozen=True, slots=True)
-class Supply:
-    """An agent's offerable resources, both unreserved and reserved."""
-
-    agent_id: str
-    resources: Resources
-    reserved: tuple[ReservedSupply, ...] = ()
-
-    @property
-    def everything(self) -> Resources:
-        if not self.reserved:
-            return self.resources
-        return sum_resources(
-            (self.resources, *(reserved_part.resources for reserved_part in self.reserved))
-        )
-
-    def less(self, part: "Supply") -> "Supply":
-        """Return the remainder after `part` is taken."""
-        reserved = self.reserved
-        if part.reserved:
-            taken = {reserved_part.reservation: reserved_part for reserved_part in part.reserved}
-            rest = (each.less(taken.get(each.reservation)) for each in reserved)
-            reserved = tuple(each for each in rest if each.resources or each.volumes)
-        return Supply(self.agent_id, self.resources - part.resources, reserved)
-
-    @property
-    def volume_bytes(self) -> int:
-        return sum(reserved_part.volume_bytes for reserved_part in self.reserved)
-
-
-@dataclass(frozen=True, slots=True)
-class Grant:
-    """A decision to offer some or all of an agent's resources to a framework."""
-
-    framework_id: str
-    role: str
-    supply: Supply
 
 
 @dataclass(frozen=True, slots=True)
@@ -116,21 +57,6 @@ class AllocationResult:
     withheld: tuple[str, ...] = ()
 
 
-class Candidates(Protocol):
-    """The interface through which the allocator learns which resources frameworks want."""
-
-    def part_for(
-        self, framework_id: str, role: str, supply: Supply, step: Mapping[str, int]
-    ) -> Supply | None:
-        """Return the part of the supply that the framework takes: all, about one step, or None."""
-
-    def grant(self, grant: Grant) -> None:
-        """Count a grant towards its framework's request."""
-
-    def is_worth_offering(self, resources: Resources) -> bool:
-        """Return whether the resources are enough to run any task."""
-
-
 class Allocator:
     """Keeps roles and frameworks in fair-share order from one allocation pass to the next.
 
@@ -146,6 +72,9 @@ class Allocator:
         make_order = make_order or partial(DrfSorter, allocator_input.total)
         self._frameworks: dict[str, Order] = {}
         self._claims: set[tuple[str, str]] = set()
+        self._total, self._weights_milli = allocator_input.total, allocator_input.weights_milli
+        self._active: dict[str, set[str]] = {}  # The frameworks that are not paused, by role.
+        self._entitlements: dict[str, int] | None = None  # Of the roles in `_active`; a cache.
         turns: dict[str, int] = {}
         for claimant in allocator_input.claimants:
             if claimant.role not in self._frameworks:
@@ -153,8 +82,8 @@ class Allocator:
             order = self._frameworks[claimant.role]
             order.add(claimant.framework_id, claimant.amounts, WEIGHT_MILLI, claimant.turn)
             turns[claimant.role] = max(claimant.turn, turns.get(claimant.role, 0))
-            order.set_paused(claimant.framework_id, is_paused=claimant.is_paused)
             self._claims.add((claimant.framework_id, claimant.role))
+            self.set_paused(claimant.framework_id, claimant.role, is_paused=claimant.is_paused)
         self._open = allocator_input.open
         held, weights = allocator_input.held, allocator_input.weights_milli
         self._roles = RoleTree(turns, held, weights, make_order)
@@ -198,8 +127,24 @@ class Allocator:
 
     def set_paused(self, framework_id: str, role: str, *, is_paused: bool) -> None:
         """Exclude a framework from allocation, or include it again."""
-        if (framework_id, role) in self._claims:
-            self._frameworks[role].set_paused(framework_id, is_paused=is_paused)
+        if (framework_id, role) not in self._claims:
+            return
+        self._frameworks[role].set_paused(framework_id, is_paused=is_paused)
+        was_active = role in self._active
+        active = self._active.setdefault(role, set())
+        if is_paused:
+            active.discard(framework_id)
+        else:
+            active.add(framework_id)
+        if not active:
+            del self._active[role]
+        if was_active != bool(active):
+            self._entitlements = None
+
+    def is_within_limits(self, role: str, amounts: Mapping[str, int]) -> bool:
+        """Return whether the quota limits leave room for these amounts in the role."""
+        room = {} if self._quota_tracker is None else self._quota_tracker.room(role)
+        return all(amount <= room.get(name, amount) for name, amount in amounts.items())
 
     def order(self) -> list[tuple[str, str]]:
         """Return the (role, framework) pairs in the current offer order."""
@@ -219,9 +164,10 @@ class Allocator:
 
     def allocate(
         self,
-        supplies: Iterable[Supply],
+        supplies: Sequence[Supply],
         candidates: Candidates,
         only: tuple[str, str] | None = None,
+        holds: Mapping[str, Hold] = NO_HOLDS,
     ) -> AllocationResult:
         """Return grants for all supplies that frameworks want and quotas permit, in fair-share
         order.
@@ -230,23 +176,31 @@ class Allocator:
         unmet guarantees go first, and a supply may be divided. Each grant affects the order of the
         next ones, but all charges are undone on return, so the caller decides which grants become
         offers. `only` restricts the pass to one (framework, role), for supplies that no other
-        framework wants.
+        framework wants. `holds` has the hold on each agent that has one.
         """
         grants: list[Grant] = []
-        roles: Iterable[str] = self._roles
-        frameworks: Mapping[str, Iterable[str]] = self._frameworks
+        contenders = Contenders(
+            self._roles, self._frameworks, self._fraction_of, self._total, self._open
+        )
         if only is not None:
             framework_id, role = only
-            roles, frameworks = (role,), {role: (framework_id,)}
-        matcher = _Matcher(roles, frameworks, self._quota_tracker, candidates, self._open)
+            alone = {role: (framework_id,)}
+            contenders = Contenders(alone, alone, lambda _: WHOLE, self._total, self._open, only)
+        matcher = Matcher(contenders, self._quota_tracker, candidates, supplies, holds)
         try:
             withheld = [each.agent_id for each in supplies if self._divide(each, matcher, grants)]
         finally:
             for grant in reversed(grants):
                 self.credit(grant.framework_id, grant.role, *_amounts_of(grant.supply))
-        return AllocationResult(_merge_grants(grants), tuple(withheld))
+        return AllocationResult(merge_grants(grants), tuple(withheld))
 
-    def _divide(self, supply: Supply, matcher: "_Matcher", grants: list[Grant]) -> bool:
+    def _fraction_of(self, role: str) -> int:
+        """Return the fair part of `WHOLE` for one of the role's frameworks that are not paused."""
+        if self._entitlements is None:
+            self._entitlements = entitle(self._active, self._weights_milli)
+        return max(1, self._entitlements[role] // len(self._active[role]))
+
+    def _divide(self, supply: Supply, matcher: Matcher, grants: list[Grant]) -> bool:
         """Append the grants for one supply. Returns whether quotas withheld part of it."""
         matcher.begin(supply)
         left = supply
@@ -258,112 +212,6 @@ class Allocator:
             if not left.reserved and not matcher.candidates.is_worth_offering(left.resources):
                 return False
         return matcher.is_withheld
-
-
-class _Matcher:
-    """Finds the next recipient for each supply in a pass."""
-
-    def __init__(
-        self,
-        roles: Iterable[str],
-        frameworks: Mapping[str, Iterable[str]],
-        quota_tracker: QuotaTracker | None,
-        candidates: Candidates,
-        open_: frozenset[str],
-    ) -> None:
-        self._roles = roles
-        self._open = open_
-        self._frameworks = frameworks
-        self._quota_tracker = quota_tracker
-        self.candidates = candidates
-        self.is_withheld = False  # Quotas withheld part of the current supply from some role.
-        self._step: Mapping[str, int] = {}
-        self._full: set[str] = set()  # Roles whose limits leave too little for any offer.
-
-    def begin(self, supply: Supply) -> None:
-        """Start on a new supply, and compute the step in which it is divided."""
-        self.is_withheld = False
-        amounts = supply.resources.quantities
-        self._step = {name: amount // STEPS for name, amount in amounts.items()}
-
-    def next(self, supply: Supply) -> Grant | None:
-        """Return the next grant from the supply, or None if no framework takes any of it."""
-        if self._quota_tracker is None:
-            return self._find(supply, self._roles)
-        if any(self._quota_tracker.lacking_below("").values()):
-            lacking = [role for role in self._roles if self._quota_tracker.owed(role)]
-            if lacking and (grant := self._find(supply, lacking, is_owed=True)):
-                return grant
-        return self._find(supply, self._roles)
-
-    def _find(self, supply: Supply, roles: Iterable[str], *, is_owed: bool = False) -> Grant | None:
-        is_whole = self._quota_tracker is None and not supply.reserved
-        for role in roles:
-            if role in self._open and not supply.reserved:
-                continue
-            if role in self._full and not supply.reserved:
-                self.is_withheld = True
-                continue
-            part = supply if is_whole else self._part_for(role, supply, is_owed=is_owed)
-            if part is None:
-                continue
-            for framework_id in self._frameworks[role]:
-                taken = self.candidates.part_for(framework_id, role, part, self._step)
-                if taken is not None:
-                    return Grant(framework_id, role, taken)
-        return None
-
-    def _part_for(self, role: str, supply: Supply, *, is_owed: bool) -> Supply | None:
-        """Return the part of the supply that the role may use, or None if it is too small."""
-        reserved = tuple(
-            reserved_part
-            for reserved_part in supply.reserved
-            if is_within(role, reserved_part.role)
-        )
-        if role in self._open:
-            return Supply(supply.agent_id, EMPTY, reserved) if reserved else None
-        resources = supply.resources
-        if self._quota_tracker is not None:
-            caps = self._quota_tracker.caps(role, resources.quantities, is_owed=is_owed)
-            resources = resources.capped(caps)
-            self.is_withheld = self.is_withheld or resources != supply.resources
-        if not reserved and not self.candidates.is_worth_offering(resources):
-            self._mark_full(role, supply.resources)
-            return None
-        return Supply(supply.agent_id, resources, reserved)
-
-    def _mark_full(self, role: str, whole: Resources) -> None:
-        """Skip the role for the rest of the pass if its limits leave too little for an offer."""
-        if self._quota_tracker is None or not self.candidates.is_worth_offering(whole):
-            return
-        if not self.candidates.is_worth_offering(whole.capped(self._quota_tracker.room(role))):
-            self._full.add(role)
-
-
-def _merge_grants(grants: Iterable[Grant]) -> tuple[Grant, ...]:
-    """Merge the grants for the same framework, role and agent."""
-    joined: dict[tuple[str, str, str], Grant] = {}
-    for grant in grants:
-        key = grant.framework_id, grant.role, grant.supply.agent_id
-        known, part = joined.get(key), grant.supply
-        if known is not None:
-            resources = known.supply.resources + part.resources
-            reserved = _merge_reserved(known.supply.reserved + part.reserved)
-            part = replace(part, resources=resources, reserved=reserved)
-        joined[key] = replace(grant, supply=part)
-    return tuple(joined.values())
-
-
-def _merge_reserved(reserved_parts: Iterable[ReservedSupply]) -> tuple[ReservedSupply, ...]:
-    """Merge the parts of the same reservation."""
-    found: dict[str, ReservedSupply] = {}
-    for reserved_part in reserved_parts:
-        known, whole = found.get(reserved_part.reservation), reserved_part
-        if known is not None:
-            with_volumes = reserved_part if reserved_part.volumes else known
-            whole = replace(with_volumes, resources=known.resources + reserved_part.resources)
-        found[reserved_part.reservation] = whole
-    return tuple(found.values())
 
 
 def _amounts_of(supply: Supply) -> tuple[Mapping[str, int], Mapping[str, int] | None]:

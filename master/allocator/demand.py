@@ -7,8 +7,6 @@ from protocol.constraints import HostDescription, is_admitted
 from protocol.messages.values import Constraint
 from protocol.resources import Resources
 
-NOTHING: Mapping[str, int] = {}
-
 
 @dataclass(frozen=True, slots=True)
 class Want:
@@ -77,7 +75,7 @@ class Demand:
             return is_admitted(want.constraints, *agent)
 
         supply = dict(resources.quantities)
-        while taken := take(self.wants, left, may_serve, supply, NOTHING):
+        while taken := take(self.wants, left, may_serve, supply):
             index, count = taken
             counts[index] += count
             left[index] -= count
@@ -110,16 +108,12 @@ def take(
     left: Sequence[int],
     may_serve: Callable[[Want], bool],
     supply: Mapping[str, int],
-    step: Mapping[str, int],
 ) -> tuple[int, int] | None:
     """Return the index of the first want that the supply can serve, and the number of tasks.
 
-    `may_serve` checks the agent's eligibility for a want. The count is limited to the tasks that
-    fit in `step`, but is at least one. An empty `step` sets no limit.
+    `may_serve` checks the agent's eligibility for a want.
     """
     for index, want in enumerate(wants):
         if left[index] and (count := want.fits(supply)) and may_serve(want):
-            if step:
-                count = min(count, max(1, want.fits(step)))
             return index, min(count, left[index])
     return None

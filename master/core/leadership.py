@@ -7,6 +7,7 @@ from master.core import kv
 from master.core.agents import drain, failure_guard, inverse_offers, maintenance
 from master.core.allocation.backoff import on_backoff_timer
 from master.core.allocation.cycle import offer_of, run_allocation_pass
+from master.core.allocation.holds import on_hold_timer
 from master.core.decision_builder import DecisionBuilder, Outcome, put
 from master.core.effects import Effect
 from master.core.events import AgentRemoved, ClusterFounded, LeadershipTaken, LogRestored
@@ -243,6 +244,7 @@ _TIMER_HANDLERS: dict[TimerKind, Callable[[DecisionBuilder, State, tuple[str, ..
     TimerKind.OFFER_TIMEOUT: on_offer_timeout,
     TimerKind.BACKOFF_EXPIRY: on_backoff_timer,
     TimerKind.EARLY_RESCIND: on_early_rescind_timer,
+    TimerKind.HOLD: on_hold_timer,
     TimerKind.VIEWS_DUE: on_view_timer,
     TimerKind.PREEMPTION: on_preemption_timer,
     TimerKind.FILTER_EXPIRY: _on_filter_expiry,

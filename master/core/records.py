@@ -296,6 +296,14 @@ class BackOff:
     is_paused: bool = False
 
 
+@dataclass(frozen=True, slots=True)
+class HoldPause:
+    """The period after an expired hold, in which a framework gets no new one. Leader-local."""
+
+    expired: int = 0  # Number of consecutive holds that expired.
+    until_ns: int = 0
+
+
 def unreserved_quantities(holder: "Offer | Task") -> dict[str, int] | None:
     """Return the quantities that are not from reservations, or None if none are reserved."""
     if not holder.draws:

@@ -42,6 +42,9 @@ class Settings:
     offer_yield_ns: int = 2 * SECOND_NS
     # Age at which an unrequested offer is rescinded if another framework holds no offers.
     offer_turn_ns: int = 10 * SECOND_NS
+    # Time for which freed resources are first held for a large task that is next in the fair-share
+    # order. 0 disables holds.
+    hold_ns: int = 15 * SECOND_NS
     # Delay between a resource request and the first preemption on its behalf.
     preemption_delay_ns: int = 2 * SECOND_NS
     # Interval between preemption rounds. Each round makes room for one task.

@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 
 from master.allocator.allocate import Allocator
 from master.allocator.demand import Demand
+from master.allocator.matcher import Hold
 from master.allocator.quota_tracker import Quota
 from master.allocator.role_tree import WEIGHT_MILLI
 from master.core.agents.inverse_offer_state import InverseOfferState
@@ -16,6 +17,7 @@ from master.core.records import (
     Declaration,
     DeclineFilter,
     Framework,
+    HoldPause,
     Observer,
     Offer,
     Policy,
@@ -90,6 +92,9 @@ class LeaderState:
     filters: dict[FrameworkId, tuple[OfferFilter, ...]] = field(default_factory=dict)
     # Tasks that are being preempted.
     reclaims: dict[TaskKey, Preemption] = field(default_factory=dict)
+    # Agents whose freed resources are held for a large task.
+    holds: dict[AgentId, Hold] = field(default_factory=dict)
+    hold_pauses: dict[FrameworkId, dict[str, HoldPause]] = field(default_factory=dict)  # By role.
     # Recent calls, for deduplication.
     made: dict[FrameworkId, dict[str, int]] = field(default_factory=dict)
     placements_made: int = 0  # Transaction placements that this leader committed.

@@ -33,3 +33,4 @@ class TimerKind(IntEnum):
     BOOKING_PHASE = 25
     BOOKINGS_DUE = 26
     FRAMEWORK_KILLS = 27
+    HOLD = 28

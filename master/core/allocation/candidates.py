@@ -1,10 +1,10 @@
 """Determines which part of an agent each framework would take during an allocation pass."""
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 
-from master.allocator.allocate import Grant, Supply
-from master.allocator.demand import NOTHING, Demand, Want, take
+from master.allocator.demand import Demand, Want, take
+from master.allocator.supply import Grant, Supply
 from master.core.allocation.demand_state import demand_of
 from master.core.allocation.eligibility import Obstacle, declined_of, obstacle_of
 from master.core.allocation.policies import policy_of
@@ -39,7 +39,11 @@ class Candidates:
         return left
 
     def part_for(
-        self, framework_id: str, role: str, supply: Supply, step: Mapping[str, int]
+        self,
+        framework_id: str,
+        role: str,
+        supply: Supply,
+        step: Callable[[Want], int] | None = None,
     ) -> Supply | None:
         demand = self._demands.get((framework_id, role)) or demand_of(
             self._state, FrameworkId(framework_id), role
@@ -50,11 +54,28 @@ class Candidates:
         left = self._left.get((framework_id, role))
         if left is None:
             left = self._left[framework_id, role] = demand.left
-        claim = framework_id, role
-        most = self._part((demand, left), claim, supply, NOTHING)
-        if most is None or not self._may_offer(framework_id, role, most):
+        amounts = supply.everything.quantities
+
+        def may_serve(want: Want) -> bool:
+            return self.obstacle(framework_id, role, supply, want) is None
+
+        taken = take(demand.wants, left, may_serve, amounts)
+        if taken is None:
             return None
-        return self._part((demand, left), claim, supply, step)
+        index, most = taken
+        want = demand.wants[index]
+        part = self._part(role, supply, amounts, want, most)
+        if not self._may_offer(framework_id, role, part):
+            return None
+        count = most if step is None or most == 1 else min(most, step(want))
+        self._taken = index, count
+        return part if count == most else self._part(role, supply, amounts, want, count)
+
+    def is_eligible(self, framework_id: str, role: str, supply: Supply, want: Want) -> bool:
+        """Return whether the supply may be offered for this request."""
+        if self.obstacle(framework_id, role, supply, want) is not None:
+            return False
+        return self._may_offer(framework_id, role, supply)
 
     def grant(self, grant: Grant) -> None:
         left = self._left.get((grant.framework_id, grant.role))
@@ -114,28 +135,14 @@ class Candidates:
         )
 
     def _part(
-        self,
-        asked: tuple[Demand, list[int]],
-        claim: tuple[str, str],
-        supply: Supply,
-        step: Mapping[str, int],
-    ) -> Supply | None:
-        """Return the part of the supply for the first request that fits, at least of minimum size.
+        self, role: str, supply: Supply, amounts: Mapping[str, int], want: Want, count: int
+    ) -> Supply:
+        """Return the part of the supply for `count` tasks, at least of the minimum size.
 
         Reserved resources are used first, because other roles cannot use them.
         """
-        (demand, left), (framework_id, role) = asked, claim
-        amounts = supply.everything.quantities
-
-        def may_serve(want: Want) -> bool:
-            return self.obstacle(framework_id, role, supply, want) is None
-
-        taken = take(demand.wants, left, may_serve, amounts, step)
-        if taken is None:
-            return None
-        self._taken = index, count = taken
         caps = dict.fromkeys(amounts, 0)
-        for name, amount in demand.wants[index].amounts.items():
+        for name, amount in want.amounts.items():
             caps[name] = amounts[name] if is_indivisible(name) else count * amount
         caps["cpus"] = max(caps["cpus"], self._settings.cpus_min)
         caps["mem"] = max(caps["mem"], self._settings.memory_bytes_min)

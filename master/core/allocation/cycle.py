@@ -4,21 +4,15 @@ from collections.abc import Container, Iterable
 from functools import partial
 from itertools import islice
 
-from master.allocator.allocate import (
-    AllocationResult,
-    Allocator,
-    AllocatorInput,
-    Claimant,
-    Grant,
-    ReservedSupply,
-    Supply,
-)
+from master.allocator.allocate import AllocationResult, Allocator, AllocatorInput, Claimant
 from master.allocator.demand import Demand
 from master.allocator.random_sorter import RandomSorter
 from master.allocator.role_tree import MakeOrder
+from master.allocator.supply import Grant, ReservedSupply, Supply
 from master.core.allocation.candidates import Candidates
 from master.core.allocation.demand_state import is_paused
 from master.core.allocation.dirty_agents import IdleAgentsDirty, PassDone
+from master.core.allocation.holds import begin_hold, end_served_holds, holds_in_force
 from master.core.allocation.policies import open_among, policy_of
 from master.core.decision_builder import DecisionBuilder, put
 from master.core.leader_state import AllocatorCached, OfferMade
@@ -71,7 +65,9 @@ def run_allocation_pass(builder: DecisionBuilder, state: State) -> None:
     ledger = soft.ledger
     if supplies or shared:
         ledger = ledger or _cache_allocator(builder, state)
-        result = ledger.allocate(supplies, candidates)
+        result = ledger.allocate(supplies, candidates, holds=holds_in_force(state, builder.now_ns))
+        end_served_holds(builder, state, result.grants)
+        begin_hold(builder, state, ledger, result.grants)
         made = make_offers(builder, state, result.grants)
         shared += [(each, room_of(state, each)) for each in made if each.is_shared]
         make_shared_offers(builder, state, shared, (ledger, candidates))
@@ -144,7 +140,10 @@ def _serve_from_idle(
     agent_ids = tuple(islice(fitting, settings.request_offers_max))
     supplies = _supplies(state, agent_ids, candidates)
     assert soft.ledger is not None
-    result = soft.ledger.allocate(supplies, candidates, only=claim)
+    holds = holds_in_force(state, builder.now_ns)
+    result = soft.ledger.allocate(supplies, candidates, claim, holds)
+    end_served_holds(builder, state, result.grants)
+    begin_hold(builder, state, soft.ledger, result.grants)
     make_offers(builder, state, result.grants)
     _join_shared_offers(builder, state, claim, candidates)
     withheld = tuple(each for each in agent_ids if each in soft.withheld)
@@ -152,6 +151,7 @@ def _serve_from_idle(
     idle = _left_of(supplies, result.grants, candidates)
     builder.soft.append(PassDone(agent_ids, withheld, idle, spare))
     is_more = len(examined) < len(soft.idle) or len(agent_ids) == settings.request_offers_max
+    is_more |= any(each in holds for each in agent_ids)  # The request may precede the holder.
     return is_more, tuple(AgentId(grant.supply.agent_id) for grant in result.grants)
 
 

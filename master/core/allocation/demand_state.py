@@ -1,11 +1,12 @@
-"""Leader-local state of each framework's resource requests, backoff and preemptions."""
+"""Leader-local state of each framework's resource requests, backoff, holds and preemptions."""
 
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any, TypeAlias
 
 from master.allocator.demand import Demand
-from master.core.records import Agent, BackOff, Offer, Preemption
+from master.allocator.matcher import Hold
+from master.core.records import Agent, BackOff, HoldPause, Offer, Preemption
 from master.core.state import State, charge
 from protocol.messages.framework import OfferFilter
 from protocol.model.ids import AgentId, FrameworkId, TaskKey
@@ -61,6 +62,20 @@ class PreemptionEnded:
 
 
 @dataclass(frozen=True, slots=True)
+class HoldBegun:
+    agent_id: AgentId
+    hold: Hold
+
+
+@dataclass(frozen=True, slots=True)
+class HoldEnded:
+    """The hold on an agent ended. `pause` is set if it expired."""
+
+    agent_id: AgentId
+    pause: HoldPause | None = None
+
+
+@dataclass(frozen=True, slots=True)
 class FiltersUpdated:
     """The framework replaced its offer filters and dropped the roles in `left`."""
 
@@ -76,6 +91,8 @@ DemandEvent: TypeAlias = (
     | BackOffCleared
     | PreemptionBegun
     | PreemptionEnded
+    | HoldBegun
+    | HoldEnded
     | FiltersUpdated
 )
 
@@ -115,6 +132,19 @@ def apply_preemption_begun(state: State, event: PreemptionBegun) -> None:
 
 def apply_preemption_ended(state: State, event: PreemptionEnded) -> None:
     state.soft.reclaims.pop(event.task, None)
+
+
+def apply_hold_begun(state: State, event: HoldBegun) -> None:
+    state.soft.holds[event.agent_id] = event.hold
+
+
+def apply_hold_ended(state: State, event: HoldEnded) -> None:
+    hold = state.soft.holds.pop(event.agent_id)
+    framework_id = FrameworkId(hold.framework_id)
+    if event.pause is None:
+        state.soft.hold_pauses.get(framework_id, {}).pop(hold.role, None)
+    elif framework_id in state.soft.framework_links:
+        state.soft.hold_pauses.setdefault(framework_id, {})[hold.role] = event.pause
 
 
 def apply_filters_updated(state: State, event: FiltersUpdated) -> None:
@@ -159,6 +189,7 @@ def clear_framework(state: State, framework_id: FrameworkId) -> None:
     state.soft.demands.pop(framework_id, None)
     state.soft.turns.pop(framework_id, None)
     state.soft.back_offs.pop(framework_id, None)
+    state.soft.hold_pauses.pop(framework_id, None)
     state.soft.filters.pop(framework_id, None)
     state.soft.takers.pop(framework_id, None)
     state.soft.travellers.pop(framework_id, None)
@@ -216,5 +247,7 @@ APPLY: dict[type, Callable[[State, Any], None]] = {
     BackOffCleared: apply_back_off_cleared,
     PreemptionBegun: apply_preemption_begun,
     PreemptionEnded: apply_preemption_ended,
+    HoldBegun: apply_hold_begun,
+    HoldEnded: apply_hold_ended,
     FiltersUpdated: apply_filters_updated,
 }

@@ -3,8 +3,8 @@
 from collections.abc import Iterator, Sequence
 from itertools import islice
 
-from master.allocator.allocate import Grant, Supply
 from master.allocator.quota_tracker import QuotaTracker
+from master.allocator.supply import Grant, Supply
 from master.core.allocation.candidates import Candidates
 from master.core.allocation.demand_state import back_off_of, demand_of, is_paused
 from master.core.allocation.policies import policy_of
@@ -73,7 +73,7 @@ def find_waiting_grant(
     """
     supply = Supply(offer.agent_id, offer.unreserved)
     for framework_id, role in waiting:
-        part = candidates.part_for(framework_id, role, supply, {})
+        part = candidates.part_for(framework_id, role, supply)
         if part is None:
             continue
         amounts = part.resources.quantities

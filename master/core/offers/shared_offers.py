@@ -7,7 +7,8 @@ Only the primary may also contain reserved resources and volumes.
 from collections.abc import Iterable, Iterator
 from itertools import islice
 
-from master.allocator.allocate import Allocator, Supply
+from master.allocator.allocate import Allocator
+from master.allocator.supply import Supply
 from master.core.allocation.candidates import Candidates
 from master.core.allocation.policies import policy_of
 from master.core.records import Offer
@@ -70,7 +71,7 @@ def may_share(
     if policy_of(state, role).sharers < 2 or not candidates.is_worth_offering(offer.unreserved):
         return False
     supply = Supply(offer.agent_id, offer.unreserved)
-    return candidates.part_for(framework_id, role, supply, {}) is not None
+    return candidates.part_for(framework_id, role, supply) is not None
 
 
 def duplicate_offer(

@@ -8,14 +8,8 @@ not exist. Revocable tasks that no longer fit get a preemption notice and are th
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
-from master.allocator.allocate import (
-    AllocationResult,
-    Allocator,
-    AllocatorInput,
-    Claimant,
-    Grant,
-    Supply,
-)
+from master.allocator.allocate import AllocationResult, Allocator, AllocatorInput, Claimant
+from master.allocator.supply import Grant, Supply
 from master.core.allocation.candidates import Candidates
 from master.core.allocation.demand_state import PreemptionBegun, is_paused
 from master.core.allocation.policies import policy_of, schedule_preemption
@@ -95,7 +89,7 @@ def allocate_revocable(
 ) -> tuple[tuple[Grant, ...], tuple[AgentId, ...]]:
     """Allocate revocable supplies. Returns the grants and the agents that have a remainder."""
     candidates.is_revocable = True
-    grants = ledger.allocate(supplies.values(), candidates, only).grants
+    grants = ledger.allocate(tuple(supplies.values()), candidates, only).grants
     left = dict(supplies)
     for grant in grants:
         left[grant.supply.agent_id] = left[grant.supply.agent_id].less(grant.supply)

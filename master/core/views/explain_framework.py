@@ -3,15 +3,18 @@
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
-from master.allocator.allocate import Allocator, Supply
+from master.allocator.allocate import Allocator
 from master.allocator.demand import Want
 from master.allocator.drf_sorter import SHARE_UNITS, DrfSorter
+from master.allocator.matcher import Hold
 from master.allocator.quota_tracker import Quota, QuotaTracker
 from master.allocator.role_tree import HERE, WEIGHT_MILLI, is_within, lineage, sum_up
+from master.allocator.supply import Supply
 from master.core.allocation.candidates import Candidates
 from master.core.allocation.cycle import allocator_input, supply_of
 from master.core.allocation.demand_state import back_off_of, demand_of
 from master.core.allocation.eligibility import Obstacle
+from master.core.allocation.holds import holds_in_force
 from master.core.allocation.policies import policy_of
 from master.core.allocation.regions import region_of
 from master.core.allocation.scarce import scarce_of
@@ -66,6 +69,7 @@ class _Explainer:
         self._order = Allocator(self._input).order()
         self._candidates = Candidates(state, settings, now_ns)
         self._quota_tracker = QuotaTracker(state.quotas, charged_by_role(state), state.capacity)
+        self._holds = holds_in_force(state, now_ns)
         self._settings = settings
 
     def explain_framework(self, framework: Framework) -> Iterator[Finding]:
@@ -257,7 +261,14 @@ class _Explainer:
             return _AgentReason("BACKED_OFF", "free, but the framework is backed off")
         if mismatch := self._mismatch(agent, framework_id, role, supply):
             return mismatch
-        if self._candidates.part_for(framework_id, role, supply, {}) is None:
+        hold = self._holds.get(agent.id)
+        if hold is not None and self._comes_after((role, framework_id), hold):
+            rest = hold.rest_of(supply)
+            is_usable = own or self._candidates.is_worth_offering(rest.resources)
+            if not is_usable or self._candidates.part_for(framework_id, role, rest) is None:
+                text = f"held for a larger task of {hold.framework_id}, which has a lower share"
+                return _AgentReason("HELD", text)
+        if self._candidates.part_for(framework_id, role, supply) is None:
             refusal = state.soft.refusals.get(FrameworkId(framework_id), {}).get((role, agent.id))
             if refusal is None:  # Quotas leave too little for the request.
                 return _AgentReason("KEPT_BY_QUOTAS", "withheld by a quota limit or guarantee")
@@ -267,6 +278,11 @@ class _Explainer:
                 "REFUSED", f"declined for up to {limit} more; a revive clears the filter"
             )
         return _AgentReason("FREE", "free: will be offered in fair-share order")
+
+    def _comes_after(self, entry: tuple[str, str], hold: Hold) -> bool:
+        """Return whether a (role, framework) pair comes after the holder in the offer order."""
+        holder = hold.role, hold.framework_id
+        return holder in self._order and entry in self._order[self._order.index(holder) + 1 :]
 
     def _mismatch(
         self, agent: Agent, framework_id: str, role: str, supply: Supply

@@ -1,17 +1,18 @@
 """One allocation pass: who is given what."""
 
 from collections import Counter
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from dataclasses import dataclass, replace
 from functools import partial
 
 from hypothesis import given
 from hypothesis import strategies as st
 
-from master.allocator.allocate import Allocator, AllocatorInput, Claimant, Grant, Supply
+from master.allocator.allocate import Allocator, AllocatorInput, Claimant
 from master.allocator.drf_sorter import DrfSorter
 from master.allocator.random_sorter import RandomSorter
 from master.allocator.role_tree import MakeOrder, RoleTree, sum_up
+from master.allocator.supply import Grant, Supply
 from protocol.resources import Resources
 
 Refusing = Callable[[str, str, Supply], bool]
@@ -21,9 +22,7 @@ Refusing = Callable[[str, str, Supply], bool]
 class Candidates:
     is_refused: Refusing
 
-    def part_for(
-        self, framework_id: str, role: str, supply: Supply, step: Mapping[str, int]
-    ) -> Supply | None:
+    def part_for(self, framework_id: str, role: str, supply: Supply, step: object) -> Supply | None:
         return None if self.is_refused(framework_id, role, supply) else supply
 
     def grant(self, grant: Grant) -> None:

@@ -80,27 +80,26 @@ def test_launch_counts_for_tasks_of_its_size_only() -> None:
     assert not demand.is_met
 
 
-def test_one_step_is_one_task_at_least() -> None:
+def test_take_is_limited_by_the_supply_and_the_request() -> None:
     wanted = [Want({"cpus": 5}, 9)]
-    assert take(wanted, [9], on(PLAIN), {"cpus": 40}, {"cpus": 10}) == (0, 2)
-    assert take(wanted, [9], on(PLAIN), {"cpus": 40}, {"cpus": 1}) == (0, 1)
-    assert take(wanted, [9], on(PLAIN), {"cpus": 4}, {"cpus": 1}) is None
-    assert take(wanted, [1], on(PLAIN), {"cpus": 40}, {}) == (0, 1)
+    assert take(wanted, [9], on(PLAIN), {"cpus": 40}) == (0, 8)
+    assert take(wanted, [9], on(PLAIN), {"cpus": 4}) is None
+    assert take(wanted, [1], on(PLAIN), {"cpus": 40}) == (0, 1)
 
 
 def test_constraint_on_hostname_and_agent_needs_no_attribute() -> None:
     for name, value in (("hostname", "h"), ("agent", "a1")):
         here = Want({"cpus": 1}, 1, (Constraint(name, (value,)),))
         there = Want({"cpus": 1}, 1, (Constraint(name, (value,), is_negated=True),))
-        assert take([here], [1], on(PLAIN), {"cpus": 1}, {}) == (0, 1)
-        assert take([there], [1], on(PLAIN), {"cpus": 1}, {}) is None
+        assert take([here], [1], on(PLAIN), {"cpus": 1}) == (0, 1)
+        assert take([there], [1], on(PLAIN), {"cpus": 1}) is None
 
 
 def test_constraint_without_values_asks_whether_there_is_such_an_attribute() -> None:
     racked = ("a1", Machine(attributes=(Attribute("rack", ""),)))
     for is_negated, machine, is_met in ((False, racked, True), (True, PLAIN, True)):
         want = Want({"cpus": 1}, 1, (Constraint("rack", (), is_negated=is_negated),))
-        assert (take([want], [1], on(machine), {"cpus": 1}, {}) is not None) == is_met
+        assert (take([want], [1], on(machine), {"cpus": 1}) is not None) == is_met
 
 
 def ask(
@@ -165,6 +164,7 @@ def test_declined_agent_is_not_asked_again_for_the_same() -> None:
     leader.advance(60 * SECOND_NS)
     assert not leader.state.soft.offers
     ask(leader, 4)
+    leader.advance(Settings().allocation_delay_ns)
     assert leader.state.soft.offers, "more than was refused is worth an offer"
 
 

@@ -5,8 +5,9 @@ from collections import Counter
 from hypothesis import assume, given
 from hypothesis import strategies as st
 
-from master.allocator.allocate import AllocationResult, Allocator, AllocatorInput, Claimant, Supply
+from master.allocator.allocate import AllocationResult, Allocator, AllocatorInput, Claimant
 from master.allocator.quota_tracker import Quota, QuotaTracker, guaranteed
+from master.allocator.supply import Supply
 from protocol.resources import Resources
 from tests.unit.master.allocator.test_allocate import Candidates, nobody
 
