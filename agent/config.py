@@ -7,13 +7,15 @@ from typing import Annotated, Literal
 
 import msgspec
 
+from agent.resource_settings import separate_reservations
 from protocol.messages.values import Attribute, StaticReservation
 from protocol.model.task_permissions import validate_permission
+from protocol.parsing.addresses import is_host, parse_address
+from protocol.parsing.attributes import parse_attribute_list
 from protocol.resources import check_name, parse_resources
 from protocol.support.settings import ConfigError, load_settings
 
 GIB = 1 << 30
-ATTRIBUTES_MAX = 64
 MACHINE = "machine"  # In `fetch_blocked`: all addresses that the host has at fetch time.
 # Networks that tasks must not reach through the fetcher: the host itself, link-local neighbours and
 # cloud metadata services.
@@ -130,6 +132,9 @@ class AgentConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_on
     fetch_schemes: tuple[str, ...] = ()
     # Proxy (http://host:port) for all HTTP and HTTPS fetches. If empty, no proxy is used.
     fetch_proxy: str = ""
+    # Path of a PEM file with CA certificates that URIs and registries may use, in addition to the
+    # host's CAs.
+    fetch_ca_file: str = ""
     # Maximum bytes kept of each task's stdout and of its stderr. The oldest output is discarded.
     output_bytes_max: Annotated[int, msgspec.Meta(ge=1 << 20, le=1 << 40)] = GIB // 4
     # Registry for image names without a host. It may be a local directory, as in oci:/srv/images.
@@ -188,7 +193,12 @@ def load_config(
 
     Raises: ConfigError, which names the file, the key and the expected value.
     """
-    return load_settings(AgentConfig, path, flags or {}, settings).checked()
+    config = load_settings(AgentConfig, path, flags or {}, settings)
+    try:
+        resources, reserved = separate_reservations(config.resources, config.reserved)
+    except ValueError as error:
+        raise ConfigError(f"resources: {error}") from None
+    return msgspec.structs.replace(config, resources=resources, reserved=reserved).checked()
 
 
 def split_address(address: str, port_min: int = 1) -> tuple[str, int]:
@@ -196,10 +206,10 @@ def split_address(address: str, port_min: int = 1) -> tuple[str, int]:
 
     Raises: ConfigError.
     """
-    host, colon, port = address.rpartition(":")
-    if not colon or not host or not port.isdecimal() or not port_min <= int(port) < 65_536:
-        raise ConfigError(f"{address!r} is not host:port with a port from {port_min} to 65535")
-    return host.strip("[]"), int(port)
+    try:
+        return parse_address(address, port_min)
+    except ValueError as error:
+        raise ConfigError(str(error)) from None
 
 
 def join_address(host: str, port: int) -> str:
@@ -212,16 +222,10 @@ def parse_attributes(text: str) -> tuple[Attribute, ...]:
 
     Raises: ConfigError.
     """
-    found: dict[str, str] = {}
-    for item in filter(None, (part.strip() for part in text.split(";"))):
-        name, colon, value = (part.strip() for part in item.partition(":"))
-        if not colon or not name or not value:
-            raise ConfigError(f"attributes: {item!r} is not name:value")
-        if name in found:
-            raise ConfigError(f"attributes: {name} is given twice")
-        found[name] = value
-    if len(found) > ATTRIBUTES_MAX:
-        raise ConfigError(f"attributes: {len(found)} given, but the limit is {ATTRIBUTES_MAX}")
+    try:
+        found = parse_attribute_list(text)
+    except ValueError as error:
+        raise ConfigError(f"attributes: {error}") from None
     return tuple(Attribute(name, found[name]) for name in sorted(found))
 
 
@@ -290,6 +294,13 @@ def _problems(config: AgentConfig) -> list[str]:
             found.append(f"fetch_blocked: {error}; give networks such as 10.0.0.0/8, or {MACHINE}")
     if config.fetch_proxy and not config.fetch_proxy.startswith("http://"):
         found.append(f"fetch_proxy: {config.fetch_proxy!r} is not http://host:port")
+    if config.fetch_ca_file and not os.path.isfile(config.fetch_ca_file):
+        found.append(f"fetch_ca_file: {config.fetch_ca_file!r} is not a file; give a PEM file")
+    if config.advertise and not is_host(config.advertise.strip("[]")):
+        found.append(
+            f"advertise: {config.advertise!r} is not a host name or IP address; "
+            "set the port with `listen`"
+        )
     found += _disk_problems(config)
     found += _network_problems(config)
     found += _slack_problems(config)

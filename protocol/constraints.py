@@ -5,11 +5,11 @@ from collections.abc import Iterable
 from typing import Protocol
 
 from protocol.messages.values import Attribute, Constraint
-from protocol.model.patterns import matches, validate_pattern
+from protocol.model.patterns import matches
+from protocol.parsing.constraints import number_of as number_of  # noqa: PLC0414
+from protocol.parsing.constraints import parse_constraint as parse_constraint  # noqa: PLC0414
 
 HOSTNAME, AGENT = "hostname", "agent"  # Implicit attributes of every agent.
-NUMBER = re.compile(r"(\d{1,15})(?:\.(\d{1,3}))?", re.ASCII)
-SIGN = re.compile(r">=|<=|!=|!~|=|~")
 SPAN = re.compile(r"(\d{1,15})-(\d{1,15})", re.ASCII)
 
 
@@ -26,37 +26,6 @@ class HostDescription(Protocol):
 def is_admitted(constraints: Iterable[Constraint], agent_id: str, host: HostDescription) -> bool:
     """Return whether an agent meets all constraints. A missing attribute matches no value."""
     return all(_admits(each, agent_id, host) for each in constraints)
-
-
-def parse_constraint(text: str) -> Constraint:
-    """Parse a placement constraint.
-
-    - `rack=r1,r2`: the attribute has one of the values. `!=` requires that it has none of them.
-    - `gen>=3`, `gen<=3.5`: the attribute is a number within the bound, or a range that reaches it.
-    - `hostname~db-.*`: the whole value matches an RE2 pattern. `!~` requires that it does not.
-
-    Every agent has the attributes `hostname` and `agent` (its id).
-    Raises: ValueError, which shows the expected form.
-    """
-    found = SIGN.search(text)
-    name, values = (text[: found.start()], text[found.end() :]) if found else ("", "")
-    if not found or not name.strip() or not values.strip():
-        forms = "rack=r1,r2, zone!=a, gen>=3 or hostname~db-.*"
-        raise ValueError(f"constraint {text!r} is not of the form {forms}")
-    sign = found[0]
-    if sign in ("~", "!~"):
-        pattern = values.strip()
-        if error_text := validate_pattern(pattern):
-            raise ValueError(f"constraint {text!r} has an invalid pattern: {error_text}")
-        return Constraint(name.strip(), pattern=pattern, is_negated=sign == "!~")
-    if sign in (">=", "<="):
-        bound = values.strip()
-        if number_of(bound) is None:
-            raise ValueError(f"constraint {text!r} must compare with a number such as 3.5")
-        least, most = (bound, "") if sign == ">=" else ("", bound)
-        return Constraint(name.strip(), least=least, most=most)
-    parts = tuple(part.strip() for part in values.split(",") if part.strip())
-    return Constraint(name.strip(), parts, is_negated=sign == "!=")
 
 
 def format_constraints(constraints: Iterable[Constraint]) -> str:
@@ -97,12 +66,6 @@ def _admits(constraint: Constraint, agent_id: str, host: HostDescription) -> boo
     else:
         is_met = bool(found)
     return is_met != constraint.is_negated
-
-
-def number_of(text: str) -> int | None:
-    """Parse a number such as `3.5` into thousandths. Return None if the text is not a number."""
-    found = NUMBER.fullmatch(text)
-    return int(found[1]) * 1000 + int((found[2] or "").ljust(3, "0")) if found else None
 
 
 def _is_between(value: str, constraint: Constraint) -> bool:

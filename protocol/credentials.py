@@ -1,18 +1,23 @@
 """Credentials: principals, their secrets, and the connection roles that each may use."""
 
 import os
+import re
 import stat
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from protocol.messages.link import LinkRole
+from protocol.parsing.text_files import FILE_BYTES_MAX, FileError, expand_home, read_stream
 
-CREDENTIALS_BYTES_MAX = 1 << 20
+CREDENTIALS_BYTES_MAX = FILE_BYTES_MAX
 PRINCIPALS_MAX = 1000  # At startup a server derives a key for each principal, at about 1 ms each.
 PRINCIPAL_CHARS_MAX = 128
 SECRET_CHARS_MAX = 1024
 
 _ROLES = {role.name.lower(): role for role in LinkRole if role != LinkRole.UNSET}
+_FORM = "expected `principal secret [role,role…]`"
+# The remains of a template whose variable was empty or was not substituted, or a comment sign.
+_PLACEHOLDER = re.compile(r"""#+|""|''|\$\{.*|\{\{.*""")
 
 
 class CredentialsError(ValueError):
@@ -86,9 +91,11 @@ def load_credentials(path: str) -> Credentials:
     Raises: CredentialsError if the file is unreadable, has a wider mode or is malformed.
     """
     try:
-        with open(path, "rb") as file:
+        with open(expand_home(path), "rb") as file:
             mode = stat.S_IMODE(os.fstat(file.fileno()).st_mode)
-            content = file.read(CREDENTIALS_BYTES_MAX + 1)
+            text = read_stream(file, path, CREDENTIALS_BYTES_MAX)
+    except FileError as error:
+        raise CredentialsError(f"credentials file {error}") from None
     except OSError as error:
         raise CredentialsError(
             f"credentials file {path} cannot be read: {error.strerror}"
@@ -98,12 +105,6 @@ def load_credentials(path: str) -> Credentials:
             f"credentials file {path} is accessible to group or others (mode {mode:04o}); "
             f"fix it with: chmod 600 {path}"
         )
-    if len(content) > CREDENTIALS_BYTES_MAX:
-        raise CredentialsError(f"credentials file {path} is over {CREDENTIALS_BYTES_MAX} bytes")
-    try:
-        text = content.decode()
-    except UnicodeDecodeError as error:
-        raise CredentialsError(f"credentials file {path} is not UTF-8 text") from error
     return parse_credentials(text, path)
 
 
@@ -113,14 +114,12 @@ def parse_credentials(text: str, source: str = "credentials") -> Credentials:
     Raises: CredentialsError, which names the line but never includes the secret.
     """
     by_principal: dict[str, Credential] = {}
-    for number, line in enumerate(text.splitlines(), start=1):
+    for number, line in enumerate(re.split(r"\r\n?|\n", text.removeprefix("\ufeff")), start=1):
         words = _without_comment(line.split())
         if not words:
             continue
         where = f"{source} line {number}"
-        if len(words) not in (2, 3):
-            raise CredentialsError(f"{where}: expected `principal secret [role,role…]`")
-        principal, secret = words[0], words[1]
+        principal, secret, roles = _split_line(words, where)
         if len(principal) > PRINCIPAL_CHARS_MAX or not principal.isprintable():
             raise CredentialsError(
                 f"{where}: a principal is at most {PRINCIPAL_CHARS_MAX} printable characters"
@@ -131,7 +130,7 @@ def parse_credentials(text: str, source: str = "credentials") -> Credentials:
             raise CredentialsError(f"{where}: principal {principal} appears twice")
         if len(by_principal) >= PRINCIPALS_MAX:
             raise CredentialsError(f"{where}: more than {PRINCIPALS_MAX} principals")
-        by_principal[principal] = Credential(secret, _parse_roles(words[2:], where))
+        by_principal[principal] = Credential(secret, roles)
     if not by_principal:
         raise CredentialsError(f"{source} contains no principal")
     return Credentials(by_principal)
@@ -144,11 +143,35 @@ def _without_comment(words: list[str]) -> list[str]:
     return words
 
 
-def _parse_roles(words: list[str], where: str) -> frozenset[LinkRole]:
-    names = words[0].split(",") if words else []
+def _split_line(words: list[str], where: str) -> tuple[str, str, frozenset[LinkRole]]:
+    """Return the principal, the secret and the roles of a line.
+
+    A line without roles grants every role, so any line that may have lost a word is refused.
+    """
+    if words[0].startswith(("{", "[", '"', "//", ";")):
+        raise CredentialsError(f"{where}: {_FORM}, not JSON; only `#` starts a comment")
+    listed = re.sub(" ?, ?", ",", " ".join(words[2:]))
+    if len(words) < 2 or " " in listed:
+        raise CredentialsError(f"{where}: {_FORM}")
+    principal, secret = words[:2]
+    names = [name.removesuffix("s") for name in re.split("[,;:]", secret.lower()) if name]
+    ends_with_role = bool(names) and names[-1] in _ROLES
+    if _PLACEHOLDER.fullmatch(secret) or (ends_with_role and (not listed or secret[-1] == ",")):
+        raise CredentialsError(
+            f"{where}: the secret is missing, because the second word is a role or a placeholder; "
+            f"{_FORM}"
+        )
+    return principal, secret, _parse_roles(listed, where, may_be_secret=ends_with_role)
+
+
+def _parse_roles(listed: str, where: str, *, may_be_secret: bool) -> frozenset[LinkRole]:
+    names = listed.split(",") if listed else []
     for name in names:
-        if name not in _ROLES:
+        if name.lower() not in _ROLES:
+            # The word may be the secret in the wrong column, or a part of a secret with a space.
+            is_shown = not may_be_secret and re.fullmatch("[a-z]{0,16}", name)
             raise CredentialsError(
-                f"{where}: unknown role {name!r}; valid roles are {', '.join(_ROLES)}"
+                f"{where}: unknown role {repr(name) if is_shown else 'in the third word'}; "
+                f"valid roles are {', '.join(_ROLES)}"
             )
-    return frozenset(_ROLES[name] for name in names)
+    return frozenset(_ROLES[name.lower()] for name in names)

@@ -5,7 +5,6 @@ ranges and sets. It is therefore exact within one agent, but only a summary acro
 """
 
 import re
-import string
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from functools import lru_cache
@@ -20,6 +19,10 @@ from protocol.model.ranges import (
     merge_ranges,
     remove_ranges,
 )
+from protocol.parsing.addresses import PORT_MAX
+from protocol.parsing.numbers import is_number, parse_thousandths, show
+from protocol.parsing.resource_lists import ResourceItem, split_unreserved
+from protocol.parsing.sizes import parse_size
 
 AMOUNT_MAX = 2**53  # The largest integer range that a double represents exactly.
 ENTRIES_MAX = 64  # Resource names in one value.
@@ -38,13 +41,11 @@ def is_indivisible(name: str) -> bool:
     return name.startswith("mount.")
 
 
-_UNITS = {
-    "B": 1,
-    **{f"{letter}iB": 1024**power for power, letter in enumerate("KMGTP", 1)},
-    **{f"{letter}B": 1000**power for power, letter in enumerate("kMGTP", 1)},
-}
-_NUMBER = re.compile(r"([0-9]{1,16})(?:\.([0-9]+))?")
-_RANGE = re.compile(r"([0-9]{1,16})(?:-([0-9]{1,16}))?")
+_UNITS = {f"{letter}iB": 1024**power for power, letter in enumerate("KMGTP", 1)}
+_RANGE = re.compile(r"([0-9]{1,16})(?:\s*-\s*([0-9]{1,16}))?")
+# A size without a unit is in MiB, as in Mesos. From these sizes on it was probably meant as bytes.
+_BARE_MEM_BYTES_MAX = 16 << 40
+_BARE_DISK_BYTES_MAX = 256 << 40
 
 T = TypeVar("T")
 
@@ -310,28 +311,54 @@ def _set_or_delete(entries: dict[str, T], name: str, rest: T) -> None:
 
 
 def parse_resources(text: str) -> Resources:
-    """Parse text such as `cpus:4;mem:8GiB;ports:[31000-32000];zones:{a,b}`.
+    """Parse text such as `cpus:4;mem:8GiB;ports:[31000-32000];zones:{a,b}`, or Mesos' JSON.
 
-    Amounts have at most three decimals. Memory and disk need a unit, such as MiB or GB. Zero and
-    empty entries are left out.
+    Amounts have at most three decimals. Memory and disk without a unit are in MiB. Zero and empty
+    entries are left out.
     Raises: ValueError, which names the invalid item.
     """
+    return parse_items(split_unreserved(text))
+
+
+def parse_items(items: Iterable[ResourceItem]) -> Resources:
+    """Parse entries with distinct names, and ignore their roles. Raises: ValueError."""
     parsed = Resources()
-    for item in filter(None, (part.strip() for part in text.split(";"))):
-        name, colon, value = (part.strip() for part in item.partition(":"))
-        if not colon:
-            raise ValueError(f"resource {item!r} is not of the form name:value")
-        if error_text := check_name(name):
-            raise ValueError(f"resource {item!r}: {error_text}")
-        if name in parsed.scalars or name in parsed.ranges or name in parsed.sets:
-            raise ValueError(f"resource {name} is given twice")
+    for item in items:
         try:
-            _parse_value(parsed, name, value)
+            if error_text := check_name(item.name):
+                raise ValueError(error_text)
+            _parse_value(parsed, item.name, item.value)
         except ValueError as error:
-            raise ValueError(f"resource {item!r}: {error}") from None
+            raise ValueError(f"resource {show(str(item))}: {error}") from None
     if error_text := validate(parsed):
-        raise ValueError(f"resources {text[:80]!r}: {error_text}")
+        raise ValueError(f"invalid resources: {error_text}")
     return parsed
+
+
+def parse_amount(name: str, text: str) -> int:
+    """Parse the amount of one resource, as a flag gives it. A size needs a unit.
+
+    Raises: ValueError.
+    """
+    amount = parse_size(text) if kind_of(name) == "size" else parse_thousandths(text)
+    if amount > AMOUNT_MAX:
+        raise ValueError(f"the amount is too large; the limit is {AMOUNT_MAX // 1000}")
+    return amount
+
+
+def parse_amount_flags(texts: Mapping[str, str], suffix: str = "") -> Resources:
+    """Parse the flags `--NAME` + `suffix` of each resource name. An empty flag is left out.
+
+    Raises: ValueError, which names the flag.
+    """
+    scalars = {}
+    for name, text in texts.items():
+        try:
+            if text and (amount := parse_amount(name, text)):
+                scalars[name] = amount
+        except ValueError as error:
+            raise ValueError(f"--{name}{suffix} {show(text)}: {error}") from None
+    return Resources(scalars)
 
 
 def format_resources(resources: Resources) -> str:
@@ -358,9 +385,13 @@ def format_amount(name: str, amount: int) -> str:
 def _parse_value(parsed: Resources, name: str, value: str) -> None:
     """Add one value to `parsed`, which must not be shared yet. Raises: ValueError."""
     kind = kind_of(name)
+    if kind == "ranges" and "-" in value and _RANGE.fullmatch(value):
+        value = f"[{value}]"
     if value.startswith("[") and value.endswith("]") and kind in ("", "ranges"):
         spans = [_parse_range(part.strip()) for part in value[1:-1].split(",") if part.strip()]
         arranged = arrange_ranges(spans)
+        if kind == "ranges" and (highest := max(map(max, spans), default=0)) > PORT_MAX:
+            raise ValueError(f"has a range up to {highest}, but the highest port is {PORT_MAX}")
         if arranged:
             parsed.ranges[name] = arranged
     elif value.startswith("{") and value.endswith("}") and not kind:
@@ -369,38 +400,21 @@ def _parse_value(parsed: Resources, name: str, value: str) -> None:
             parsed.sets[name] = tuple(items)
     elif kind == "ranges":
         raise ValueError("expected ranges such as [31000-32000]")
-    elif amount := _parse_amount(value, kind == "size"):
+    elif amount := _parse_listed_amount(name, value):
         parsed.scalars[name] = amount
 
 
-def _parse_amount(text: str, is_size: bool) -> int:
-    number, unit = text, ""
-    if is_size:
-        number = text.rstrip(string.ascii_letters)
-        unit = text[len(number) :]
-        if unit not in _UNITS:
-            error_text = "a size needs a unit, such as 512MiB"
-            if number and unit:
-                error_text = f"unknown unit {unit!r}"
-            raise ValueError(f"{error_text}; valid units are {', '.join(_UNITS)}")
-    match = _NUMBER.fullmatch(number.strip())
-    if match is None:
-        example = "a size such as 512MiB" if is_size else "a number such as 4 or 0.5"
-        raise ValueError(f"expected {example}, which must not be negative")
-    decimals = match[2] or ""
-    if len(decimals) > 3:
-        raise ValueError("at most three decimals are allowed")
-    thousandths = int(match[1]) * 1000 + int(decimals.ljust(3, "0"))
-    amount, rest = divmod(thousandths * _UNITS[unit], 1000) if is_size else (thousandths, 0)
-    if rest:
-        raise ValueError("the size is not a whole number of bytes")
-    if amount > AMOUNT_MAX:
-        raise ValueError("the amount is too large")
-    return amount
+def _parse_listed_amount(name: str, text: str) -> int:
+    if kind_of(name) != "size" or not is_number(text):
+        return parse_amount(name, text)
+    size_bytes = parse_size(text, default_unit="MiB")
+    if size_bytes >= (_BARE_MEM_BYTES_MAX if name == "mem" else _BARE_DISK_BYTES_MAX):
+        raise ValueError(f"a size this large needs a unit; write {text}B or {text}MiB")
+    return size_bytes
 
 
 def _parse_range(text: str) -> tuple[int, int]:
     match = _RANGE.fullmatch(text)
     if match is None:
-        raise ValueError(f"{text!r} is not a range such as 31000-32000")
+        raise ValueError(f"{show(text)} is not a range such as 31000-32000")
     return int(match[1]), int(match[2] or match[1])

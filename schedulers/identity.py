@@ -12,6 +12,7 @@ from protocol.messages.framework import (
 )
 from protocol.messages.link import LinkRole
 from protocol.messages.values import Label
+from protocol.parsing.addresses import split_addresses
 from protocol.security.handshake import LinkIdentity
 
 DEFAULT_MASTERS = "127.0.0.1:7000"
@@ -59,7 +60,7 @@ class Framework:
     @property
     def addresses(self) -> tuple[str, ...]:
         """The masters' addresses as a tuple."""
-        return tuple(part.strip() for part in self.masters.split(",") if part.strip())
+        return split_addresses(self.masters)
 
     def subscribe(self, call: int, framework_id: str, token: str) -> Subscribe:
         """Internal: build the subscribe call for this framework."""

@@ -6,8 +6,16 @@ The units are those of `Resources.quantities`: thousandths, or bytes for memory 
 from collections.abc import Iterable, Mapping
 
 from protocol.messages.values import Quantity
-from protocol.resources import AMOUNT_MAX, ENTRIES_MAX, check_name, format_amount, kind_of
-from protocol.resources import parse_resources as parse_parts
+from protocol.parsing.numbers import is_integer, show
+from protocol.parsing.resource_lists import split_unreserved
+from protocol.resources import (
+    AMOUNT_MAX,
+    ENTRIES_MAX,
+    check_name,
+    format_amount,
+    kind_of,
+    parse_items,
+)
 
 
 def parse_quantities(text: str) -> dict[str, int]:
@@ -16,19 +24,16 @@ def parse_quantities(text: str) -> dict[str, int]:
     Raises: ValueError, which names the invalid item.
     """
     found: dict[str, int] = {}
-    for item in filter(None, (part.strip() for part in text.split(";"))):
-        name, _, value = (part.strip() for part in item.partition(":"))
-        if name in found:
-            raise ValueError(f"resource {name} is given twice")
+    for item in split_unreserved(text):
+        name = item.name
         if kind_of(name) == "ranges":
-            if not value.isdecimal():
-                raise ValueError(f"resource {item!r}: expected a number of {name}")
-            found[name] = 1000 * int(value)
+            if not is_integer(item.value):
+                raise ValueError(f"resource {show(str(item))}: expected a number of {name}")
+            found[name] = 1000 * int(item.value)
             continue
-        parts = parse_parts(item)
-        if parts.ranges or parts.sets:
-            raise ValueError(f"resource {item!r}: expected an amount, not ranges or a set")
-        found[name] = parts.scalars.get(name, 0)
+        if item.value.startswith(("[", "{")):
+            raise ValueError(f"resource {show(str(item))}: expected an amount, not ranges or a set")
+        found[name] = parse_items([item]).scalars.get(name, 0)
     if error_text := check_quantities(found):
         raise ValueError(error_text)
     return found

@@ -5,6 +5,7 @@ import random
 from collections.abc import Callable
 from dataclasses import dataclass
 
+from protocol.parsing.addresses import parse_address as parse_address  # noqa: PLC0414
 from protocol.security.handshake import ClientHandshake, LinkIdentity
 from protocol.support.library_logging import log
 from protocol.transport.connection import Peer, Receiver
@@ -204,18 +205,6 @@ class ReconnectingClient:
 def _settle(rest: "asyncio.Future[None]") -> None:
     if not rest.done():
         rest.set_result(None)
-
-
-def parse_address(address: str) -> tuple[str, int]:
-    """Split `host:port` or `[ipv6]:port` into host and port.
-
-    Raises: ValueError if the address has another form.
-    """
-    host, _, port = address.rpartition(":")
-    host = host.removeprefix("[").removesuffix("]")
-    if not host or not port.isascii() or not port.isdigit() or not 0 < int(port) < 65_536:
-        raise ValueError(f"{address!r} is not an address; expected host:port")
-    return host, int(port)
 
 
 def explain_failure(error: OSError | UnicodeError) -> str:

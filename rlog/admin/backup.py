@@ -9,11 +9,13 @@ import os
 import struct
 import zlib
 from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
 from typing import IO, TypeAlias
 
 import msgspec
 
 from protocol.errors import Malformed
+from protocol.support.private_files import open_private
 from rlog.messages import Entry
 from rlog.storage.rows import Snapshot
 
@@ -54,7 +56,10 @@ class BackupWriter:
         if os.path.exists(path):
             raise FileExistsError(17, "the file already exists", path)
         self._path = path
-        self._file = open(f"{path}.part", "wb")  # noqa: SIM115 - closed by `close` or `abandon`
+        # Another user may have a leftover file open, or it may be a link, so it is not reused.
+        with suppress(FileNotFoundError):
+            os.unlink(f"{path}.part")
+        self._file = open(f"{path}.part", "xb", opener=open_private)  # noqa: SIM115 - see `close`
         self._content_bytes = self._entries = 0
         self._rows: list[tuple[int, int, bytes]] = []  # The entries of the next block.
         self._rows_bytes = 0

@@ -23,8 +23,8 @@ from protocol.messages.operator import (
     RemoveMaster,
     TransferLeadership,
 )
+from protocol.parsing.addresses import parse_address
 from protocol.transport.connection import Peer
-from protocol.transport.reconnecting_client import parse_address
 from rlog.admin.compact_online import CompactionResult
 from rlog.admin.log_tail import Caller
 from rlog.admin.membership import MembershipManager, Outcome

@@ -7,10 +7,10 @@ import typer
 from prometheus_client import CollectorRegistry
 
 from observability.logs import configure
+from protocol.parsing.addresses import parse_address
 from protocol.support import flags
 from protocol.support.fd_limit import raise_descriptor_limit
 from protocol.support.settings import ConfigError
-from protocol.transport.reconnecting_client import parse_address
 from rlog.server.config import MemberConfig
 from rlog.server.daemon import Exporter, exit_with_error, run_member, serve_until_stopped
 from rlog.server.serving import ServedMember

@@ -5,9 +5,9 @@ from typing import Annotated, ClassVar, Literal, Self
 import msgspec
 
 from protocol.credentials import Credentials
+from protocol.parsing.addresses import parse_address
 from protocol.support.fd_limit import bound_connections
 from protocol.support.settings import ConfigError
-from protocol.transport.reconnecting_client import parse_address
 from protocol.transport.server import ServerConfig
 from rlog.config import LogConfig
 from rlog.core.versions import FIRST

@@ -8,7 +8,7 @@ import structlog
 
 from protocol.errors import Broken
 from protocol.messages.link import Leader
-from protocol.transport.reconnecting_client import parse_address
+from protocol.parsing.addresses import parse_address
 from protocol.transport.server import Server
 from protocol.transport.sockets import choose_listen_host
 from rlog.apply.loop import ApplyLoop

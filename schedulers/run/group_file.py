@@ -1,16 +1,17 @@
 """Parse a task group file: one TOML table per task, with `quorate run` options as keys."""
 
 import difflib
-import tomllib
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from pathlib import Path
+from datetime import date, time
+from decimal import Decimal
 from typing import Any
 
 import typer
 
 from protocol.model.ids import check_id
 from protocol.model.task import GROUP_MAX
+from protocol.parsing.text_files import FileError, read_toml
 from schedulers.run.errors import JobError
 from schedulers.run.job import Job, Member, check_name, make_member, name_of
 from schedulers.run.options import find_given, list_options, parse_job
@@ -46,11 +47,10 @@ class GroupFile:
 
     def _read(self) -> dict[str, Any]:
         try:
-            return tomllib.loads(Path(self._path).read_text())
-        except OSError as error:
-            raise JobError(f"--group {self._path}: {error.strerror}") from None
-        except ValueError as error:
-            raise JobError(f"--group {self._path} is not valid TOML: {error}") from None
+            # A Decimal keeps the digits of a value such as `env = {VERSION = 1.10}`.
+            return read_toml(self._path, parse_float=Decimal)
+        except FileError as error:
+            raise JobError(f"--group {error}") from None
 
     def _make_member(self, task: str, table: object) -> Member:
         where = f"{self._path}: [{task}]"
@@ -76,7 +76,10 @@ class GroupFile:
         """Convert a table to command-line arguments."""
         words: list[str] = []
         options = list_options(self._context)
-        for key, value in table.items():
+        parameters = {each.name: each for each in self._context.command.params}
+        given: dict[str, str] = {}
+        for written, value in table.items():
+            key = written.replace("_", "-")
             if key == "command" or key in FLAGS:
                 continue
             if key not in options:
@@ -86,7 +89,9 @@ class GroupFile:
                     f"did you mean {near[0]}?" if near else "`quorate run --help` lists the options"
                 )
                 raise JobError(f"unknown task option {key!r}; {hint}")
-            words += _list_option(key, value)
+            if (earlier := given.setdefault(options[key], written)) != written:
+                raise JobError(f"{earlier} and {written} are the same option; remove one")
+            words += _list_option(key, value, parameters[options[key]])
         command = table.get("command", [])
         if isinstance(command, str):
             return [*words, "--shell", "--", command]
@@ -95,9 +100,26 @@ class GroupFile:
         return [*words, "--", *command]
 
 
-def _list_option(key: str, value: object) -> Sequence[str]:
-    if isinstance(value, bool):
+def _list_option(key: str, value: object, parameter: Any) -> Sequence[str]:
+    """Convert one key to arguments. Raises: JobError if the option cannot take such a value."""
+    if parameter.is_flag:
+        if not isinstance(value, bool):
+            raise JobError(f"{key} = {value!r} must be true or false")
         return [f"--{key}"] if value else []
+    if isinstance(value, bool):
+        raise JobError(f"{key} needs a value, not true or false")
     if isinstance(value, dict):  # For example, env = {COLOUR = "blue"}.
-        return [f"--{key}={name}={each}" for name, each in value.items()]
-    return [f"--{key}={each}" for each in (value if isinstance(value, list) else [value])]
+        texts = [f"{name}={_to_text(key, each)}" for name, each in value.items()]
+    else:
+        texts = [_to_text(key, each) for each in (value if isinstance(value, list) else [value])]
+    if len(texts) > 1 and not parameter.multiple:
+        raise JobError(f"{key} takes one value, but has {len(texts)}")
+    return [f"--{key}={text}" for text in texts]
+
+
+def _to_text(key: str, value: object) -> str:
+    if isinstance(value, (dict, list)):
+        raise JobError(f"{key} has a nested table or list; put a name with a dot in quotes")
+    if isinstance(value, (date, time)):
+        return value.isoformat()
+    return str(value).lower() if isinstance(value, bool) else str(value)

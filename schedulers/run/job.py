@@ -4,10 +4,9 @@ import os
 import re
 import shlex
 import signal
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
-from protocol.constraints import parse_constraint
 from protocol.messages.values import (
     Console,
     Container,
@@ -19,7 +18,8 @@ from protocol.messages.values import (
 )
 from protocol.model.ids import check_id
 from protocol.model.uris import redact_secrets
-from protocol.resources import parse_resources, sum_resources
+from protocol.parsing.constraints import parse_constraints
+from protocol.resources import parse_amount_flags, sum_resources
 from schedulers.groups import make_group
 from schedulers.matching import Demand, Placement, list_ports, pick_ports
 from schedulers.run.errors import JobError
@@ -37,7 +37,11 @@ from schedulers.run.task_flags import (
 INSTANCES_MAX = 10_000  # Larger jobs need a long-running framework.
 # The maximum length of a job name leaves room for the instance number in task IDs.
 ID_CHARS_MAX = 100
+AMOUNTS = ("cpus", "mem", "disk", "gpus")
 URI_OPTIONS = ("name", "sha256", "executable", "packed")
+BOOLEANS = dict.fromkeys(("", "true", "yes", "1"), True) | dict.fromkeys(
+    ("false", "no", "0"), False
+)
 ARCHIVES = (".tar.gz", ".tgz", ".tar.bz2", ".tar.xz", ".tar.zst", ".tar", ".zip")
 
 
@@ -163,9 +167,13 @@ def make_member(options: JobOptions) -> Member:
     if not 0 <= options.ports <= 1000:
         raise JobError(f"--ports {options.ports}: 0 to 1000 are allowed")
     try:
-        resources = parse_resources(_join_amounts(options))
-        limits = parse_resources(_join({"cpus": options.cpus_limit, "mem": options.mem_limit}))
-        constraints = tuple(map(parse_constraint, options.constraints))
+        resources = parse_amount_flags({name: getattr(options, name) for name in AMOUNTS})
+        limits = parse_amount_flags(
+            {"cpus": options.cpus_limit, "mem": options.mem_limit}, "-limit"
+        )
+        constraints = tuple(
+            each for text in options.constraints for each in parse_constraints(text)
+        )
         checks = parse_checks(options.checks, options.ready_checks, options.check_timing)
     except ValueError as error:
         raise JobError(str(error)) from None
@@ -237,14 +245,6 @@ def _make_container(options: JobOptions) -> Container:
     return replace(network, image=image, isolation=isolation, secrets=secrets, console=console)
 
 
-def _join_amounts(options: JobOptions) -> str:
-    return _join({name: getattr(options, name) for name in ("cpus", "mem", "disk", "gpus")})
-
-
-def _join(amounts: Mapping[str, str]) -> str:
-    return ";".join(f"{name}:{amount}" for name, amount in amounts.items() if amount)
-
-
 def _parse_variable(text: str) -> Variable:
     name, sign, value = text.partition("=")
     if not sign or not name or "\0" in text:
@@ -270,7 +270,7 @@ def _parse_signal(text: str) -> int:
 def _parse_mount(text: str) -> Mount:
     volume, _, rest = text.partition(":")
     path, colon, mode = rest.partition(":")
-    if not volume or not path or (colon and mode != "ro"):
+    if not volume or not path or (colon and mode not in ("ro", "rw")):
         raise JobError(f"--volume {text!r} is not of the form VOLUME:PATH or VOLUME:PATH:ro")
     return Mount(volume, path, is_read_only=mode == "ro")
 
@@ -283,13 +283,19 @@ def _make_uri(text: str) -> Uri:
         raise JobError(f"--uri {text!r}: unknown option {unknown!r}; use {', '.join(URI_OPTIONS)}")
     if not value.strip():
         raise JobError("--uri is empty")
-    digits = chosen.get("sha256", "")
+    for key, given in chosen.items():
+        if key in ("name", "sha256") and not given:
+            raise JobError(f"--uri {text!r}: the option {key} needs a value")
+        if key in ("executable", "packed") and given.lower() not in BOOLEANS:
+            raise JobError(f"--uri {text!r}: the option {key} must be true or false")
+    enabled = {key for key, given in chosen.items() if BOOLEANS.get(given.lower())}
+    digits = chosen.get("sha256", "").lower()
     filename = chosen.get("name", "")
     return Uri(
         value,
-        extract="packed" not in chosen
+        extract="packed" not in enabled
         and (filename or value.split("?", maxsplit=1)[0]).lower().endswith(ARCHIVES),
-        executable="executable" in chosen,
+        executable="executable" in enabled,
         filename=filename,
         checksum=f"sha256:{digits}" if digits else "",
     )

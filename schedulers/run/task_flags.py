@@ -2,7 +2,7 @@
 
 import dataclasses
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
@@ -18,7 +18,9 @@ from protocol.messages.values import (
 )
 from protocol.model.ranges import merge_ranges
 from protocol.model.task_permissions import validate_isolation
-from protocol.resources import Resources, parse_resources
+from protocol.parsing.numbers import is_integer, show
+from protocol.parsing.sizes import parse_bit_rate, parse_byte_rate
+from protocol.resources import Resources
 from schedulers.run.errors import JobError
 
 # These equal the values that an agent uses for a check that does not set them.
@@ -26,7 +28,10 @@ CHECK_INTERVAL_S = 10
 CHECK_TIMEOUT_S = 10
 CHECK_FAILURES = 3
 
-FORM = re.compile(r"(http|https|tcp)(?::(\d{0,5})(/.*)?)?")
+# A check always connects to its own task, so a URL may name only the local host.
+FORM = re.compile(
+    r"(http|https|tcp)(?::(?://(?:localhost|127\.0\.0\.1)(?=:\d):)?(\d{0,5})(/(?!/).*)?)?", re.ASCII
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,7 +86,7 @@ def _parse(text: str) -> Check:
         return Check(CheckKind.COMMAND, command=("/bin/sh", "-c", command))
     found = FORM.fullmatch(text)
     port = int(found[2] or 0) if found else 0
-    if not found or port > 65_535 or (found[2] == "0") or (found[1] == "tcp" and found[3]):
+    if not found or port > 65_535 or (found[2] and not port) or (found[1] == "tcp" and found[3]):
         raise ValueError(
             f"invalid check {text!r}: use tcp:PORT, http:PORT/PATH, https:PORT/PATH or "
             "command:COMMAND; PORT defaults to the task's first port"
@@ -90,6 +95,7 @@ def _parse(text: str) -> Check:
 
 
 UNLIMITED = (1 << 64) - 1
+NO_LIMIT = ("unlimited", "infinity", "-1")  # As in the shell, systemd and Docker.
 
 
 @dataclass(frozen=True, slots=True)
@@ -128,8 +134,8 @@ def make_isolation(options: IsolationOptions) -> Isolation:
         devices=tuple(options.devices),
         process_limits=tuple(map(_parse_limit, options.process_limits)),
         io_weight=options.io_weight,
-        read_bytes_max=_parse_bytes("--read-disk-max", options.read_max),
-        write_bytes_max=_parse_bytes("--write-disk-max", options.write_max),
+        read_bytes_max=_parse_rate("--read-disk-max", options.read_max, parse_byte_rate),
+        write_bytes_max=_parse_rate("--write-disk-max", options.write_max, parse_byte_rate),
     )
     if error := validate_isolation(isolation):
         raise JobError(error)
@@ -137,32 +143,23 @@ def make_isolation(options: IsolationOptions) -> Isolation:
 
 
 def _parse_path(text: str) -> HostPath:
-    source, _, path = text.removesuffix(":ro").partition(":")
-    return HostPath(source, path or source, is_read_only=text.endswith(":ro"))
+    parts = text.split(":")
+    mode = parts.pop() if len(parts) > 1 and parts[-1] in ("ro", "rw") else "rw"
+    if len(parts) > 2:
+        raise JobError(f"--host-path {text!r} is not of the form HOST_PATH[:PATH][:ro]")
+    return HostPath(parts[0], parts[-1] or parts[0], is_read_only=mode == "ro")
 
 
 def _parse_limit(text: str) -> ProcessLimit:
-    name, sign, amounts = text.partition("=")
+    name, _, amounts = text.partition("=")
     soft, _, hard = amounts.partition(":")
-    try:
-        values = [UNLIMITED if each == "unlimited" else int(each) for each in (soft, hard or soft)]
-    except ValueError:
-        values = []
-    if not sign or not values or not 0 <= min(values) <= max(values) <= UNLIMITED:
+    words = [str(UNLIMITED) if each in NO_LIMIT else each for each in (soft, hard or soft)]
+    if not all(is_integer(each) and int(each) <= UNLIMITED for each in words):
         raise JobError(f"--ulimit {text!r} is not of the form NOFILE=1024 or NOFILE=1024:4096")
-    return ProcessLimit(name.upper().removeprefix("RLIMIT_"), *values)
+    return ProcessLimit(name.upper().removeprefix("RLIMIT_"), *map(int, words))
 
 
-def _parse_bytes(option: str, text: str) -> int:
-    try:
-        return parse_resources(f"disk:{text}").scalars.get("disk", 0) if text else 0
-    except ValueError:
-        raise JobError(f"{option} {text!r} is not a size per second, such as 20MiB") from None
-
-
-UNITS = {"": 1, "k": 10**3, "m": 10**6, "g": 10**9}
-RATE = re.compile(r"(\d+(?:\.\d+)?)([kmg]?)(?:bit)?", re.IGNORECASE)
-PORT = re.compile(r"(?:(\d{1,5}):)?(\d{1,5})(?:/(tcp|udp))?")
+PORT = re.compile(r"(?:(\d{1,5}):)?(\d{1,5})(?:/(tcp|udp))?", re.ASCII)
 KINDS = ("host", "bridge")
 
 
@@ -181,8 +178,8 @@ def make_container(kind: str, publish: Sequence[str], receive_max: str, send_max
     network = Network(
         is_own=needs_bridge or kind == "bridge",
         published=tuple(map(_parse_port, publish)),
-        receive_bits_max=_parse_rate("--receive-max", receive_max),
-        send_bits_max=_parse_rate("--send-max", send_max),
+        receive_bits_max=_parse_rate("--receive-max", receive_max, parse_bit_rate),
+        send_bits_max=_parse_rate("--send-max", send_max, parse_bit_rate),
     )
     return Container(network=network)
 
@@ -195,19 +192,15 @@ def find_ports(network: Network) -> tuple[Resources, int]:
 
 
 def _parse_port(text: str) -> PublishedPort:
-    found = PORT.fullmatch(text)
+    found = PORT.fullmatch(text.lower())
     host_port, number = (int(found[1] or 0), int(found[2])) if found else (0, 0)
     if found is None or not 0 < number < 65_536 or host_port > 65_535:
         raise JobError(f"--publish {text!r} is not of the form 80, 53/udp or 31000:80")
     return PublishedPort(number, host_port, found[3] or "tcp")
 
 
-def _parse_rate(option: str, text: str) -> int:
-    if not text:
-        return 0
-    found = RATE.fullmatch(text.strip())
-    if found is None:
-        raise JobError(
-            f"{option} {text!r} is not of the form 500k, 10M or 1.5G, in bits per second"
-        )
-    return int(float(found[1]) * UNITS[found[2].lower()])
+def _parse_rate(option: str, text: str, parse: Callable[[str], int]) -> int:
+    try:
+        return parse(text) if text else 0
+    except ValueError as error:
+        raise JobError(f"{option} {show(text)}: {error}") from None

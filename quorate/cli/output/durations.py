@@ -1,15 +1,15 @@
 """Parse and format the times and durations of the command line."""
 
 import re
-from datetime import UTC, datetime, tzinfo
+import time
+from datetime import UTC, datetime
 
+from protocol.parsing.durations import DURATION_S_MAX, parse_duration_ns
+from protocol.parsing.durations import SECOND_NS as SECOND_NS  # noqa: PLC0414
+from protocol.parsing.times import parse_time_ns
 from quorate.cli.target import MisuseError
 
-SECOND_NS = 1_000_000_000
-EPOCH = datetime.fromtimestamp(0, UTC)
-FRACTION = re.compile(r"[.,](\d+)")
-DURATION = re.compile(r"(\d+(?:\.\d+)?)([smhd])")
-UNITS_S = {"s": 1, "m": 60, "h": 3600, "d": 86_400}
+FRACTION = re.compile(r":\d\d[.,](\d+)")
 
 
 def format_time(stamp_ns: int) -> str:
@@ -19,43 +19,45 @@ def format_time(stamp_ns: int) -> str:
     return moment.isoformat(timespec="microseconds").replace("+00:00", "Z")
 
 
-def parse_time(option: str, text: str, *, zone: tzinfo | None = None, is_last: bool = False) -> int:
-    """Parse an ISO 8601 time into a Unix timestamp in nanoseconds.
+def parse_time(option: str, text: str, *, is_last: bool = False) -> int:
+    """Parse a time at which to search the log into a Unix timestamp in nanoseconds.
 
-    A time without a UTC offset is in `zone`, which defaults to the local time zone. With `is_last`,
-    a fractional time is rounded up to the last nanosecond that it covers, so that an event's
-    printed time includes that event.
+    With `is_last`, a fractional time is rounded up to the last nanosecond that it covers, so that
+    an event's printed time includes that event.
 
     Raises: MisuseError.
     """
-    try:
-        moment = datetime.fromisoformat(text)
-    except ValueError:
-        raise MisuseError(
-            f"{option}: {text!r} is not a valid time; use a form such as 2026-01-31T12:00:00Z"
-        ) from None
-    if moment.tzinfo is None and zone is not None:
-        moment = moment.replace(tzinfo=zone)
-    since = moment.astimezone(UTC) - EPOCH
-    stamp_ns = (since.days * 86_400 + since.seconds) * SECOND_NS + since.microseconds * 1000
+    stamp_ns = _parse_time(option, text, time.time_ns())
     fraction = FRACTION.search(text)
     if is_last and fraction is not None:
-        stamp_ns += max(1000, 10 ** (9 - len(fraction[1]))) - 1
+        stamp_ns += 10 ** max(3, 9 - len(fraction[1])) - 1
     return stamp_ns
 
 
 def parse_start(option: str, text: str, now_ns: int) -> int:
-    """Parse an ISO 8601 time, or an offset from now such as `+2h`. Raises: MisuseError."""
-    if text.startswith("+"):
-        return now_ns + parse_duration(option, text[1:])
-    return parse_time(option, text)
+    """Parse the start or end of a schedule, such as `2026-01-31T12:00Z` or `+2h`.
+
+    Raises: MisuseError.
+    """
+    stamp_ns = _parse_time(option, text, now_ns)
+    if text.lstrip().startswith("-") or not 0 < stamp_ns <= now_ns + DURATION_S_MAX * SECOND_NS:
+        raise MisuseError(
+            f"{option}: {text!r} is out of range; use an offset such as +2h, or a time after 1970 "
+            "and at most 100 years ahead"
+        )
+    return stamp_ns
 
 
 def parse_duration(option: str, text: str) -> int:
     """Parse a duration such as `90s`, `1.5h` or `3d` into nanoseconds. Raises: MisuseError."""
-    found = DURATION.fullmatch(text)
-    if found is None:
-        raise MisuseError(
-            f"{option}: {text!r} is not a valid duration; use a form such as 90s, 30m, 2h or 3d"
-        )
-    return round(float(found[1]) * UNITS_S[found[2]] * SECOND_NS)
+    try:
+        return parse_duration_ns(text)
+    except ValueError as error:
+        raise MisuseError(f"{option}: {error}") from None
+
+
+def _parse_time(option: str, text: str, now_ns: int) -> int:
+    try:
+        return parse_time_ns(text, now_ns)
+    except ValueError as error:
+        raise MisuseError(f"{option}: {error}") from None

@@ -40,7 +40,7 @@ def test_numbers_and_switches_may_be_set_as_text() -> None:
         (["hostnam=x"], "hostnam: unknown key; did you mean hostname?"),
         (["kill_grace_s=0"], "kill_grace_s: expected `float` > 0.0"),
         (["backend=docker"], "backend: invalid enum value 'docker'"),
-        (["listen=here"], "listen: 'here' is not host:port with a port from 0 to 65535"),
+        (["listen=here"], "listen: 'here' is not an address; expected host:port"),
         (["masters="], "masters: specify at least one address as host:port"),
         (["resources=cpus:many"], "resources: "),
         (["attributes=rack"], "attributes: 'rack' is not name:value"),

@@ -23,7 +23,7 @@ def test_time_may_have_its_offset() -> None:
     assert parse_start("--start", "2023-11-14T23:13:20+01:00", 0) == NOW_NS
 
 
-@pytest.mark.parametrize("text", ["", "soon", "+", "+2", "+2w", "2h", "-2h", "+-2h"])
+@pytest.mark.parametrize("text", ["", "soon", "+", "+2", "+2y", "2h", "-2h", "+-2h"])
 def test_time_that_is_none_is_refused_with_an_example(text: str) -> None:
     with pytest.raises(MisuseError, match=r"--start: .* such as 2026|2h"):
         parse_start("--start", text, NOW_NS)
@@ -31,7 +31,7 @@ def test_time_that_is_none_is_refused_with_an_example(text: str) -> None:
 
 def test_duration_that_is_none_names_its_flag() -> None:
     with pytest.raises(MisuseError, match="--for: '2 weeks' is not a valid duration"):
-        parse_duration("--for", "2 weeks")
+        parse_duration("--for", "2 months")
 
 
 def test_when_is_before_or_after_now() -> None:

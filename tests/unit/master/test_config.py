@@ -52,7 +52,7 @@ def test_config_refuses_a_key_nobody_knows_and_suggests_one(tmp_path: Path) -> N
 
 def test_config_names_the_key_of_a_wrong_value() -> None:
     assert refusal(SECURE, ("election_timeout_s=soon",)) == (
-        "election_timeout_s: expected `float`, got `str`"
+        "election_timeout_s: 'soon' is not a valid duration; use a form such as 90s, 30m, 2h or 3d"
     )
 
 

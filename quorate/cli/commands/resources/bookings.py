@@ -1,10 +1,11 @@
 """`quorate booking`: manage scheduled and percentage reservations."""
 
-from datetime import UTC
+import time
 from typing import Annotated
 
 import typer
 
+from protocol.support.flag_values import number_flag
 from quorate.cli.commands.resources.reservations import Force
 from quorate.cli.options import Plan, group_of, on_cluster
 from quorate.cli.target import Target
@@ -30,8 +31,7 @@ def set_booking(
             metavar="PERCENT",
             help="Reserve this percentage of each agent's resources.",
             show_default=False,
-            min=0,
-            max=100,
+            parser=number_flag(0, 100, "%"),
         ),
     ] = 0.0,
     resources: Annotated[
@@ -52,12 +52,15 @@ def set_booking(
         typer.Option(
             "--from",
             metavar="TIME",
-            help="Start time in UTC, such as 2026-12-24T18:00.",
+            help="Start time, such as 2026-12-24T18:00Z, or an offset from now such as +1h.",
             show_default="now",
         ),
     ] = "",
     until: Annotated[
-        str, typer.Option(metavar="TIME", help="End time in UTC.", show_default="never")
+        str,
+        typer.Option(
+            metavar="TIME", help="End time, in the same forms as --from.", show_default="never"
+        ),
     ] = "",
     cron: Annotated[
         str,
@@ -98,36 +101,41 @@ def set_booking(
     """
     from protocol.messages.operator import SetBooking
     from protocol.messages.values import Attribute, Booking
+    from protocol.parsing.attributes import parse_attribute_list
     from protocol.resources import parse_resources
+    from quorate.cli.commands.resources import unknown_names
     from quorate.cli.commands.resources.reservations import apply_and_print
-    from quorate.cli.output.durations import parse_duration, parse_time
+    from quorate.cli.output.durations import parse_duration, parse_start
     from quorate.cli.target import MisuseError
 
+    now_ns = time.time_ns()
+    try:
+        attributes = parse_attribute_list(";".join(where or ()))
+    except ValueError as error:
+        raise MisuseError(f"--where: {error}") from None
+    if where and not attributes:
+        raise MisuseError("--where is empty; pass NAME=VALUE, or omit it to book every agent")
     try:
         parsed = parse_resources(resources)
-        attributes = []
-        for text in where or []:
-            key, sign, value = text.partition("=")
-            if not sign or not key or not value:
-                raise ValueError(f"--where: {text!r} is not NAME=VALUE")
-            attributes.append(Attribute(key, value))
         booking = Booking(
             id=name,
             role=role,
             share_millionths=round(share * 10_000),
             resources=parsed,
-            attributes=tuple(attributes),
+            attributes=tuple(Attribute(*each) for each in attributes.items()),
             cron=cron,
             duration_ns=parse_duration("--for", length) if length else 0,
             lead_ns=parse_duration("--announce", announce) if announce else 0,
             is_killing=kill,
             is_forced=force,
-            begin_ns=parse_time("--from", begin, zone=UTC) if begin else 0,
-            end_ns=parse_time("--until", until, zone=UTC) if until else 0,
+            begin_ns=parse_start("--from", begin, now_ns) if begin else 0,
+            end_ns=parse_start("--until", until, now_ns) if until else 0,
         )
     except ValueError as error:
         raise MisuseError(str(error)) from None
     apply_and_print(target, SetBooking(booking=booking, plan=plan), plan)
+    unknown_names.warn_of_unknown_resources(target, parsed.quantities)
+    unknown_names.warn_of_unknown_attributes(target, attributes)
 
 
 @app.command("remove")

@@ -64,6 +64,7 @@ def set_policy(
     Options that you omit keep their current values.
     """
     from protocol.model.quantities import listed_quantities, parse_quantities
+    from quorate.cli.commands.resources.unknown_names import warn_of_unknown_resources
     from quorate.cli.target import MisuseError
 
     changed: dict[str, Any] = {"sharers": sharers, "is_open": is_open, "reclaims": reclaims}
@@ -78,6 +79,7 @@ def set_policy(
             "pass at least one of --min-offer, --sharers, --open and --preempt"
         )
     _change(target, role, changed, is_plan=plan)
+    warn_of_unknown_resources(target, (each.name for each in changed.get("least", ())))
 
 
 @app.command("remove")

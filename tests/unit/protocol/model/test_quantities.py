@@ -61,7 +61,7 @@ def test_ports_are_a_number() -> None:
         ("cpus:1;cpus:2", "given twice"),
         ("ports:[1-2]", "expected a number of ports"),
         ("vlans:[1-2]", "expected an amount, not ranges or a set"),
-        ("mem:5", "a size needs a unit"),
+        ("mem:5X", "unknown unit"),
         ("cpus", "not of the form name:value"),
     ],
 )

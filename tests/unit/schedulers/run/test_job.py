@@ -71,7 +71,7 @@ def test_job_runs_by_the_shell(words: tuple[str, ...], line: str) -> None:
     ("options", "text"),
     [
         (JobOptions(()), "no command"),
-        (JobOptions(("a",), cpus="many"), "cpus:many"),
+        (JobOptions(("a",), cpus="many"), "--cpus 'many'"),
         (JobOptions(("a",), mem="64"), "needs a unit"),
         (JobOptions(("a",), mem="10XB"), "unknown unit 'XB'; valid units are B, KiB"),
         (JobOptions(("a",), instances=0), "--instances 0"),
