@@ -158,7 +158,7 @@ class Devices:
             files.write(f"{directory}/devices.deny", "a")
         except OSError as error:
             # This is only defense in depth: containers cannot reach other device nodes.
-            if error.errno == errno.EINVAL:
+            if error.errno in (errno.EINVAL, errno.EPERM):  # EPERM: CAP_SYS_ADMIN is missing.
                 return
             raise
         for device in DEFAULT_DEVICES:

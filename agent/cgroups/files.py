@@ -99,7 +99,7 @@ class Files:
         parts = []
         while part := os.read(handle, 65536):
             parts.append(part)
-        return b"".join(parts).decode()
+        return os.fsdecode(b"".join(parts))
 
 
 def parse_keyed(text: str) -> dict[str, int]:

@@ -9,6 +9,8 @@ from agent.cgroups.files import Files
 if TYPE_CHECKING:
     from agent.cgroups.stats import Meter
 
+# The v2 cgroup next to the containers' tree to which the processes of a delegated cgroup move.
+AGENT_LEAF = "quorate-agent"
 PERIOD_US = 100_000
 QUOTA_US_MIN = 1_000  # The kernel rejects smaller quotas.
 # One file for each I/O scheduler.
@@ -130,6 +132,9 @@ class Hierarchy(Protocol):
 
     def describe(self) -> dict[str, object]:
         """Return the data from which `restore_hierarchy` rebuilds this in another process."""
+
+    def parents(self) -> list[str]:
+        """Return the parent of the containers' cgroups in each hierarchy."""
 
     def prepare(self, *, holds_devices: bool = True) -> None:
         """Create the parent cgroups. `holds_devices` restricts them to the default devices.

@@ -1,5 +1,8 @@
 """Finds the host's mounted cgroup hierarchies and the agent's subtree in them."""
 
+import os
+import re
+from collections.abc import Mapping
 from typing import NamedTuple
 
 from agent.cgroups.controllers import CONTROLLERS as CONTROLLERS_V1
@@ -20,42 +23,92 @@ class Mounts(NamedTuple):
     v1: dict[str, str]
     v2: str
 
+    @property
+    def points(self) -> list[str]:
+        return sorted({*self.v1.values(), self.v2} - {""})
 
-def parse_mounts(mountinfo: str) -> Mounts:
-    """Parse the content of /proc/self/mountinfo."""
-    v1: dict[str, str] = {}
-    v2 = ""
+    @property
+    def has_v1_limits(self) -> bool:
+        return any(name in self.v1 for name in LIMITING)
+
+    @property
+    def limiting_points(self) -> list[str]:
+        """The mount points through which CPU, memory and pids are limited."""
+        return [self.v1[name] for name in LIMITING if name in self.v1] or [self.v2]
+
+
+class Mount(NamedTuple):
+    """One mount of a cgroup hierarchy."""
+
+    point: str
+    root: str  # The cgroup that appears at the mount point.
+    controllers: list[str]  # The options of a v1 mount. [""] for v2, as in /proc/<pid>/cgroup.
+
+
+def list_mounts(mountinfo: str) -> list[Mount]:
+    """Return the cgroup mounts in the content of /proc/self/mountinfo."""
+    found = []
     for line in mountinfo.splitlines():
         left, _, right = line.partition(" - ")
         kind, _, options = right.partition(" ")
-        if kind not in ("cgroup", "cgroup2"):
-            continue
-        point = left.split()[4].encode().decode("unicode_escape")  # mountinfo escapes spaces.
-        if kind == "cgroup2":
-            v2 = v2 or point
-            continue
-        for option in options.split()[-1].split(","):
-            if option in CONTROLLERS_V1:
-                v1.setdefault(option, point)
-    return Mounts(v1, v2)
+        if kind in ("cgroup", "cgroup2"):
+            root, point = map(_unescape, left.split()[3:5])
+            controllers = options.split()[-1].split(",") if kind == "cgroup" else [""]
+            found.append(Mount(point, root, controllers))
+    return found
+
+
+def _unescape(path: str) -> str:
+    """Decode the octal escapes that mountinfo uses for spaces and backslashes."""
+    return re.sub(r"\\([0-7]{3})", lambda match: chr(int(match[1], 8)), path)
+
+
+def parse_mounts(mountinfo: str) -> Mounts:
+    """Parse the content of /proc/self/mountinfo."""
+    points: dict[str, str] = {}
+    for mount in list_mounts(mountinfo):
+        for name in mount.controllers:
+            points.setdefault(name, mount.point)
+    v1 = {name: point for name, point in points.items() if name in CONTROLLERS_V1}
+    return Mounts(v1, points.get("", ""))
+
+
+def find_base(directory: str) -> str:
+    """Return the cgroup that holds the agents' subtrees, given a cgroup in one of them."""
+    return directory.rpartition(f"/{OURS}/")[0]
+
+
+def find_mount_point(directory: str) -> str:
+    """Return the mount point of the hierarchy, given a cgroup in an agent's subtree."""
+    path = find_base(directory)
+    device = os.stat(path).st_dev
+    while os.stat(parent := os.path.dirname(path)).st_dev == device and parent != path:
+        path = parent
+    return path
 
 
 def find_hierarchy(
-    mounts: Mounts, tree: str, files: Files | None = None
+    mounts: Mounts, tree: str, files: Files | None = None, bases: Mapping[str, str] | None = None
 ) -> tuple[Hierarchy | None, tuple[str, ...]]:
-    """Return the hierarchy for the agent subtree `tree`, and a warning for each missing limit."""
+    """Return the hierarchy for the agent subtree `tree`, and a warning for each missing limit.
+
+    `bases` maps a mount point to the cgroup below which the subtree lies, by default the top.
+    """
     files = files or Files()
-    if any(name in mounts.v1 for name in LIMITING):
-        directories = {name: f"{point}/{OURS}/{tree}" for name, point in mounts.v1.items()}
+    homes = {point: f"{(bases or {}).get(point, point)}/{OURS}/{tree}" for point in mounts.points}
+    if mounts.has_v1_limits:
+        directories = {name: homes[point] for name, point in mounts.v1.items()}
         missing = tuple(name for name in LIMITING if name not in mounts.v1)
-        port_groups = f"{mounts.v2}/{OURS}/{tree}" if mounts.v2 else ""
-        return HierarchyV1(directories, files, port_groups), _explain(missing)
-    if mounts.v2:
-        found = _find_v2(mounts, tree, files)
-        missing = tuple(name for name in LIMITING_V2 if name not in found.controllers)
-        if len(missing) < len(LIMITING_V2):
-            return found, _explain(missing)
-    return None, ("cpu, memory and pids are not limited: no cgroup controllers are mounted",)
+        return HierarchyV1(directories, files, homes.get(mounts.v2, "")), _explain(missing)
+    if not mounts.v2:
+        return None, ("cpu, memory and pids are not limited: no cgroup controllers are mounted",)
+    base = find_base(homes[mounts.v2])
+    offered = files.read(f"{base}/cgroup.controllers").split()
+    missing = tuple(name for name in LIMITING_V2 if name not in offered)
+    if len(missing) == len(LIMITING_V2):
+        return None, (f"cpu, memory and pids are not limited: {base} has none of the controllers",)
+    found = HierarchyV2(homes[mounts.v2], tuple(n for n in CONTROLLERS_V2 if n in offered), files)
+    return found, tuple(f"{n} is not limited: {base} has no {n} controller" for n in missing)
 
 
 def restore_hierarchy(description: dict[str, object]) -> Hierarchy:
@@ -65,12 +118,6 @@ def restore_hierarchy(description: dict[str, object]) -> Hierarchy:
         assert isinstance(directories, dict)
         return HierarchyV1(directories, port_groups=str(description["port_groups"]))
     return _restore_v2(description)
-
-
-def _find_v2(mounts: Mounts, tree: str, files: Files) -> HierarchyV2:
-    offered = files.read(f"{mounts.v2}/cgroup.controllers").split()
-    found = tuple(name for name in CONTROLLERS_V2 if name in offered)
-    return HierarchyV2(f"{mounts.v2}/{OURS}/{tree}", found, files)
 
 
 def _restore_v2(description: dict[str, object]) -> HierarchyV2:

@@ -8,8 +8,9 @@ import fcntl
 import os
 from contextlib import ExitStack
 
+from agent.cgroups.delegation import Delegation
 from agent.cgroups.files import Files
-from agent.cgroups.mounts import OURS, parse_mounts
+from agent.cgroups.mounts import OURS
 
 TREE_TRIES_MAX = 5
 
@@ -37,9 +38,7 @@ def remove_leftovers() -> int:
 
     Launchers and tasks run inside their agent's subtree, so an empty, unlocked subtree is unused.
     """
-    with open("/proc/self/mountinfo", encoding="utf-8") as file:
-        mounts = parse_mounts(file.read())
-    homes = [f"{point}/{OURS}" for point in sorted({*mounts.v1.values(), mounts.v2} - {""})]
+    homes = [f"{base}/{OURS}" for base in Delegation().find_possible_bases()]
     trees = sorted({tree for home in homes for tree in Files().children(home)})
     return sum(_remove([f"{home}/{tree}" for home in homes]) for tree in trees)
 

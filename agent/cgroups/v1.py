@@ -166,18 +166,18 @@ class HierarchyV1:
         return False
 
     def remove(self, container: str) -> bool:
-        removed = [self._files.remove(f"{d}/{container}") for d in self._all()]
+        removed = [self._files.remove(f"{d}/{container}") for d in self.parents()]
         return all(removed)
 
     def containers(self) -> list[str]:
-        return sorted({name for d in self._all() for name in self._files.children(d)})
+        return sorted({name for d in self.parents() for name in self._files.children(d)})
 
     def remove_empty(self) -> None:
-        for directory in self._all():
+        for directory in self.parents():
             if self._files.remove(directory):
                 self._files.remove(os.path.dirname(directory))
 
-    def _all(self) -> list[str]:
+    def parents(self) -> list[str]:
         return [*self._distinct(), *filter(None, [self.port_groups])]
 
     def _distinct(self) -> list[str]:

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import contextlib
+import errno
 import os
 import signal
 from typing import TYPE_CHECKING
 
 from agent.cgroups.files import Files, parse_keyed, parse_number
 from agent.cgroups.hierarchy import (
+    AGENT_LEAF,
     PERIOD_US,
     Counters,
     ExtraLimits,
@@ -25,6 +27,8 @@ CONTROLLERS = ("cpu", "memory", "pids", "io", "cpuset", "hugetlb")
 LIMITING = CONTROLLERS[:3]
 WEIGHT_MIN, WEIGHT_MAX = 1, 10_000
 WEIGHT_PER_CPU = 100
+MOVE_PASSES_MAX = 20  # Each pass moves the processes that were forked during the one before.
+SUM_TRIES_MAX = 10  # A sum is written again if another process changed a term meanwhile.
 LOG_FORWARDER_PIDS = 1  # Extra pids in a container's cgroup, for its log forwarder.
 
 
@@ -37,7 +41,7 @@ class HierarchyV2:
         controllers: tuple[str, ...] = LIMITING,
         files: Files | None = None,
     ) -> None:
-        """`directory` is the parent of the containers' cgroups, two levels below the root."""
+        """`directory` is the parent of the containers' cgroups, two levels below the base."""
         self._directory = self.home = self.port_groups = directory
         self.controllers = controllers
         self._files = files or Files()
@@ -47,12 +51,17 @@ class HierarchyV2:
         controllers = list(self.controllers)
         return {"version": 2, "directory": self._directory, "controllers": controllers}
 
+    def parents(self) -> list[str]:
+        return [self._directory]
+
     def prepare(self, *, holds_devices: bool = True) -> None:
         ours = os.path.dirname(self._directory)
+        self._vacate(os.path.dirname(ours))
         self._enable_controllers(os.path.dirname(ours))
         for directory in (ours, self._directory):
             self._files.make(directory)
             self._enable_controllers(directory)
+        self.protect_parents()
         if holds_devices:
             # This is only defense in depth: containers cannot reach other device nodes.
             with contextlib.suppress(OSError):
@@ -63,7 +72,38 @@ class HierarchyV2:
         return explain_disk(self._files, directory, extras)
 
     def protects_memory(self) -> bool:
-        return True
+        return not self.find_unprotected()
+
+    def find_unprotected(self) -> str:
+        """Return the nearest cgroup above the agent's own whose `memory.low` is 0, or "".
+
+        Those cgroups belong to the service manager, so the agent does not change them.
+        """
+        directory = os.path.dirname(os.path.dirname(self._directory))
+        while value := self._files.read(f"{directory}/memory.low").strip():
+            if value == "0":
+                return directory
+            directory = os.path.dirname(directory)
+        return ""
+
+    def protect_parents(self) -> None:
+        """Set each parent's `memory.low` to the sum of its children's, which it caps.
+
+        A larger value would also protect revocable tasks: with the mount option
+        `memory_recursiveprot`, the kernel shares the surplus among all children.
+
+        Raises: OSError.
+        """
+        for directory in (self._directory, os.path.dirname(self._directory)):
+            for _ in range(SUM_TRIES_MAX):
+                children = self._files.children(directory)
+                total = sum(self._read_protected(f"{directory}/{name}") for name in children)
+                if total == self._read_protected(directory):
+                    break
+                self._files.write(f"{directory}/memory.low", str(total))
+
+    def _read_protected(self, directory: str) -> int:
+        return parse_number(self._files.read(f"{directory}/memory.low"))
 
     def create(self, container: str, limits: Limits) -> None:
         directory = f"{self._directory}/{container}"
@@ -114,6 +154,7 @@ class HierarchyV2:
         """Protect the allocated memory from reclaim with `memory.low`."""
         if kept := limits.protected_memory_bytes:
             self._files.write(f"{directory}/memory.low", str(kept))
+            self.protect_parents()
 
     def _limit_cpu(self, directory: str, limits: Limits) -> None:
         if "cpu" in self.controllers:
@@ -185,7 +226,13 @@ class HierarchyV2:
         return False
 
     def remove(self, container: str) -> bool:
-        return self._files.remove(f"{self._directory}/{container}")
+        directory = f"{self._directory}/{container}"
+        was_protected = self._read_protected(directory) > 0
+        is_removed = self._files.remove(directory)
+        if is_removed and was_protected:
+            with contextlib.suppress(OSError):  # The next update corrects the sums.
+                self.protect_parents()
+        return is_removed
 
     def containers(self) -> list[str]:
         return self._files.children(self._directory)
@@ -193,6 +240,20 @@ class HierarchyV2:
     def remove_empty(self) -> None:
         if self._files.remove(self._directory):
             self._files.remove(os.path.dirname(self._directory))
+
+    def _vacate(self, base: str) -> None:
+        """Move the processes of `base` to a leaf. Only an empty cgroup can enable controllers."""
+        if not self._files.exists(f"{base}/cgroup.type"):  # The host's root cgroup is exempt.
+            return
+        for _ in range(MOVE_PASSES_MAX):
+            pids = self._files.read(f"{base}/cgroup.procs").split()
+            if not pids:
+                return
+            self._files.make(f"{base}/{AGENT_LEAF}")
+            for pid in pids:
+                with contextlib.suppress(ProcessLookupError):
+                    self._files.write(f"{base}/{AGENT_LEAF}/cgroup.procs", pid)
+        raise OSError(errno.EBUSY, "it has processes that cannot be moved", base)
 
     def _enable_controllers(self, directory: str) -> None:
         """Enable the missing controllers for the children of a cgroup."""

@@ -1,15 +1,19 @@
 """Detect the isolation that this host supports, and explain each feature that is missing."""
 
+import contextlib
 import errno
 import hashlib
 import os
 from dataclasses import dataclass, field
 
 from agent.cgroups.bpf_ports import allow_ports
-from agent.cgroups.hierarchy import ExtraLimits, Hierarchy
-from agent.cgroups.mounts import OURS, find_hierarchy, parse_mounts
+from agent.cgroups.controllers import LIMITING
+from agent.cgroups.delegation import Delegation
+from agent.cgroups.hierarchy import AGENT_LEAF, ExtraLimits, Hierarchy
+from agent.cgroups.mounts import find_base, find_hierarchy
 from agent.cgroups.orphans import lock_tree
 from agent.cgroups.v1 import HierarchyV1
+from agent.cgroups.v2 import HierarchyV2
 from agent.containerizer.linux.seccomp import DEFAULT_FILTER
 from agent.containerizer.linux.template_namespaces import MissingFeatures
 
@@ -65,10 +69,7 @@ def choose_isolation(
     if hierarchy is not None:
         enforced.append(hierarchy.name)
         if not hierarchy.protects_memory():
-            reductions.append(
-                "requested memory is not protected from reclaim: the kernel ignores "
-                "memory.soft_limit_in_bytes of cgroup v1; use cgroup v2"
-            )
+            reductions.append(_explain_unprotected(hierarchy))
     if problem := _restrict_ports(hierarchy, missing_features):
         reductions.append(f"tasks may listen on any host port: {problem}")
     else:
@@ -103,10 +104,25 @@ def find_port_groups(work_dir: str) -> str:
 def lock_cgroups(work_dir: str) -> int:
     """Lock the agent's cgroup tree until the returned descriptor is closed. -1 if it has none."""
     hierarchy = _find_hierarchy(work_dir)[0]
-    try:
-        return lock_tree(hierarchy.home) if hierarchy is not None else -1
-    except OSError:  # `choose_isolation` reports the reason.
+    if hierarchy is None:
         return -1
+    # Other agents look for the lock at the top of the mounts, and below their own cgroups.
+    points = Delegation().mounts.points
+    parents = (hierarchy.home, *hierarchy.parents())
+    for directory in sorted(parents, key=lambda each: find_base(each) not in points):
+        with contextlib.suppress(OSError):  # `choose_isolation` reports the reason.
+            return lock_tree(directory)
+    return -1
+
+
+def _explain_unprotected(hierarchy: Hierarchy) -> str:
+    reason = "the kernel ignores memory.soft_limit_in_bytes of cgroup v1; use cgroup v2"
+    if isinstance(hierarchy, HierarchyV2):
+        reason = (
+            f"memory.low of {hierarchy.find_unprotected()} is 0; "
+            "raise it, for example with MemoryLow= in its systemd unit"
+        )
+    return f"requested memory is not protected from reclaim: {reason}"
 
 
 def _restrict_ports(hierarchy: Hierarchy | None, missing_features: MissingFeatures) -> str:
@@ -115,7 +131,7 @@ def _restrict_ports(hierarchy: Hierarchy | None, missing_features: MissingFeatur
         return "cgroups are not available"
     if not hierarchy.port_groups:
         return "cgroup v2 is not mounted"
-    problem = missing_features.ports
+    problem = missing_features.ports if os.geteuid() == 0 else "the agent does not run as root"
     try:
         if not problem:
             allow_ports(hierarchy.port_groups, ())
@@ -132,8 +148,23 @@ def name_tree(work_dir: str) -> str:
 
 
 def _find_hierarchy(work_dir: str) -> tuple[Hierarchy | None, tuple[str, ...]]:
-    with open("/proc/self/mountinfo", encoding="utf-8") as file:
-        return find_hierarchy(parse_mounts(file.read()), name_tree(work_dir))
+    delegation, tree = Delegation(), name_tree(work_dir)
+    bases = delegation.find_bases(work_dir, tree)
+    mounts, usable = delegation.mounts, delegation.find_usable_mounts(bases)
+    hierarchy, missing = find_hierarchy(mounts, tree, bases=bases)
+    if usable.has_v1_limits:  # Otherwise `prepare` fails, and its error names the cause.
+        hierarchy = find_hierarchy(usable, tree, bases=bases)[0]
+        missing += tuple(
+            f"{name} is not limited: this user may not create cgroups in {mounts.v1[name]}"
+            for name in LIMITING
+            if name in mounts.v1 and name not in usable.v1
+        )
+    if isinstance(hierarchy, HierarchyV2) and delegation.blocks_restart(bases[mounts.v2]):
+        missing += (
+            "systemd cannot restart this agent while tasks run: "
+            f"add DelegateSubgroup={AGENT_LEAF} to its unit, or drain it before each restart",
+        )
+    return hierarchy, missing
 
 
 def _prepare_hierarchy(work_dir: str, runtime: Runtime) -> tuple[Hierarchy | None, tuple[str, ...]]:
@@ -149,9 +180,10 @@ def _prepare_hierarchy(work_dir: str, runtime: Runtime) -> tuple[Hierarchy | Non
 
 
 def explain_cgroup_error(error: OSError) -> str:
-    """Explain why cgroups cannot be created. The text names the mount, not the agent's subtree."""
+    """Explain why cgroups cannot be created. The text names the base, not the agent's tree."""
     path = str(error.filename or "")
-    parent = path.partition(f"/{OURS}/")[0].removesuffix(f"/{OURS}").removesuffix(f"/{CONTROL}")
+    parent = (find_base(f"{path}/") or path).partition(f"/{AGENT_LEAF}")[0]
+    parent = parent.removesuffix(f"/{CONTROL}")
     if not parent:
         return error.strerror or str(error)
     if error.errno in (errno.EACCES, errno.EPERM):

@@ -14,6 +14,7 @@ from agent.cgroups.bpf_ports import allow_ports
 from agent.cgroups.hierarchy import Hierarchy, Limits
 from agent.cgroups.orphans import remove_leftovers
 from agent.containerizer import runtime_dir
+from agent.containerizer.cgroup_locations import CgroupLocations
 from agent.containerizer.cleanup import (
     PAUSE_S,
     kill_container,
@@ -49,6 +50,7 @@ from agent.containerizer.launcher_client import (
 )
 from agent.containerizer.linux.processes import find_session, kill_all, read_boot_id
 from agent.containerizer.linux.template_namespaces import MissingFeatures
+from agent.containerizer.name_files import NameFiles
 from agent.containerizer.runtime_dir import ExitRecord, PidRecord, StepError
 from agent.containerizer.spec_builder import build_launch_spec
 from agent.containerizer.supervisor.log_trim import trim_after_exit
@@ -75,7 +77,8 @@ class NativeContainerizer:
         self._work_dir = os.path.abspath(work_dir)
         self._clock_ns = clock_ns
         self._backend = backend
-        self._hierarchy: Hierarchy | None = None
+        self._hierarchy: Hierarchy | None = None  # For new containers.
+        self._locations = CgroupLocations()
         self._chosen = NO_ISOLATION
         self._boot_id = read_boot_id()
         self._lock: int | None = None
@@ -84,10 +87,12 @@ class NativeContainerizer:
         self._connection: LauncherConnection | None = None
         self._watches: dict[str, ContainerWatch] = {}
         self._background_tasks: set[asyncio.Task[None]] = set()
+        self._name_files = NameFiles(f"{self._work_dir}/etc", f"{self._work_dir}/{CONTAINERS}")
 
     async def start(self) -> None:
         if self._lock is None:
             self._lock = lock_containers(self._work_dir)
+            self._run_in_background(self._name_files.follow_host(self._find_isolated))
             self._cgroup_lock = -1 if self._backend == "process" else lock_cgroups(self._work_dir)
         try:
             await self._connect()
@@ -101,7 +106,7 @@ class NativeContainerizer:
         for _ in range(LAUNCH_TRIES_MAX):
             try:
                 connection = await self._connect()
-                self._write_spec(spec)
+                self._write_spec(await self._add_name_files(spec))
             except LauncherUnavailable as error:
                 return LaunchFailed("launcher", str(error))
             except FileExistsError as error:
@@ -135,7 +140,7 @@ class NativeContainerizer:
         if ended is None:
             return describe_start(found)
         if ended.was_lost and found.boot_id == self._boot_id:
-            await kill_container(self._hierarchy, container, found)
+            await kill_container(self._locations.find(container), container, found)
         return ended
 
     async def signal(self, container: str, signal: int) -> None:
@@ -143,31 +148,33 @@ class NativeContainerizer:
         if watch is None:
             return
         if signal == 9:
-            watch.kill_tree(self._hierarchy, container)
+            watch.kill_tree(self._locations.find(container), container)
         else:
             watch.signal(signal)
 
     async def kill(self, container: str, grace_s: float, signal: int = 15) -> None:
         watch = self._watches.get(container)
         if watch is not None:
-            watch.terminate(grace_s, self._hierarchy, container, signal)
+            watch.terminate(grace_s, self._locations.find(container), container, signal)
 
     async def resize(self, container: str, amounts: Amounts) -> str:
         if container not in self._watches:
             return "the task is not running"
-        if self._hierarchy is None:
+        hierarchy = self._locations.find(container)
+        if hierarchy is None:
             return ""
         limits = Limits(pids_max=0, **asdict(amounts))
         running = asyncio.get_running_loop()  # Reclaiming memory can block for a while.
         try:
-            return await running.run_in_executor(None, self._hierarchy.resize, container, limits)
+            return await running.run_in_executor(None, hierarchy.resize, container, limits)
         except OSError as error:
             log.warning("cannot resize container", container=container, reason=str(error))
             return f"cannot change the limits: {error.strerror or error}"
 
     def allow_ports(self, container: str, ports: tuple[tuple[int, int], ...]) -> None:
-        if container in self._watches and self._hierarchy and self._hierarchy.port_groups:
-            allow_ports(f"{self._hierarchy.port_groups}/{container}", ports)
+        hierarchy = self._locations.find(container)
+        if container in self._watches and hierarchy and hierarchy.port_groups:
+            allow_ports(f"{hierarchy.port_groups}/{container}", ports)
 
     async def enter(self, container: str, command: ExecRequest) -> ExecHandle | LaunchFailed:
         if container not in self._watches:
@@ -185,7 +192,7 @@ class NativeContainerizer:
         if watch is None:
             return None
         stamp_ns = self._clock_ns()
-        found = watch.measure(self._hierarchy, container, len(self._watches))
+        found = watch.measure(self._locations.find(container), container, len(self._watches))
         return replace(found, stamp_ns=stamp_ns)
 
     def memory(self) -> Memory:
@@ -199,10 +206,12 @@ class NativeContainerizer:
         if not self._remove_empty_cgroups(container):
             record = runtime_dir.read_pid(directory)
             if record is not None and record.boot_id == self._boot_id:
-                await kill_container(self._hierarchy, container, record)
-            if self._hierarchy and not await remove_cgroups(self._hierarchy, container):
+                await kill_container(self._locations.find(container), container, record)
+            hierarchy = self._locations.find(container)
+            if hierarchy and not await remove_cgroups(hierarchy, container):
                 raise Unavailable("the container's cgroup is still busy")
         remove_runtime_dir(directory)
+        self._locations.forget(container)
 
     async def stop(self) -> None:
         for task in self._background_tasks:
@@ -240,6 +249,8 @@ class NativeContainerizer:
                 missing_features = hello["missing"]
                 assert isinstance(missing_features, dict)
                 self._isolate(MissingFeatures(**missing_features))
+                self._locations = CgroupLocations(self._hierarchy)
+                self._locations.load(f"{self._work_dir}/{CONTAINERS}")
                 await remove_orphans(f"{self._work_dir}/{CONTAINERS}", self._hierarchy)
                 self._run_in_background(_remove_orphaned_cgroups())
             return self._connection
@@ -255,11 +266,24 @@ class NativeContainerizer:
     def _directory(self, container: str) -> str:
         return f"{self._work_dir}/{CONTAINERS}/{container}"
 
+    async def _add_name_files(self, spec: ContainerSpec) -> ContainerSpec:
+        """Add the mounts of /etc/hosts and /etc/resolv.conf to a spec. Raises: OSError."""
+        if not self._chosen.has_namespaces:
+            return spec
+        files = await self._name_files.prepare(spec)
+        return spec if files == spec.files else replace(spec, files=files)
+
+    def _find_isolated(self) -> dict[str, PidRecord]:
+        """Return the running containers, if they have mount namespaces."""
+        watches = self._watches if self._chosen.has_namespaces else {}
+        return {container: watch.record for container, watch in watches.items()}
+
     def _write_spec(self, spec: ContainerSpec) -> None:
         """Write spec.json. Raises: FileExistsError if the container was launched before."""
         os.makedirs(spec.directory, 0o700, exist_ok=True)
         if runtime_dir.is_claimed(spec.directory):
             raise FileExistsError("a container with this name was already launched")
+        self._locations.forget(spec.container)  # An earlier agent may have written a spec.
         cpus, containers = "", f"{self._work_dir}/{CONTAINERS}"
         if spec.isolation.is_pinned:
             cpus = choose_cpus(containers, spec.cpus_milli, self._hierarchy)
@@ -337,7 +361,7 @@ class NativeContainerizer:
             self._watches[container] = watch
             watch.begin()
             return None
-        usage = watch.finish(self._hierarchy, container)
+        usage = watch.finish(self._locations.find(container), container)
         if ended is not None:
             return describe_exit(ended, usage)
         return describe_loss("the task's supervisor was killed")
@@ -349,7 +373,7 @@ class NativeContainerizer:
             log.warning("the supervisor of a running container died", container=container)
             return
         del self._watches[container]
-        usage = watch.finish(self._hierarchy, container)
+        usage = watch.finish(self._locations.find(container), container)
         if record is not None:
             self._report(container, describe_exit(record, usage))
             return
@@ -361,9 +385,10 @@ class NativeContainerizer:
         task.add_done_callback(self._background_tasks.discard)
 
     async def _report_loss(self, container: str, record: PidRecord) -> None:
-        if self._hierarchy is None:  # The leader has only just exited, so its id is not reused yet.
+        if self._locations.find(container) is None:
+            # The leader has only just exited, so its id is not reused yet.
             kill_all(find_session(record.pid))
-        await kill_container(self._hierarchy, container, record)
+        await kill_container(self._locations.find(container), container, record)
         self._report(container, describe_loss("the task's supervisor was killed"))
 
     def _report(self, container: str, exited: Exited) -> None:
@@ -375,7 +400,8 @@ class NativeContainerizer:
         """Remove the cgroups of an exited container. Return False if a process may remain."""
         if runtime_dir.read_exit(self._directory(container)) is None:
             return False
-        return self._hierarchy is None or self._hierarchy.remove(container)
+        hierarchy = self._locations.find(container)
+        return hierarchy is None or hierarchy.remove(container)
 
 
 async def _remove_orphaned_cgroups() -> None:

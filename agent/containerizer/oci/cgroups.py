@@ -3,25 +3,27 @@
 import os
 
 from agent.cgroups.attach import join_group
-from agent.cgroups.mounts import OURS, restore_hierarchy
+from agent.cgroups.mounts import find_base, find_mount_point, restore_hierarchy
+from agent.containerizer.linux.cgroup_view import CGROUP_ROOT
 from agent.containerizer.linux.mounts import (
     MNT_DETACH,
     MS_PRIVATE,
     MS_REC,
+    NOSUID_NODEV_NOEXEC,
     mount,
     move_mount,
     open_tree,
     unmount,
 )
 from agent.containerizer.linux.namespaces import CLONE_NEWNS, unshare_namespaces
-from agent.containerizer.linux.rootfs import CGROUP_ROOT, NOSUID_NODEV_NOEXEC
 from agent.containerizer.runtime_dir import LaunchSpec, StepError
 
 
 def cgroups_path(spec: LaunchSpec) -> str:
-    """Return the container's cgroup path, relative to each cgroup mount."""
-    path = find_directories(spec)[0].partition(f"/{OURS}/")[2]
-    return f"/{OURS}/{path}/{spec.container}"
+    """Return the container's cgroup path, relative to each mount that the runtime sees."""
+    directory = find_directories(spec)[0]
+    top = find_base(directory) if spec.hierarchy["version"] == 1 else find_mount_point(directory)
+    return f"{directory.removeprefix(top)}/{spec.container}"
 
 
 def enter_port_group(spec: LaunchSpec) -> None:
@@ -40,13 +42,14 @@ def hide_unused_cgroups(spec: LaunchSpec) -> None:
     """Enter a private mount namespace that has only the cgroup hierarchies in use.
 
     A runtime would leave cgroups behind in the others, and crun refuses hybrid v1 and v2 hosts.
+    Each v1 mount starts at the agent's base cgroup, because a runtime uses one path in all of them.
     """
     unshare_namespaces(CLONE_NEWNS)
     mount("none", "/", "none", MS_REC | MS_PRIVATE)
     if spec.hierarchy["version"] != 1:  # v2 has a single hierarchy.
         return
-    points = {directory.partition(f"/{OURS}/")[0] for directory in find_directories(spec)}
-    trees = {point: open_tree(point) for point in points}
+    directories = set(find_directories(spec))
+    trees = {find_mount_point(each): open_tree(find_base(each)) for each in directories}
     links = [entry for entry in os.scandir(CGROUP_ROOT) if entry.is_symlink()]  # such as cpu
     targets = {entry.path: os.readlink(entry.path) for entry in links}
     unmount(CGROUP_ROOT, MNT_DETACH)

@@ -15,6 +15,7 @@ from agent.containerizer.cgroup_setup import (
     find_cgroup_paths,
     read_device_numbers,
 )
+from agent.containerizer.linux.cgroup_view import open_cgroup_mounts
 from agent.containerizer.linux.namespaces import CLONE_NEWNET, join_namespaces
 from agent.containerizer.linux.template_namespaces import TemplateNamespaces
 from agent.containerizer.linux.userns import find_first_id, find_owner
@@ -51,13 +52,15 @@ def create_container(
     Raises: StepError, OSError.
     """
     check_command(spec.argv)
-    groups = encode_cgroup_paths(find_cgroup_paths(spec))
+    cgroups = find_cgroup_paths(spec)
+    groups = encode_cgroup_paths(cgroups)
+    cgroup_mounts = open_cgroup_mounts(spec, cgroups)  # The next steps change their paths.
     enter_port_group(spec)
     hide_unused_cgroups(spec)
     if network >= 0:  # The runtime inherits it. Given a path, `runc exec` could not join it.
         join_namespaces(network, CLONE_NEWNET)
         os.close(network)
-    staged = stage_container(spec, template, os.path.dirname(directory))
+    staged = stage_container(spec, template, os.path.dirname(directory), cgroup_mounts)
     init, lifeline = start_oci_init(template, has_users=staged.users >= 0)
     namespaces = {"pid": f"/proc/{init}/ns/pid"}
     if staged.users >= 0:

@@ -7,10 +7,17 @@ namespace. These mounts are therefore prepared here, and config.json only binds 
 import os
 import stat
 
-from agent.containerizer.cgroup_setup import find_cgroup_paths
 from agent.containerizer.linux.bind_mounts import make_mount_points
+from agent.containerizer.linux.cgroup_view import (
+    CGROUP_ROOT,
+    CgroupMount,
+    detach_host_cgroups,
+    mount_v1_layout,
+)
 from agent.containerizer.linux.mounts import (
     NO_SETUID,
+    NOSUID_NODEV,
+    NOSUID_NODEV_NOEXEC,
     READ_ONLY,
     mount,
     move_mount,
@@ -21,23 +28,24 @@ from agent.containerizer.linux.namespaces import CLONE_NEWNS, join_namespaces, u
 from agent.containerizer.linux.passwd import ROOT, Account, find_account, find_image_account
 from agent.containerizer.linux.privileges import needs_root
 from agent.containerizer.linux.rootfs import (
-    CGROUP_ROOT,
-    NOSUID_NODEV,
-    NOSUID_NODEV_NOEXEC,
     RootMounts,
     make_directories,
     mount_overlay,
-    open_cgroup_mounts,
     open_root_mounts,
 )
 from agent.containerizer.linux.template_namespaces import TemplateNamespaces, make_node
+from agent.containerizer.linux.temporary_dirs import (
+    TMP,
+    VAR_TMP,
+    complete_image_dirs,
+    make_sticky_directory,
+)
 from agent.containerizer.linux.userns import find_first_id
 from agent.containerizer.oci.spec import StagedContainer, StagedMount
 from agent.containerizer.runtime_dir import LaunchSpec, StepError
 
 # World-readable directories that runtimes do not need. The staging tmpfs covers one of them.
 STAGING_CANDIDATES = ("/media", "/mnt", "/srv", "/opt", "/run")
-TEMPORARY, ALSO_TEMPORARY = "/tmp", "/var/tmp"  # noqa: S108 - one tmpfs in the container  # noqa: S108
 MOUNT_OPTIONS = {
     os.ST_RDONLY: "ro",
     os.ST_NOSUID: "nosuid",
@@ -47,7 +55,7 @@ MOUNT_OPTIONS = {
 
 
 def stage_container(
-    spec: LaunchSpec, template: TemplateNamespaces, directories: str
+    spec: LaunchSpec, template: TemplateNamespaces, directories: str, groups: list[CgroupMount]
 ) -> StagedContainer:
     """Prepare the container's mounts. `directories` is the parent of the runtime directories.
 
@@ -56,7 +64,7 @@ def stage_container(
     account = None if spec.layers else find_account(spec.user)
     users = template.users if account is None and not needs_root(spec) else -1
     make_mount_points(spec.sandbox, spec.binds, account)
-    mounts, groups = open_root_mounts(spec, users), open_cgroup_mounts(find_cgroup_paths(spec))
+    mounts = open_root_mounts(spec, users)
     top = mounts.tops[0]
     if spec.layers:
         top, account = _mount_image(spec, mounts, template, find_first_id(users))
@@ -68,11 +76,17 @@ def stage_container(
         make_node(node, os.stat(path))
         move_mount(open_tree(node), path)
     root = _mount_on_new_path(top, f"{staging}/root")
-    system = _mount_sysfs(staging, groups) if spec.layers or spec.has_network else []
-    temporary = _mount_tmp(staging)
+    system = _stage_system(spec, staging, groups)
+    temporary = _stage_tmpfs_mounts(spec, staging, find_first_id(users))
+    # The mounts of /tmp come first, because the work directory can be below it.
+    temporary += [
+        _describe_mount(_mount_on_new_path(tree, f"{staging}/temporary-{n}"), path)
+        for n, (tree, path) in enumerate(mounts.temporary)
+    ]
     if not spec.layers:
         temporary.append(StagedMount(os.path.dirname(directories)))  # Hide the work directory.
-    trees = [*groups, *mounts.files, (mounts.sandbox, spec.sandbox)]
+    trees = [(each.tree, each.path) for each in groups]
+    trees += [*mounts.files, *mounts.paths, (mounts.sandbox, spec.sandbox)]
     trees += [(tree, f"{spec.sandbox}/{path}") for tree, path in mounts.binds]
     staged_mounts = [
         _describe_mount(_mount_on_new_path(tree, f"{staging}/{n}"), path)
@@ -105,6 +119,7 @@ def _mount_image(
     os.chroot("/root")  # Keeps the image's symbolic links inside it.
     os.chdir("/")
     account = find_image_account(spec.user)
+    complete_image_dirs(owner)
     if spec.working_directory:
         make_directories(spec.working_directory, owner)
     join_namespaces(home, CLONE_NEWNS)  # This also leaves the chroot.
@@ -140,28 +155,38 @@ def _describe_mount(source: str, path: str) -> StagedMount:
     )
 
 
-def _mount_sysfs(staging: str, cgroup_mounts: list[tuple[int, str]]) -> list[StagedMount]:
-    """Mount a new sysfs, which shows the container's own network devices."""
-    system, groups = f"{staging}/system", f"{staging}/groups"
-    os.mkdir(system, 0o755)
-    mount("sysfs", system, "sysfs", READ_ONLY | NOSUID_NODEV_NOEXEC)
-    staged_mounts = [_describe_mount(system, "/sys")]
-    names = [os.path.relpath(path, CGROUP_ROOT) for _, path in cgroup_mounts]
-    if names and names != ["."]:  # cgroup v1
-        os.mkdir(groups)
-        mount("tmpfs", groups, "tmpfs", NOSUID_NODEV_NOEXEC, "mode=755,size=1m")
-        for name in names:
-            os.mkdir(f"{groups}/{name}", 0o755)
-        staged_mounts.append(_describe_mount(groups, CGROUP_ROOT))
+def _stage_system(spec: LaunchSpec, staging: str, groups: list[CgroupMount]) -> list[StagedMount]:
+    """Prepare /sys and the cgroups' mount points. A new sysfs shows the container's network."""
+    staged_mounts = []
+    if not spec.layers:
+        detach_host_cgroups(f"{staging}/root")
+    if spec.layers or spec.has_network:
+        system = f"{staging}/system"
+        os.mkdir(system, 0o755)
+        mount("sysfs", system, "sysfs", READ_ONLY | NOSUID_NODEV_NOEXEC)
+        staged_mounts.append(_describe_mount(system, "/sys"))
+    if groups and groups[0].name:
+        layout = f"{staging}/groups"
+        os.mkdir(layout)
+        mount_v1_layout(layout, groups)
+        staged_mounts.append(_describe_mount(layout, CGROUP_ROOT))
     return staged_mounts
 
 
-def _mount_tmp(staging: str) -> list[StagedMount]:
-    """Return the container's temporary mounts: /tmp, /run and /var/tmp."""
-    source = f"{staging}/temporary"
-    os.mkdir(source)
-    mount("tmpfs", source, "tmpfs", NOSUID_NODEV, "mode=1777")
-    staged_mounts = [_describe_mount(source, TEMPORARY), StagedMount("/run")]
-    if os.path.isdir(f"{staging}/root{ALSO_TEMPORARY}"):
-        staged_mounts.append(_describe_mount(source, ALSO_TEMPORARY))
+def _stage_tmpfs_mounts(spec: LaunchSpec, staging: str, owner: int) -> list[StagedMount]:
+    """Return the mounts of /run, /tmp and /var/tmp that are in memory, as in native containers."""
+    staged_mounts = []
+    if not (spec.layers and spec.changes):
+        run = f"{staging}/run"
+        os.mkdir(run)
+        mount("tmpfs", run, "tmpfs", NOSUID_NODEV, f"mode=755,uid={owner},gid={owner}")
+        make_sticky_directory(f"{run}/lock", owner)
+        staged_mounts.append(_describe_mount(run, "/run"))
+    if not spec.changes:
+        source = f"{staging}/temporary"
+        os.mkdir(source)
+        mount("tmpfs", source, "tmpfs", NOSUID_NODEV, "mode=1777")
+        staged_mounts.append(_describe_mount(source, TMP))
+        if os.path.isdir(f"{staging}/root{VAR_TMP}"):
+            staged_mounts.append(_describe_mount(source, VAR_TMP))
     return staged_mounts

@@ -14,6 +14,9 @@ import time
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 
+from agent.cgroups.delegation import Delegation
+from agent.cgroups.mounts import OURS
+
 PR_SET_PDEATHSIG = 1
 POLL_S = 0.02
 EXIT_WAIT_S_MAX = 5.0
@@ -159,9 +162,8 @@ def remove_cgroups(work_dir: Path) -> None:
     """Remove the cgroups of the agent with this work directory, innermost first."""
     # The agent derives its cgroup's name in the same way.
     tree = hashlib.sha256(str(work_dir).encode()).hexdigest()[:12]
-    mounts = Path("/sys/fs/cgroup")
-    for mount in (mounts, *mounts.glob("*")):
-        ours = mount / "quorate"
+    for base in Delegation().find_possible_bases():
+        ours = Path(base, OURS)
         # os.walk tolerates cgroups that other processes remove.
         groups = [Path(path) for path, _, _ in os.walk(ours / tree)]
         with contextlib.suppress(PermissionError):  # An agent that ran as root created them.

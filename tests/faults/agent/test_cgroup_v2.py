@@ -9,6 +9,7 @@ import pytest
 
 from tests.faults.harness import uml
 from tests.faults.harness.disks import make_disk
+from tests.support.effort import effort
 from tests.support.runtimes import find_program, find_runtime
 
 pytestmark = [
@@ -19,6 +20,7 @@ pytestmark = [
     pytest.mark.skipif(os.geteuid() != 0, reason="the guest's files are read as root"),
 ]
 
+is_slow = pytest.mark.skipif(effort(True, False), reason="each agent starts slowly in the guest")
 
 Find = Callable[[str], str]
 
@@ -33,6 +35,7 @@ def find(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Find]:
     disk = directory / "disk"
     make_disk(disk)
     others = "crun" if find_program("crun") else ""
+    others += effort(" brief", "")
     script = (
         "mount -t sysfs none /sys && mount -t cgroup2 none /sys/fs/cgroup && "
         f"exec {sys.executable} -m tests.faults.programs.groups_guest /run/disk0 {others}"
@@ -87,3 +90,32 @@ def test_container_of_version_2_wrote_no_faster_than_it_may_and_ends_whole(find:
 def test_runtime_shows_its_containers_their_limits_of_version_2(find: Find) -> None:
     find_runtime("crun")  # runc takes longer, and does the same
     assert find("crun") == str(128 << 20)
+
+
+def test_agent_in_a_delegated_cgroup_of_version_2_keeps_its_earlier_tasks(find: Find) -> None:
+    assert find("delegated") == f"quorate/TREE/new {64 << 20}"
+    assert find("earlier") == f"True True {192 << 20} 9"
+    assert find("left") == "[]"
+
+
+def test_memory_low_of_the_parents_is_the_sum_of_the_requests(find: Find) -> None:
+    request = 64 << 20
+    assert find("low") == f"{request} {request} {request}"
+    assert find("low-after") == "0 0"
+    assert find("low-warning") == "True"
+
+
+@is_slow
+def test_cgroup_of_version_2_is_used_without_root_and_in_a_container(find: Find) -> None:
+    assert find("unprivileged") == f"quorate/TREE/new {64 << 20}"
+    assert find("contained") == f"quorate/TREE/new {64 << 20}"
+
+
+@is_slow
+def test_runtime_works_in_a_delegated_cgroup_of_version_2(find: Find) -> None:
+    find_runtime("crun")
+    assert find("runtime") == f"quorate/TREE/new {64 << 20}"
+
+
+def test_mountinfo_lists_only_the_cgroup_of_the_container(find: Find) -> None:
+    assert find("mounts") == "/ /sys/fs/cgroup"

@@ -13,6 +13,7 @@ from pathlib import Path
 from agent.containerizer.exec_request import ExecRequest
 from agent.containerizer.interface import Amounts, Exited, LaunchFailed, Started
 from protocol.messages.values import ContainerUsage, Isolation
+from tests.faults.programs.delegated_agents import run_scenarios
 from tests.support.containers import (
     TRY_PORTS,
     Containers,
@@ -132,6 +133,14 @@ async def visit(containers: Containers) -> None:
     entered.close()
 
 
+async def list_cgroup_mounts(containers: Containers) -> None:
+    """Print the root and the mount point of each cgroup mount that a container has."""
+    await containers.launch("mounts", "grep", " - cgroup", "/proc/self/mountinfo")
+    await containers.end_of("mounts")
+    lines = containers.output("mounts").splitlines()
+    say("mounts", *(field for line in lines for field in line.split()[3:5]))
+
+
 async def end_writer(containers: Containers, first: ContainerUsage) -> None:
     """Say whether it wrote no faster than it may, and whether its children went with it."""
     last = usage_of(containers, "writer")
@@ -161,6 +170,7 @@ async def main(work_dir: str, *others: str) -> None:
         await resize(containers)
         await restart_agent(containers, writer)
         await visit(containers)
+        await list_cgroup_mounts(containers)
         await end_writer(containers, first)
         if "crun" in others:
             await run_crun(containers)
@@ -168,3 +178,5 @@ async def main(work_dir: str, *others: str) -> None:
 
 if __name__ == "__main__":
     asyncio.run(main(*sys.argv[1:]))
+    runtime = "crun" if "crun" in sys.argv else ""
+    run_scenarios(f"{sys.argv[1]}/delegated", runtime, is_brief="brief" in sys.argv)
