@@ -16,7 +16,7 @@ SUDO := $(shell [ "$$(id -u)" = 0 ] || { command -v sudo >/dev/null && echo sudo
 demo: $(VENV)/installed
 	@$(BIN)/quorate demo $(ARGS)
 
-test: $(VENV)/installed-dev $(VENV)/debian/usr/bin/promtool $(VENV)/debian/usr/bin/linux.uml $(addprefix $(VENV)/debian/usr/,sbin/runc bin/crun) $(addprefix $(VENV)/debian/sbin/mkfs.,btrfs xfs) check
+test: $(VENV)/installed-dev $(VENV)/debian/usr/bin/promtool $(VENV)/debian/usr/bin/linux.uml $(addprefix $(VENV)/debian/usr/,sbin/runc bin/crun bin/docker-registry bin/skopeo bin/umoci) $(addprefix $(VENV)/debian/sbin/mkfs.,btrfs xfs) check
 	$(BIN)/python -m pytest $(PARALLEL) $(ARGS)
 
 # The same tests with many more seeds and longer faults. It takes more than an hour.
@@ -63,7 +63,8 @@ $(VENV)/installed-dev: pyproject.toml | $(VENV)/installed
 	@touch $@
 
 # promtool checks the alert rules; linux.uml is a guest kernel with cgroup v2 and quotas; mkfs.btrfs and mkfs.xfs make disks
-# with quotas; runc and crun make containers; the others are benchmark baselines. Debian's packages are only unpacked, so that no service starts.
+# with quotas; runc and crun make containers; umoci, skopeo and docker-registry build, push and serve images;
+# the others are benchmark baselines. Debian's packages are only unpacked, so that no service starts.
 $(VENV)/debian/usr/bin/promtool: PACKAGE := prometheus
 $(VENV)/debian/usr/bin/linux.uml: PACKAGE := user-mode-linux
 $(VENV)/debian/usr/bin/etcd: PACKAGE := etcd-server
@@ -71,10 +72,13 @@ $(VENV)/debian/sbin/mkfs.btrfs: PACKAGE := btrfs-progs
 $(VENV)/debian/sbin/mkfs.xfs: PACKAGE := xfsprogs libinih1 liburcu8
 $(VENV)/debian/usr/sbin/runc: PACKAGE := runc
 $(VENV)/debian/usr/bin/crun: PACKAGE := crun libyajl2
+$(VENV)/debian/usr/bin/docker-registry: PACKAGE := docker-registry
+$(VENV)/debian/usr/bin/skopeo: PACKAGE := skopeo libgpgme11 libassuan0 libdevmapper1.02.1
+$(VENV)/debian/usr/bin/umoci: PACKAGE := umoci
 $(VENV)/debian/usr/bin/bwrap: PACKAGE := bubblewrap
 $(VENV)/debian/usr/lib/go-1.19/bin/go: PACKAGE := golang-1.19-go golang-1.19-src $(patsubst %,golang-%-dev,etcd-server google-grpc google-genproto google-protobuf github-gogo-protobuf \
   github-golang-protobuf-1-5 github-google-uuid github-coreos-go-semver github-coreos-go-systemd github-coreos-pkg go.uber-zap go.uber-atomic go.uber-multierr golang-x-net golang-x-sys golang-x-text)
-$(addprefix $(VENV)/debian/,sbin/mkfs.btrfs sbin/mkfs.xfs usr/bin/promtool usr/bin/linux.uml usr/bin/etcd usr/sbin/runc usr/bin/crun usr/bin/bwrap usr/lib/go-1.19/bin/go): | $(VENV)/bin/python
+$(addprefix $(VENV)/debian/,sbin/mkfs.btrfs sbin/mkfs.xfs usr/bin/promtool usr/bin/linux.uml usr/bin/etcd usr/sbin/runc usr/bin/crun usr/bin/docker-registry usr/bin/skopeo usr/bin/umoci usr/bin/bwrap usr/lib/go-1.19/bin/go): | $(VENV)/bin/python
 	@mkdir -p $(VENV)/debian
 	@cd $(VENV)/debian && { apt-get -qq download $(PACKAGE) 2>/dev/null || { \
 	  $(SUDO) apt-get -qq update && apt-get -qq download $(PACKAGE); }; } 2>/dev/null \

@@ -17,13 +17,18 @@ class Cancellation:
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
-        self._is_cancelled = False
+        self._cancelled = threading.Event()
         self._end: Callable[[], None] | None = None
 
     def check(self) -> None:
         """Raise FetchCancelled if the transfer was cancelled."""
-        if self._is_cancelled:
+        if self._cancelled.is_set():
             raise FetchCancelled("cancelled")
+
+    def sleep(self, duration_s: float) -> None:
+        """Wait, and raise FetchCancelled as soon as the transfer is cancelled."""
+        self._cancelled.wait(duration_s)
+        self.check()
 
     def hold(self, end: Callable[[], None]) -> None:
         """Register the function that aborts the next operation, and abort the previous one.
@@ -33,7 +38,7 @@ class Cancellation:
         with self._lock:
             self._let_go()
             self._end = end
-            if self._is_cancelled:
+            if self._cancelled.is_set():
                 self._let_go()
         self.check()
 
@@ -55,7 +60,7 @@ class Cancellation:
     def cancel(self) -> None:
         """Abort the current operation and make all later ones fail."""
         with self._lock:
-            self._is_cancelled = True
+            self._cancelled.set()
             self._let_go()
 
     def release(self) -> None:

@@ -1,6 +1,5 @@
 """Fetches a task's URIs into its sandbox before its command starts."""
 
-import http.client
 import os
 import urllib.parse
 from contextlib import ExitStack
@@ -9,21 +8,24 @@ from typing import IO
 
 from agent.fetcher.cache import Cache, CachedFile, CacheEntry, CorruptCacheEntry
 from agent.fetcher.cancellation import FetchCancelled
+from agent.fetcher.connections import HttpContext
 from agent.fetcher.extract.archive import Owner, is_archive, is_zip
 from agent.fetcher.extract.client import Kind, unpack_in_worker
 from agent.fetcher.extract.tar import BadArchive
 from agent.fetcher.fsspec_source import FsspecFile
-from agent.fetcher.http import SCHEMES, HttpContext, HttpPolicy, HttpStatusError
-from agent.fetcher.resume import Download, open_download
+from agent.fetcher.http import HttpStatusError
+from agent.fetcher.http_policy import HttpPolicy
+from agent.fetcher.resume import Download, FileChangedError, open_download
 from agent.fetcher.sources import check_scheme, local_path, open_file
 from agent.fetcher.transfer import Transfer, check_digest, length_of, text_of
+from agent.fetcher.urls import SCHEMES
 from agent.paths import split_inside
 from protocol.errors import QuorateError
 from protocol.messages.values import Uri
 from protocol.model.digests import parse_digest
 from protocol.model.uris import redact_secrets
 
-CACHE_TRIES = 3  # Corrupt cached content is fetched again.
+TRIES = 3  # A file is fetched again if its cached copy is corrupt or it changes during a download.
 NOT_MODIFIED = 304
 
 
@@ -76,7 +78,7 @@ class Fetcher:
                 self._fetch_one(uri)
             except (BadArchive, FetchCancelled) as error:
                 raise FetchFailed(f"{uri.value}: {error}") from error
-            except (OSError, ValueError, http.client.HTTPException) as error:
+            except (OSError, ValueError) as error:
                 raise FetchFailed(f"{uri.value}: {text_of(error)}") from error
             finally:
                 self._transfer.cancellation.release()
@@ -122,20 +124,21 @@ class Fetcher:
     def _write_remote(self, value: str, wanted: str, out: IO[bytes]) -> None:
         """Write remote content to `out`, through the cache if it has room."""
         cache = self._rules.cache
-        for _ in range(CACHE_TRIES):
-            with ExitStack() as held:
-                with cache.locks.take(value, self._transfer):
-                    cached = self._download(value, wanted, out, held)
-                if cached is None:
+        for _ in range(TRIES):
+            try:
+                with ExitStack() as held:
+                    with cache.locks.take(value, self._transfer):
+                        cached = self._download(value, wanted, out, held)
+                    if cached is not None:
+                        cache.copy(cached, out, self._transfer)
                     return
-                try:
-                    cache.copy(cached, out, self._transfer)
-                except CorruptCacheEntry:
-                    out.seek(0)
-                    out.truncate()
-                else:
-                    return
-        raise ValueError("the cached copy was repeatedly corrupt; check the agent's disk")
+            except CorruptCacheEntry:
+                problem = "the cached copy was repeatedly corrupt; check the agent's disk"
+            except FileChangedError as error:
+                problem = str(error)
+            out.seek(0)
+            out.truncate()
+        raise ValueError(problem)
 
     def _download(
         self, value: str, wanted: str, out: IO[bytes], held: ExitStack
@@ -193,8 +196,13 @@ def file_name(uri: Uri) -> str:
 
     Raises: ValueError if the name is not a plain file name or is reserved for the task's output.
     """
-    name = uri.filename or os.path.basename(urllib.parse.urlsplit(uri.value).path)
-    parts = split_inside(urllib.parse.unquote(name) if not uri.filename else name)
+    name = uri.filename or os.path.basename(local_path(uri.value))
+    if not name:
+        last = os.path.basename(urllib.parse.urlsplit(uri.value).path)
+        name = urllib.parse.unquote(last).replace("/", "_")  # Browsers also replace %2F.
+    if not name:
+        raise ValueError("the URI does not end in a file name; append #name=FILE")
+    parts = split_inside(name)
     if len(parts) != 1 or parts[0] in ("stdout", "stderr"):
         raise ValueError(f"{name!r} cannot be a file name in the sandbox")
     return parts[0]
@@ -203,4 +211,5 @@ def file_name(uri: Uri) -> str:
 def _entry_of(source: IO[bytes], digest: str) -> CacheEntry:
     if not isinstance(source, Download):
         return CacheEntry(digest)
-    return CacheEntry(digest, source.headers["ETag"] or "", source.headers["Last-Modified"] or "")
+    headers = source.headers
+    return CacheEntry(digest, headers.get("ETag", ""), headers.get("Last-Modified", ""))

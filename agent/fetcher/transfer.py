@@ -6,7 +6,6 @@ import threading
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from dataclasses import dataclass, field
-from http.client import BadStatusLine
 from typing import IO
 
 from agent.fetcher.cancellation import Cancellation
@@ -17,7 +16,6 @@ from agent.tasks.fetch_progress import Progress
 from protocol.errors import QuorateError
 
 CHUNK_BYTES = 1 << 20
-SHOWN_CHARS_MAX = 40  # Characters of a non-HTTP response that an error message quotes.
 
 
 class DiskFull(QuorateError):
@@ -119,8 +117,6 @@ def length_of(source: IO[bytes]) -> int:
 
 def text_of(error: Exception) -> str:
     """Return an error's message without the errno prefix."""
-    if type(error) is BadStatusLine:
-        return f"the response is not HTTP; it begins with {str(error)[:SHOWN_CHARS_MAX]!r}"
     if isinstance(error, OSError) and error.strerror:
         return error.strerror
     return str(error)

@@ -1,11 +1,13 @@
 """Extracts an untrusted image layer into a directory in overlayfs format.
 
 Unlike a plain archive, a layer keeps its file owners, and its symlinks resolve within its own root.
-Device nodes and setuid bits are dropped. Containers get their own devices.
+Device nodes and setuid bits are dropped. Containers get their own devices. Entries that depend on
+lower layers are marked with extended attributes, and `rebase` completes them.
 """
 
 import contextlib
 import ctypes
+import errno
 import io
 import os
 import stat
@@ -23,8 +25,12 @@ RESOLVE_NO_MAGICLINKS, RESOLVE_IN_ROOT = 0x02, 0x10
 OPEN_HOW = struct.Struct("3Q")  # struct open_how: flags, mode, resolve
 WHITEOUT, OPAQUE = ".wh.", ".wh..wh..opq"
 OPAQUE_MARK = "trusted.overlay.opaque"
+IMPLICIT_MARK = "trusted.quorate.implicit"  # On a directory that the archive does not list.
+LINK_MARK = "trusted.quorate.link"  # On an empty file: the hard link's target in a lower layer.
+INCOMPLETE_MARK = "trusted.quorate.incomplete"  # On the root, if the layer has one of these marks.
 AT_EMPTY_PATH = 0x1000
 DIRECTORY = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
+NEW_FILE = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os.O_CLOEXEC
 ZEROS = bytes(CHUNK_BYTES)
 
 libc = ctypes.CDLL(None, use_errno=True)
@@ -53,17 +59,37 @@ class LayerTree:
         return found
 
     def open_directory(self, path: str) -> int:
-        """Open a directory, creating it and its parents if they are missing."""
-        with contextlib.suppress(FileNotFoundError):
+        """Open a directory. Missing directories are created and marked as implicit."""
+        with contextlib.suppress(FileNotFoundError, NotADirectoryError):
             return self.open(path, os.O_RDONLY | os.O_DIRECTORY)
         above, _, name = path.rpartition("/")
         parent = self.open_directory(above)
         try:
-            with contextlib.suppress(FileExistsError):
-                os.mkdir(name, 0o755, dir_fd=parent)
+            if _is_whiteout(parent, name):
+                _own(_make_directory(parent, name), 0, 0, 0o755)
+            elif not _exists(parent, name):
+                created = _make_directory(parent, name)
+                self.mark(created, IMPLICIT_MARK, b"y")
+                _own(created, 0, 0, 0o755)
         finally:
             os.close(parent)
         return self.open(path, os.O_RDONLY | os.O_DIRECTORY)
+
+    def mark(self, entry: int, mark: str, value: bytes) -> None:
+        """Mark an open file or directory as dependent on the lower layers."""
+        os.setxattr(entry, mark, value)
+        os.setxattr(self._root, INCOMPLETE_MARK, b"y")
+
+
+def has_mark(path: str, mark: str) -> bool:
+    """Return whether a file has an extended attribute. Symlinks are not followed."""
+    try:
+        os.getxattr(path, mark, follow_symlinks=False)
+    except OSError as error:
+        if error.errno not in (errno.ENODATA, errno.ENOTSUP):
+            raise
+        return False
+    return True
 
 
 class _LayerWriter:
@@ -104,7 +130,7 @@ def unpack_layer(archive: io.BufferedReader, directory: str, bounds: Bounds) -> 
     writer = _LayerWriter(archive.seek(0, os.SEEK_END), bounds)
     archive.seek(0)
     try:
-        with refuse_unreadable(), open_tar(archive) as tar:
+        with refuse_unreadable(), open_tar(archive, is_layer=True) as tar:
             for count, member in enumerate(tar):
                 unpacked += member.size
                 if count >= MEMBERS_MAX:
@@ -125,7 +151,7 @@ def _extract_member(
         raise BadArchive(f"{member.name!r} leads out of the image")
     above, _, name = path.rpartition("/")
     if not name:
-        _own(tree.open("", os.O_RDONLY | os.O_DIRECTORY), member)
+        _own(tree.open("", os.O_RDONLY | os.O_DIRECTORY), member.uid, member.gid, member.mode)
         return
     parent = tree.open_directory(above)
     try:
@@ -134,7 +160,10 @@ def _extract_member(
         elif name.startswith(WHITEOUT):
             _hide(parent, name.removeprefix(WHITEOUT), member)
         elif member.isdir():
-            _make_directory(parent, name, member)
+            directory = _make_directory(parent, name)
+            with contextlib.suppress(OSError):  # An archive may list a directory after its files.
+                os.removexattr(directory, IMPLICIT_MARK)
+            _own(directory, member.uid, member.gid, member.mode)
         elif member.isreg():
             _clear(parent, name)
             content = tar.extractfile(member)
@@ -148,6 +177,11 @@ def _extract_member(
         elif member.islnk():
             _clear(parent, name)
             _link(tree, member, parent, name)
+        elif member.isfifo():
+            _clear(parent, name)
+            os.mkfifo(name, dir_fd=parent)
+            os.chown(name, member.uid, member.gid, dir_fd=parent)
+            os.chmod(name, member.mode & 0o777, dir_fd=parent)
     finally:
         os.close(parent)
 
@@ -163,7 +197,8 @@ def _hide(parent: int, name: str, member: tarfile.TarInfo) -> None:
             _mark_opaque(parent, name)
 
 
-def _make_directory(parent: int, name: str, member: tarfile.TarInfo) -> None:
+def _make_directory(parent: int, name: str) -> int:
+    """Create a directory unless it exists, and open it."""
     try:
         os.mkdir(name, 0o755, dir_fd=parent)
     except FileExistsError:
@@ -171,7 +206,19 @@ def _make_directory(parent: int, name: str, member: tarfile.TarInfo) -> None:
             os.unlink(name, dir_fd=parent)
             os.mkdir(name, 0o755, dir_fd=parent)
             _mark_opaque(parent, name)  # It replaces a whiteout, so lower content stays hidden.
-    _own(os.open(name, DIRECTORY, dir_fd=parent), member)
+    return os.open(name, DIRECTORY, dir_fd=parent)
+
+
+def _exists(parent: int, name: str) -> bool:
+    try:
+        os.stat(name, dir_fd=parent, follow_symlinks=False)
+    except FileNotFoundError:
+        return False
+    return True
+
+
+def _is_whiteout(parent: int, name: str) -> bool:
+    return _exists(parent, name) and stat.S_ISCHR(os.lstat(name, dir_fd=parent).st_mode)
 
 
 def _is_directory(parent: int, name: str) -> bool:
@@ -186,11 +233,11 @@ def _mark_opaque(parent: int, name: str) -> None:
         os.close(directory)
 
 
-def _own(directory: int, member: tarfile.TarInfo) -> None:
+def _own(directory: int, uid: int, gid: int, mode: int) -> None:
     """Set a directory's owner and mode, and close its descriptor."""
     try:
-        os.fchown(directory, member.uid, member.gid)
-        os.fchmod(directory, member.mode & 0o3777)  # Setuid has no meaning on a directory.
+        os.fchown(directory, uid, gid)
+        os.fchmod(directory, mode & 0o3777)  # Setuid has no meaning on a directory.
     finally:
         os.close(directory)
 
@@ -200,8 +247,7 @@ def _write(
 ) -> None:
     """Create a file at `location`, which is a directory descriptor and a name."""
     parent, name = location
-    flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os.O_CLOEXEC
-    with open(os.open(name, flags, 0o600, dir_fd=parent), "wb") as out:
+    with open(os.open(name, NEW_FILE, 0o600, dir_fd=parent), "wb") as out:
         writer.copy(content, out)
         os.fchown(out.fileno(), member.uid, member.gid)
         os.fchmod(out.fileno(), member.mode & 0o777)  # Drop setuid and setgid.
@@ -210,9 +256,17 @@ def _write(
 
 
 def _link(tree: LayerTree, member: tarfile.TarInfo, parent: int, name: str) -> None:
-    source = tree.open(member.linkname, os.O_PATH | os.O_NOFOLLOW)
     try:
-        if stat.S_ISDIR(os.fstat(source).st_mode):
+        source = tree.open(member.linkname, os.O_PATH | os.O_NOFOLLOW)
+    except FileNotFoundError:
+        _defer_link(tree, member, parent, name)
+        return
+    try:
+        mode = os.fstat(source).st_mode
+        if stat.S_ISCHR(mode):  # This layer deletes the target's old name.
+            _defer_link(tree, member, parent, name)
+            return
+        if stat.S_ISDIR(mode):
             raise BadArchive(f"{member.name!r} links to a directory")
         result = libc.linkat(source, b"", parent, os.fsencode(name), AT_EMPTY_PATH)
         if result < 0:
@@ -220,6 +274,15 @@ def _link(tree: LayerTree, member: tarfile.TarInfo, parent: int, name: str) -> N
             raise OSError(number, os.strerror(number), member.name)
     finally:
         os.close(source)
+
+
+def _defer_link(tree: LayerTree, member: tarfile.TarInfo, parent: int, name: str) -> None:
+    """Create a placeholder for a hard link to a file of a lower layer."""
+    placeholder = os.open(name, NEW_FILE, 0o600, dir_fd=parent)
+    try:
+        tree.mark(placeholder, LINK_MARK, os.fsencode(member.linkname))
+    finally:
+        os.close(placeholder)
 
 
 def _clear(parent: int, name: str) -> None:

@@ -7,13 +7,9 @@ from collections.abc import Callable
 from typing import IO, Any
 
 from agent.images.listing import INDEX, SAVED
-from agent.images.manifests import (
-    MANIFEST_BYTES_MAX,
-    Descriptor,
-    Manifest,
-    choose_platform,
-    decode,
-)
+from agent.images.manifests import MANIFEST_BYTES_MAX, Descriptor, Manifest, decode
+from agent.images.platforms import choose_platform
+from protocol.model.digests import parse_digest
 
 TAG = "org.opencontainers.image.ref.name"
 NAME = "io.containerd.image.name"
@@ -28,20 +24,25 @@ class Layout:
         self.location = location
         self._open_file = open_file
 
+    def resolve(self, tag: str) -> str:
+        """Return a tag's digest. An empty tag selects the default image.
+
+        Raises: ValueError, OSError.
+        """
+        with self._open_file(INDEX) as file:
+            index = decode(file.read(MANIFEST_BYTES_MAX), Manifest, INDEX)
+        return find_tag(index.manifests, tag).digest
+
     def read_manifest(self, name: str) -> bytes:
         """Return the manifest of a tag or digest. An empty name selects the default image.
 
         Raises: ValueError, OSError.
         """
-        if not name.startswith("sha256:"):
-            with self._open_file(INDEX) as file:
-                index = decode(file.read(MANIFEST_BYTES_MAX), Manifest, INDEX)
-            name = find_tag(index.manifests, name).digest
-        with self.open_blob(name) as file:
+        with self.open_blob(name if name.startswith("sha256:") else self.resolve(name)) as file:
             return file.read(MANIFEST_BYTES_MAX)
 
     def open_blob(self, digest: str) -> IO[bytes]:
-        return self._open_file(f"blobs/{digest.replace(':', '/', 1)}")
+        return self._open_file(f"blobs/sha256/{parse_digest(digest)}")
 
 
 class SavedImages:

@@ -19,6 +19,9 @@ REPOSITORY = re.compile(
 )
 TAG = re.compile(r"[A-Za-z0-9_][A-Za-z0-9._-]{0,127}")
 DOCKER = "docker.io"  # The conventional registry for names without a host.
+DOCKER_ALIASES = (DOCKER, "index.docker.io", "registry-1.docker.io", "registry.hub.docker.com")
+HOST = re.compile(r"(?:[a-z0-9_][a-z0-9_.-]*|\[[0-9a-f:.]+\])(?::[0-9]{1,5})?")
+NAME_CHARS_MAX = 255  # The limit of Docker and of most registries.
 LATEST = "latest"
 HOST_WITH_PORT = re.compile(r"[^:]+:\d+(?![^:])")
 
@@ -73,19 +76,29 @@ def parse_reference(text: str, registry: str = DOCKER) -> Reference:
     if name.startswith("oci:"):
         location, tag = _split_tag(name.removeprefix("oci:"))
         return Reference(Kind.LAYOUT, location, tag, digits)
-    location, tag = _split_tag(name)
+    location, tag = _split_tag(name.removeprefix("docker://"))
     first, slash, _ = location.partition("/")
-    has_host = bool(slash) and ("." in first or ":" in first or first == "localhost")
-    if not has_host and registry.startswith("oci:"):
-        return Reference(Kind.LAYOUT, f"{registry.removeprefix('oci:')}/{location}", tag, digits)
-    if not has_host:
-        is_official = registry == DOCKER and not slash
-        location = f"{registry}/library/{location}" if is_official else f"{registry}/{location}"
-    if not REPOSITORY.fullmatch(location.partition("/")[2]):
+    # As with Docker, a first component that cannot be part of a repository name is a host.
+    is_host = "." in first or ":" in first or first == "localhost" or first != first.lower()
+    if not (slash and is_host):
+        if registry.startswith("oci:"):
+            directory = registry.removeprefix("oci:").rstrip("/")
+            return Reference(Kind.LAYOUT, f"{directory}/{location}", tag, digits)
+        location = f"{registry.removeprefix('https://').rstrip('/')}/{location}"
+    host, _, repository = location.partition("/")
+    host = host.lower()
+    if host in DOCKER_ALIASES:
+        host, repository = DOCKER, repository if "/" in repository else f"library/{repository}"
+    if not HOST.fullmatch(host):
+        raise ValueError(f"invalid image name {text[:80]!r}: the registry must be HOST[:PORT]")
+    if len(repository) > NAME_CHARS_MAX or not REPOSITORY.fullmatch(repository):
         raise ValueError(
-            f"invalid image name {text[:80]!r}: use lowercase letters, digits and ._-/"
+            f"invalid image name {text[:80]!r}: "
+            f"use at most {NAME_CHARS_MAX} lowercase letters, digits and ._-/"
         )
-    return Reference(Kind.REGISTRY, location, tag or ("" if digits else LATEST), digits)
+    return Reference(
+        Kind.REGISTRY, f"{host}/{repository}", tag or ("" if digits else LATEST), digits
+    )
 
 
 def name_in_full(text: str, registry: str) -> str:

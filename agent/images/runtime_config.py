@@ -1,6 +1,9 @@
 """Combines an image's defaults with a task's settings into the container spec."""
 
 import os
+import re
+import signal
+import stat
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -11,8 +14,11 @@ from agent.containerizer.runtime_dir import StepError
 from agent.fetcher.extract.archive import Owner
 from agent.images.layers import LayerTree
 from agent.images.manifests import Runtime
+from agent.images.merged import MergedLayers
 from agent.images.store import Image, ImageStore
 from protocol.messages.values import TaskDescription
+
+REAL_TIME_SIGNAL = re.compile(r"(RTMIN|RTMAX)([+-][0-9]{1,2})?")
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,7 +44,8 @@ def prepare_image(
     Raises: ValueError if the user does not exist in the image.
     """
     usual = "" if default is None else f"{default[0]}:{default[1]}"
-    layers = tuple(str(store.layers / name) for name in reversed(image.layers))
+    # Overlayfs refuses a repeated layer. Its topmost occurrence hides all lower ones.
+    layers = tuple(str(store.layers / name) for name in dict.fromkeys(reversed(image.layers)))
     user = task_user or image.runtime.user or usual
     try:
         account = find_image_account(user, lambda path: read_in(layers, path))
@@ -55,8 +62,9 @@ def apply_image(
     Raises: ValueError if neither the task nor the image has a command.
     """
     named = {variable.name for variable in description.environment}
-    usual = {"HOME": image.account.home}
-    usual |= dict(each.partition("=")[::2] for each in image.runtime.env or ())
+    login = image.account.name or (str(image.account.uid) if image.account.uid else "root")
+    usual = {"HOME": image.account.home, "USER": login, "LOGNAME": login}
+    usual |= dict(each.partition("=")[::2] for each in image.runtime.env or () if "=" in each)
     variables = dict(spec.environment)
     variables |= {name: value for name, value in usual.items() if name and name not in named}
     ignores = description.container.image.ignores_entrypoint
@@ -64,6 +72,7 @@ def apply_image(
     argv = (*entrypoint, *(description.command or image.runtime.cmd or ()))
     if not argv:
         raise ValueError("neither the task nor its image specifies a command")
+    directory = image.runtime.working_dir
     return replace(
         spec,
         argv=argv,
@@ -71,19 +80,34 @@ def apply_image(
         user=image.user,
         layers=image.layers,
         changes=image.changes,
-        working_directory=image.runtime.working_dir,
+        working_directory=directory and os.path.join("/", directory),
     )
 
 
+def parse_stop_signal(text: str) -> int:
+    """Parse a signal such as `SIGQUIT`, `quit`, `3` or `SIGRTMIN+3`. Return 0 if it is none."""
+    name = text.strip().upper().removeprefix("SIG")
+    if found := REAL_TIME_SIGNAL.fullmatch(name):
+        number = signal.Signals[f"SIG{found[1]}"] + int(found[2] or 0)
+    elif name.isdecimal() and len(name) <= 2:
+        number = int(name)
+    else:
+        number = int(signal.Signals.__members__.get(f"SIG{name}", 0))
+    return number if 0 < number <= signal.SIGRTMAX else 0
+
+
 def read_in(layers: Sequence[str], path: str) -> bytes:
-    """Read a file from the topmost layer that has it. Return b"" if no layer does."""
-    for layer in layers:
-        tree = LayerTree(layer)
+    """Read a file as the container sees it. Return b"" if it is missing or not a regular file."""
+    merged = MergedLayers(layers)
+    try:
+        parts = merged.resolve(path)
+        if not stat.S_ISREG(os.lstat(merged.find(parts)).st_mode):
+            return b""
+        tree = LayerTree(merged.find_layer(parts))  # A `dir:` image can change at any time.
         try:
-            with open(tree.open(path, os.O_RDONLY | os.O_NONBLOCK), "rb") as file:
+            with open(tree.open("/".join(parts), os.O_RDONLY | os.O_NONBLOCK), "rb") as file:
                 return file.read(FILE_BYTES_MAX)
-        except OSError:
-            continue
         finally:
             tree.close()
-    return b""
+    except OSError:
+        return b""

@@ -2,8 +2,9 @@
 
 <work_dir>/images/
   layers/<digest>/        an extracted layer; it gets this name only when it is complete
-  records/<name>          an image's layers and runtime defaults
-  incoming/               work in progress; cleared at startup <work_dir>/roots/<launch>/
+  records/<name>          the layers and runtime defaults of a digest, a tag or an archive
+  incoming/               work in progress; cleared at startup
+<work_dir>/roots/<launch>/
   image                   the record of the container's image, which pins its layers
   upper/  work/           the container's overlayfs directories
 """
@@ -12,7 +13,8 @@ import ctypes
 import hashlib
 import os
 import threading
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Sequence
+from functools import partial
 from pathlib import Path
 
 import msgspec
@@ -20,21 +22,27 @@ import msgspec
 from agent.disk.walk import remove_tree
 from agent.fetcher.extract.client import Kind, unpack_in_worker
 from agent.fetcher.transfer import KeyedLock, Transfer, check_digest
+from agent.images.layers import OPAQUE_MARK, has_mark
 from agent.images.manifests import (
-    LAYERS_MAX,
     MANIFEST_BYTES_MAX,
-    Configuration,
     Descriptor,
     Manifest,
     Runtime,
-    choose_platform,
+    check_image,
+    check_layer_count,
     decode,
+    decode_runtime,
 )
+from agent.images.merged import MergedLayers
+from agent.images.platforms import choose_platform
+from agent.images.rebase import needs_rebase, rebase
 from agent.images.sources import Source
 from protocol.model.digests import parse_digest
 
 MakeDirectory = Callable[[str], None]
 
+RECORD_VERSION = 1  # Records of version 0 lack the stop signal, so a pull replaces them.
+EMPTY_LAYER = "empty"  # The root file system of an image without layers.
 NEVER_NS = 1 << 63  # Later than any file timestamp.
 
 libc = ctypes.CDLL(None, use_errno=True)
@@ -45,6 +53,7 @@ class Image(msgspec.Struct, frozen=True):
 
     layers: tuple[str, ...]
     runtime: Runtime = Runtime()
+    version: int = 0
 
 
 class ImageGoneError(Exception):
@@ -83,23 +92,36 @@ class ImageStore:
         os.utime(path)  # Mark it as recently used.
         return image
 
+    def find_current(self, name: str) -> Image | None:
+        """Return the image recorded under `name`, unless the record has an older version."""
+        image = self.find(name)
+        return image if image is not None and image.version == RECORD_VERSION else None
+
     def remember(self, name: str, image: Image) -> None:
-        """Record an image under an immutable name, such as its digest."""
+        """Record an image under a name, such as its digest or its repository and tag."""
         path = self._records / _digest_of(name)
         temporary = self._incoming / f"{path.name}.{threading.get_ident()}"
         temporary.write_bytes(msgspec.json.encode(image))
         os.rename(temporary, path)
 
+    def pull_resolved(self, source: Source, name: str, digest: str, transfer: Transfer) -> Image:
+        """Return the image of a name whose digest is known. Concurrent launches pull it once.
+
+        Raises: the errors of `pull`.
+        """
+        with self._locks.take(f"{source.location} manifest {digest}", transfer):
+            return self.find_current(digest) or self.pull(source, name, transfer)
+
     def pull(self, source: Source, name: str, transfer: Transfer) -> Image:
         """Pull the image of a tag or digest. Only missing layers are downloaded.
 
-        Raises: ValueError, OSError, BadArchive, FetchCancelled, DiskFull.
+        Raises: ValueError, OSError, BadArchive, FetchCancelled, DiskFull, ImageGoneError.
         """
         content = source.read_manifest(name)
         digest = f"sha256:{hashlib.sha256(content).hexdigest()}"
         if name.startswith("sha256:"):
             check_digest(parse_digest(digest), parse_digest(name))
-        if known := self.find(digest):
+        if known := self.find_current(digest):
             return known
         manifest: Manifest = decode(content, Manifest, "the manifest")
         if manifest.manifests:
@@ -111,16 +133,27 @@ class ImageStore:
 
     def add_layer(self, archive: Path, digits: str, transfer: Transfer) -> str:
         """Extract a layer whose digest was already verified, and return its name."""
-        with self._locks.take(f"unpack {digits}", transfer):
-            if not (self.layers / digits).exists():
-                directory = self.new_directory()
-                try:
-                    unpack_in_worker(Kind.LAYER, str(archive), directory, transfer)
-                    _sync(directory)
-                    os.rename(directory, self.layers / digits)
-                finally:
-                    remove_tree(directory)
-        return digits
+        extract = partial(unpack_in_worker, Kind.LAYER, str(archive), transfer=transfer)
+        return self._make_layer(digits, extract, transfer)
+
+    def stack(self, layers: Sequence[str], runtime: Runtime, transfer: Transfer) -> Image:
+        """Return the image that results from applying stored layers in order.
+
+        Raises: ValueError, OSError, FetchCancelled, DiskFull, ImageGoneError.
+        """
+        stacked: list[str] = []
+        for name in layers:
+            before = self._identify([*stacked, name])
+            try:
+                stacked = self._apply(stacked, name, before, transfer)
+            except (OSError, ValueError):
+                self._check_unchanged(before)
+                raise
+            self._check_unchanged(before)
+            check_layer_count(len(stacked))
+        if not stacked:
+            stacked = [self._make_layer(EMPTY_LAYER, partial(os.chmod, mode=0o755), transfer)]
+        return Image(tuple(stacked), runtime, RECORD_VERSION)
 
     def make_root(self, launch: int, image: Image, make_directory: MakeDirectory) -> Path:
         """Create a container's root directory, which pins the image's layers until it is removed.
@@ -158,10 +191,14 @@ class ImageStore:
         """
         return self._drop(NEVER_NS, NEVER_NS)
 
+    def image_of(self, launch: int) -> Image | None:
+        """Return the image of a container, or None if it has none."""
+        return _read(self._roots / str(launch) / "image")
+
     def layers_of(self, launch: int) -> tuple[Path, ...]:
         """Return the stored layers that a container uses."""
-        image = _read(self._roots / str(launch) / "image")
-        names = image.layers if image is not None else ()
+        image = self.image_of(launch)
+        names = dict.fromkeys(image.layers) if image is not None else ()
         return tuple(self.layers / name for name in names if "/" not in name)
 
     def _drop(self, used_since_ns: int, created_until_ns: int) -> int:
@@ -190,22 +227,60 @@ class ImageStore:
         return len(unused)
 
     def _pull_manifest(self, source: Source, manifest: Manifest, transfer: Transfer) -> Image:
-        if manifest.config is None or not manifest.layers:
-            raise ValueError("the manifest has no layers; it may not be an image")
-        if len(manifest.layers) > LAYERS_MAX:
-            raise ValueError(
-                f"the image has {len(manifest.layers)} layers; the limit is {LAYERS_MAX}"
-            )
-        with source.open_blob(manifest.config.digest) as blob:
+        config = check_image(manifest)
+        digits = parse_digest(config.digest)
+        with source.open_blob(config.digest) as blob:
             content = blob.read(MANIFEST_BYTES_MAX)
-        check_digest(hashlib.sha256(content).hexdigest(), parse_digest(manifest.config.digest))
-        found: Configuration = decode(content, Configuration, "the image configuration")
+        check_digest(hashlib.sha256(content).hexdigest(), digits)
+        runtime = decode_runtime(content)
         count = len(manifest.layers)
         layers = tuple(
             self._pull_layer(source, layer, f"pulling layer {number} of {count}", transfer)
             for number, layer in enumerate(manifest.layers, 1)
         )
-        return Image(layers, found.config or Runtime())
+        return self.stack(layers, runtime, transfer)
+
+    def _apply(
+        self, stacked: list[str], name: str, before: dict[str, int], transfer: Transfer
+    ) -> list[str]:
+        """Return `stacked` with a layer on top, or with its rebased copy."""
+        layer = str(self.layers / name)
+        lower = MergedLayers([str(self.layers / each) for each in reversed(stacked)])
+
+        def fill(directory: str) -> None:
+            rebase(layer, lower, directory, transfer.check)
+            self._check_unchanged(before)
+
+        if needs_rebase(layer, lower, transfer.check):
+            name = self._make_layer(_digest_of(" ".join((*stacked, name))), fill, transfer)
+        if has_mark(layer, OPAQUE_MARK):  # Overlayfs ignores this mark on the root of a layer.
+            return [name]
+        return [*(each for each in stacked if each != name), name]
+
+    def _identify(self, names: Collection[str]) -> dict[str, int]:
+        """Return the change times of layers. A layer that is pulled again has a new one."""
+        try:
+            return {name: (self.layers / name).stat().st_ctime_ns for name in names}
+        except FileNotFoundError:
+            raise ImageGoneError from None
+
+    def _check_unchanged(self, before: dict[str, int]) -> None:
+        """Raise ImageGoneError if garbage collection removed a layer while it was being read."""
+        if self._identify(before) != before:
+            raise ImageGoneError
+
+    def _make_layer(self, name: str, fill: Callable[[str], object], transfer: Transfer) -> str:
+        """Create a layer unless it exists, and return its name. `fill` writes its content."""
+        with self._locks.take(f"unpack {name}", transfer):
+            if not (self.layers / name).exists():
+                directory = self.new_directory()
+                try:
+                    fill(directory)
+                    _sync(directory)
+                    os.rename(directory, self.layers / name)
+                finally:
+                    remove_tree(directory)
+        return name
 
     def _pull_layer(self, source: Source, layer: Descriptor, step: str, transfer: Transfer) -> str:
         digits = parse_digest(layer.digest)

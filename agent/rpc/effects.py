@@ -133,7 +133,7 @@ class EffectRunner:
         record = self.loop.state.tasks.get(outcome.launch)
         if record is not None and (exited.exit_code or exited.signal):
             assert isinstance(outcome, ContainerEnded)
-            if why := self._starter.disk.explain_end(record):
+            if why := self._starter.explain_failure(record):
                 outcome = replace(outcome, message=f"{outcome.message}; {why}")
         self.report(outcome)
 
@@ -184,7 +184,8 @@ class EffectRunner:
             start.cancelled.set()
             return
         record, executor_server = self.loop.state.tasks.get(launch), self._starter.executor_server
-        number = (record.description.kill_signal if record else 0) or SIGTERM
+        number = record.description.kill_signal if record else 0
+        number = number or self._starter.provisioner.find_stop_signal(launch) or SIGTERM
         if record is not None and record.description.execution.executor:
             if executor := executor_of(self.loop.state, record.launch_message):
                 executor_server.send(executor.launch, KillInExecutor(launch, grace_ns))

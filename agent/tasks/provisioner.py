@@ -1,7 +1,6 @@
 """Fetches URIs and pulls images for launches in worker threads."""
 
 import asyncio
-import http.client
 import ipaddress
 import os
 import urllib.parse
@@ -22,13 +21,13 @@ from agent.fetcher.extract.archive import Owner
 from agent.fetcher.extract.tar import BadArchive
 from agent.fetcher.fair_semaphore import ThreadFairSemaphore
 from agent.fetcher.fetcher import Fetcher, FetchFailed, FetchRules
-from agent.fetcher.http import HttpPolicy
+from agent.fetcher.http_policy import HttpPolicy
 from agent.fetcher.sources import local_path
 from agent.fetcher.transfer import DiskFull, Transfer, text_of
 from agent.fetcher.workers import TransferPool
 from agent.images.puller import ImageRules, Puller
 from agent.images.references import name_in_full
-from agent.images.runtime_config import PreparedImage, prepare_image
+from agent.images.runtime_config import PreparedImage, parse_stop_signal, prepare_image
 from agent.images.store import Image, ImageGoneError, ImageStore
 from agent.metrics_hooks import AgentHooks
 from agent.paths import Paths, Sandbox
@@ -135,8 +134,8 @@ class Provisioner:
             puller = Puller(self.images, self._image_rules, account.reader, transfer)
             try:
                 for _ in range(PULL_TRIES):
-                    image = self._retry_with_eviction(lambda: puller.pull(name))
                     with suppress(ImageGoneError):
+                        image = self._retry_with_eviction(lambda: puller.pull(name))
                         directory = self._make_root(start.launch, image)
                         user = start.launch.description.user
                         return prepare_image(self.images, image, directory, user, account.owner)
@@ -149,8 +148,13 @@ class Provisioner:
             return await self._wait(start, [full_name], work)
         except (BadArchive, FetchCancelled, DiskFull, FetchFailed) as error:
             raise FetchFailed(f"image {full_name}: {error}") from error
-        except (OSError, ValueError, RecursionError, http.client.HTTPException) as error:
+        except (OSError, ValueError, RecursionError) as error:
             raise FetchFailed(f"image {full_name}: {text_of(error)}") from error
+
+    def find_stop_signal(self, launch: int) -> int:
+        """Return the StopSignal of a launch's image, or 0 if there is none."""
+        image = self.images.image_of(launch)
+        return 0 if image is None else parse_stop_signal(image.runtime.stop_signal)
 
     def free(self) -> int:
         """Delete all unused cache entries and image layers, and return a nonzero amount if any."""
@@ -248,4 +252,6 @@ def http_policy_of(config: AgentConfig) -> HttpPolicy:
         blocks_machine=MACHINE in config.fetch_blocked,
         redirects_max=config.fetch_redirects_max,
         proxy=config.fetch_proxy,
+        no_proxy=os.environ.get("no_proxy") or os.environ.get("NO_PROXY", ""),
+        ca_files=(config.fetch_ca_file,) if config.fetch_ca_file else (),
     )

@@ -10,8 +10,8 @@ import tarfile
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from agent.images.manifests import MACHINES
-from tests.support.http_servers import QuietHandler, answering
+from agent.images.platforms import MACHINES
+from tests.support.http_servers import QuietHandler, answering, respond
 
 LOGIN = "alice:secret"
 Files = Mapping[str, bytes | tarfile.TarInfo]
@@ -64,26 +64,37 @@ def _add(directory: Path, content: bytes) -> dict[str, object]:
 
 
 def registry_of(layout: Path, *, is_open: bool = False) -> type[QuietHandler]:
-    """A registry with one repository, team/app, for everybody or for whoever logs in as alice."""
+    """A registry with the repository team/app, which is public or requires LOGIN.
+
+    The handler's `requests` lists the method and the kind (token, manifests or blobs) of each
+    request. Its `faults` maps such a pair to the statuses of the next responses; 0 drops the
+    connection. Its `token` is the valid token.
+    """
 
     def answer(handler: QuietHandler) -> None:
         path, _, query = handler.path.partition("?")
         shown = handler.headers.get("Authorization", "")
-        if path == "/token":
+        request = (handler.command, "token" if path == "/token" else path.split("/")[-2])
+        kind.requests.append(request)
+        if kind.faults.get(request):
+            if status := kind.faults[request].pop(0):
+                respond(handler, status)
+        elif path == "/token":
             login = f"Basic {base64.b64encode(LOGIN.encode()).decode()}"
             is_right = (is_open or shown == login) and "repository%3Ateam%2Fapp%3Apull" in query
-            _send(handler, 200 if is_right else 401, b'{"token": "t1"}')
-        elif shown != "Bearer t1":
-            host = handler.headers["Host"]
-            handler.send_response(401)
-            realm = f'Bearer realm="http://{host}/token",service="tests"'
-            handler.send_header("WWW-Authenticate", realm)
-            handler.send_header("Content-Length", "0")
-            handler.end_headers()
+            token = {"token": kind.token, "expires_in": 3000}
+            respond(handler, 200 if is_right else 401, json.dumps(token).encode())
+        elif shown != f"Bearer {kind.token}":
+            realm = f'Bearer realm="http://{handler.headers["Host"]}/token",service="tests"'
+            respond(handler, 401, WWW_Authenticate=realm)
         else:
-            _send(handler, *_find(layout, path))
+            status, content = _find(layout, path)
+            digest = f"sha256:{hashlib.sha256(content).hexdigest()}"
+            respond(handler, status, content, Docker_Content_Digest=digest)
 
-    return answering(answer)
+    kind = answering(answer)
+    kind.requests, kind.faults, kind.token = [], {}, "t1"
+    return kind
 
 
 def _find(layout: Path, path: str) -> tuple[int, bytes]:
@@ -92,18 +103,11 @@ def _find(layout: Path, path: str) -> tuple[int, bytes]:
         return 404, b""
     if kind == "manifests" and not name.startswith("sha256:"):
         tags = json.loads((layout / "index.json").read_text())["manifests"]
-        found = [tag["digest"] for tag in tags if name in tag["annotations"].values()]
+        found = [tag["digest"] for tag in reversed(tags) if name in tag["annotations"].values()]
         if not found:
             return 404, b""
         name = found[0]
     return 200, (layout / "blobs" / name.replace(":", "/")).read_bytes()
-
-
-def _send(handler: QuietHandler, status: int, content: bytes) -> None:
-    handler.send_response(status)
-    handler.send_header("Content-Length", str(len(content)))
-    handler.end_headers()
-    handler.wfile.write(content)
 
 
 def files_of(root: Path) -> dict[str, bytes | tarfile.TarInfo]:

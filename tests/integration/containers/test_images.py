@@ -39,6 +39,19 @@ def layout(tmp_path_factory: pytest.TempPathFactory, shelf: Path) -> Path:
     }
     layers: list[Files] = [shell, files, {"hello": b"world\n"}]
     build(directory, layers, "1", **runtime)
+    lower = {
+        "hello": b"old\n",
+        "data": member("data", tarfile.DIRTYPE, mode=0o1777),
+        "usr/lib": member("usr/lib", tarfile.DIRTYPE),
+        "libs": member("libs", tarfile.SYMTYPE, "usr/lib"),
+    }
+    upper = {
+        "data/file": b"",
+        "libs/added": b"added\n",
+        "link": member("link", tarfile.LNKTYPE, "hello"),
+    }
+    repeats = [shell, {}, layers[2], lower, {}, upper, layers[2]]
+    build(directory, repeats, "repeats", StopSignal="SIGQUIT")
     return directory
 
 
@@ -98,6 +111,27 @@ def test_commands_of_operators_run_in_the_image_too(cluster: Cluster, layout: Pa
     cluster.running("seen-0")
     ran = cluster.quorate("exec", "seen-0", "--", "sh", "-c", "id -u; pwd; cat /hello")
     assert ran.stdout.splitlines() == ["33", "/srv", "world"], ran.stderr
+
+
+@pytest.mark.parametrize(
+    ("options", "expected"), [((), "QUIT"), (("--kill-signal", "TERM"), "TERM")]
+)
+def test_stop_signal_of_the_image_is_the_default(cluster, layout, options, expected):
+    script = "trap 'echo QUIT; exit' QUIT; trap 'echo TERM; exit' TERM; touch /ready; "
+    script += "while :; do sleep 0.1; done"
+    name = f"stop-{expected.lower()}"
+    cluster.run(name, script, "--image", f"oci:{layout}:repeats", *options)
+    cluster.running(f"{name}-0")
+    is_ready = ("exec", f"{name}-0", "--", "cat", "/ready")
+    wait_for(lambda: cluster.quorate(*is_ready).returncode == 0, "the signal handlers")
+    cluster.quorate("kill", f"{name}-0")
+    wait_for(lambda: expected in cluster.quorate("logs", f"{name}-0").stdout, f"SIG{expected}")
+
+
+def test_repeated_and_dependent_layers_are_mounted(cluster, layout):
+    script = "cat /hello /link /usr/lib/added; stat -c %a /data"
+    ran = cluster.quorate("run", "--image", f"oci:{layout}:repeats", "--shell", "--", script)
+    assert ran.stdout.split() == ["world", "old", "added", "1777"], ran.stderr
 
 
 def test_image_of_a_registry_is_pulled_and_one_that_is_missing_is_named(

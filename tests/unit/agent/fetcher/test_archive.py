@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from agent.fetcher.extract import archive
+from agent.fetcher.extract import archive, members
 from agent.fetcher.extract.archive import Owner, is_zip
 from agent.fetcher.extract.tar import BadArchive
 from agent.fetcher.transfer import Transfer
@@ -69,12 +69,10 @@ def test_tar_is_unpacked_with_directories_modes_and_links(tmp_path: Path, target
     "entries",
     [
         (member("../out"),),
-        (member("/out"),),
         (member("a/../../out"),),
         (member("a", tarfile.DIRTYPE), member("hard", tarfile.LNKTYPE, "a")),
         (member("hard", tarfile.LNKTYPE, "../secret"),),
         (member("hard", tarfile.LNKTYPE, "/etc/passwd"),),
-        (member("pipe", tarfile.FIFOTYPE),),
         (member("device", tarfile.CHRTYPE),),
     ],
 )
@@ -179,19 +177,30 @@ def test_tar_whose_names_would_fill_the_memory_is_refused(tmp_path: Path, target
         tracemalloc.stop()
 
 
-def test_tar_with_a_map_of_holes_is_refused(tmp_path: Path, target: Path) -> None:
-    old, new = tmp_path / "old.tar", tmp_path / "new.tar"
+@pytest.mark.parametrize("sparse_map", [b"100000000\n" + 251 * b"1\n", b"2\n8\n1\n0\n1\n"])
+def test_tar_with_an_invalid_sparse_map_is_refused(tmp_path, target, sparse_map):
     entry = tarfile.TarInfo("holes")
-    entry.type = tarfile.GNUTYPE_SPARSE
-    old.write_bytes(entry.tobuf(tarfile.GNU_FORMAT) + bytes(1024))
-    entry = tarfile.TarInfo("holes")
-    entry.size = 512
+    entry.size = 1024
     entry.pax_headers = {"GNU.sparse.major": "1", "GNU.sparse.minor": "0"}
-    content = (b"100000000\n" + 251 * b"1\n").ljust(512)
-    new.write_bytes(entry.tobuf(tarfile.PAX_FORMAT) + content + bytes(1024))
-    for path in (old, new):
-        with pytest.raises(BadArchive, match="is a sparse file"):
-            unpack(str(path), str(target), MIB)
+    content = sparse_map.ljust(1024, b"\0")
+    (tmp_path / "a.tar").write_bytes(entry.tobuf(tarfile.PAX_FORMAT) + content + bytes(1024))
+    with pytest.raises(BadArchive, match=r"cannot be read|invalid size or sparse map"):
+        unpack(str(tmp_path / "a.tar"), str(target), MIB)
+
+
+@pytest.mark.parametrize("damage", ["header", "cut", "checksum"])
+def test_damage_after_the_first_member_is_reported(tmp_path, target, damage):
+    path = Path(packed(tmp_path, member("a"), member("b")))
+    content = path.read_bytes()
+    plain = gzip.decompress(content)
+    damaged = {
+        "header": plain[:1024] + b"x" * 512 + plain[1536:],
+        "cut": plain[:1100],
+        "checksum": content[:-8] + bytes(4) + content[-4:],
+    }
+    path.write_bytes(damaged[damage])
+    with pytest.raises(BadArchive, match="the archive cannot be read"):
+        unpack(str(path), str(target), MIB)
 
 
 def test_archive_that_is_none_is_refused(tmp_path: Path, target: Path) -> None:
@@ -250,7 +259,7 @@ def test_zip_is_unpacked_with_modes(tmp_path: Path, target: Path) -> None:
 
 @pytest.mark.parametrize(
     ("name", "mode", "content"),
-    [("../out", 0o100644, "x"), ("pipe", 0o010644, "")],
+    [("../out", 0o100644, "x"), ("a/../../out", 0o120777, "x")],
 )
 def test_zip_that_leads_out_is_refused(
     tmp_path: Path, target: Path, name: str, mode: int, content: str
@@ -328,7 +337,7 @@ def test_zip_with_a_directory_too_large_is_refused_unread(tmp_path: Path, target
 def test_zip_of_too_many_members_is_refused_before_they_are_listed(
     tmp_path: Path, target: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(archive, "MEMBERS_MAX", 3)
+    monkeypatch.setattr(members, "MEMBERS_MAX", 3)
 
     def fill(zip_file: zipfile.ZipFile) -> None:
         for number in range(4):
@@ -339,12 +348,9 @@ def test_zip_of_too_many_members_is_refused_before_they_are_listed(
     assert not list(target.iterdir())
 
 
-@pytest.mark.parametrize("method", [zipfile.ZIP_BZIP2, zipfile.ZIP_LZMA])
-def test_zip_packed_in_a_way_without_bounds_is_refused(
-    tmp_path: Path, target: Path, method: int
-) -> None:
+def test_zip_with_a_method_that_unzip_lacks_is_refused(tmp_path: Path, target: Path) -> None:
     def fill(zip_file: zipfile.ZipFile) -> None:
-        zip_file.writestr("a", "abc", method)
+        zip_file.writestr("a", "abc", zipfile.ZIP_LZMA)
 
     with pytest.raises(BadArchive, match="a compression other than deflate"):
         unpack(zipped(tmp_path, fill), str(target), MIB)

@@ -11,10 +11,10 @@ import pytest
 
 from agent.fetcher.cache import Cache
 from agent.fetcher.fetcher import Fetcher, FetchFailed, FetchRules, file_name
-from agent.fetcher.http import HttpPolicy
+from agent.fetcher.http_policy import HttpPolicy
 from agent.fetcher.transfer import Transfer
 from protocol.messages.values import Uri
-from tests.support.http_servers import QuietHandler, answering, redirecting, web
+from tests.support.http_servers import QuietHandler, answering, redirecting, refusing_port, web
 
 NOBODY = 65534
 OPENED = 0x20  # of inotify
@@ -129,16 +129,16 @@ def test_archive_stays_when_nobody_asked_to_unpack_it(source: Path, sandbox: Pat
     ("uri", "text"),
     [
         (Uri("/missing/file"), "No such file or directory"),
-        (Uri("ftp://host/file"), "only http://"),
+        (Uri("ftp:///file"), "only http://"),
         (Uri("relative"), "only http://"),
         (Uri("/etc"), "not a regular file"),
         (Uri("/dev/zero"), "not a regular file"),
-        (Uri("http://127.0.0.1:1/file"), "Connection refused"),
         (Uri("/etc/passwd", filename="../up"), "leads out"),
         (Uri("/etc/passwd", filename="a/b"), "cannot be a file name"),
         (Uri("/etc/passwd", filename="stdout"), "cannot be a file name"),
-        (Uri("http://host/"), "is not a file name"),
-        (Uri("http://a..b/file"), "label"),
+        (Uri("http://host/"), "append #name=FILE"),
+        (Uri("http:///file"), "has no host"),
+        (Uri("http://127.0.0.1:port/file"), "invalid host or port"),
     ],
 )
 def test_uri_that_cannot_be_had_is_named(sandbox: Path, uri: Uri, text: str) -> None:
@@ -146,6 +146,11 @@ def test_uri_that_cannot_be_had_is_named(sandbox: Path, uri: Uri, text: str) -> 
         fetch(sandbox, uri)
     assert str(caught.value).startswith(f"{uri.value}: ")
     assert text in str(caught.value)
+
+
+def test_refused_connection_is_named(sandbox: Path) -> None:
+    with refusing_port() as port, pytest.raises(FetchFailed, match=r"/file: Connection refused$"):
+        fetch(sandbox, Uri(f"http://127.0.0.1:{port}/file"))
 
 
 def test_what_is_no_file_is_not_even_opened(source: Path, sandbox: Path) -> None:
@@ -176,8 +181,8 @@ def test_fetching_ends_when_nobody_wants_it(source: Path, sandbox: Path) -> None
 @pytest.mark.parametrize(
     ("elsewhere", "text"),
     [
-        ("ftp://127.0.0.1:1/file", "only http"),
-        ("file:///etc/passwd", "not allowed"),
+        ("ftp:///file", "only http"),
+        ("file:///etc/passwd", "only http"),
         ("/file", ""),
     ],
 )
@@ -212,3 +217,5 @@ def test_file_of_the_agent_itself_is_no_tasks(source: Path, sandbox: Path) -> No
 
 def test_name_comes_from_the_path_of_the_uri() -> None:
     assert file_name(Uri("http://host/a/b%20c.tgz?x=/y#z")) == "b c.tgz"
+    assert file_name(Uri("http://host/o/dir%2Fapp.zip?alt=media")) == "dir_app.zip"
+    assert file_name(Uri("/srv/100%20?#.txt")) == "100%20?#.txt"

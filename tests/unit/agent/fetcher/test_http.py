@@ -11,9 +11,11 @@ from pyroute2 import IPRoute
 
 from agent.config import AgentConfig
 from agent.fetcher.cancellation import Cancellation, FetchCancelled
-from agent.fetcher.http import HttpContext, HttpPolicy, HttpStatusError, open_url
+from agent.fetcher.connections import HttpContext
+from agent.fetcher.http import HttpStatusError, open_url
+from agent.fetcher.http_policy import HttpPolicy
 from agent.tasks.provisioner import http_policy_of
-from tests.support.http_servers import QuietHandler, answering, redirecting, web
+from tests.support.http_servers import QuietHandler, answering, redirecting, refusing_port, web
 from tests.support.netns import HERE, OUTSIDE, Outside, run_apart
 
 QUICK_S = 20.0  # only ever spent by a test that fails
@@ -36,7 +38,8 @@ HOST_ONLY = http_policy_of(AgentConfig(insecure=True))
         "fd00:ec2::254",
     ],
 )
-def test_what_only_this_machine_is_to_reach_is_blocked(address: str) -> None:
+def test_host_and_metadata_addresses_are_blocked(address: str) -> None:
+    """`check` only compares addresses. It opens no socket."""
     with pytest.raises(ValueError, match="fetch_blocked"):
         HOST_ONLY.check(address)
 
@@ -53,7 +56,7 @@ def test_addresses_of_the_machine_are_blocked_as_soon_as_it_has_them() -> None:
         with IPRoute() as route:
             route.addr("add", index=1, address=later, prefixlen=24)
         with pytest.raises(ValueError, match="is an address of this host"):
-            open_url(f"http://{later}:1/", HttpContext(HOST_ONLY))
+            HOST_ONLY.check(later)
 
     run_apart(body)
 
@@ -121,10 +124,10 @@ def test_proxy_is_asked_for_the_page(tmp_path: Path, cancellation: Cancellation)
         handler.end_headers()
 
     with web(tmp_path, answering(answer)) as address:
-        open_url(
-            "http://nowhere.invalid/file", HttpContext(HttpPolicy(proxy=address), cancellation)
-        ).close()
-    assert asked == ["http://nowhere.invalid/file"]
+        proxied = HttpContext(HttpPolicy(proxy=address), cancellation)
+        with refusing_port() as port:
+            open_url(f"http://127.0.0.1:{port}/file", proxied).close()
+    assert asked == [f"http://127.0.0.1:{port}/file"]
 
 
 def test_name_that_nobody_resolves_holds_up_only_who_waits_for_it() -> None:

@@ -18,6 +18,8 @@ from agent.disk.headroom import check_headroom
 from agent.fetcher.extract.tar import BadArchive
 from agent.fetcher.transfer import DiskFull, Transfer
 from agent.images.layers import unpack_layer
+from agent.images.merged import MergedLayers
+from agent.images.rebase import needs_rebase
 from agent.images.runtime_config import read_in
 from tests.faults.harness.disks import small_disk
 from tests.support.images import Files, member, pack
@@ -70,8 +72,18 @@ def test_no_name_or_link_leads_out(tmp_path: Path, root: Path, files: Files) -> 
 
 
 def test_hard_link_to_a_file_of_the_machine_is_not_made(root: Path) -> None:
-    with pytest.raises(OSError, match="No such file"):
-        unpack(root, {"hard": member("hard", HARD, "/etc/passwd")})
+    unpack(root, {"hard": member("hard", HARD, "/etc/passwd")})
+    assert (root / "hard").read_bytes() == b""
+    with pytest.raises(ValueError, match="which is no file of the image"):
+        needs_rebase(str(root), MergedLayers(()), lambda: None)
+
+
+@pytest.mark.parametrize("compress", [bytes, gzip.compress, zstd.compress])
+@pytest.mark.parametrize("kept_bytes", [0, 513, 1024])
+def test_layer_may_be_empty_or_lack_its_padding(root, compress, kept_bytes):
+    content = compress(gzip.decompress(pack({"a": b"x"}))[:kept_bytes])
+    unpack_layer(io.BufferedReader(io.BytesIO(content)), str(root), Transfer(MIB))
+    assert [each.read_bytes() for each in root.iterdir()] == ([b"x"] if kept_bytes else [])
 
 
 def test_modes_and_owners_are_kept_but_for_set_uid(root: Path) -> None:

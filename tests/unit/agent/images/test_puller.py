@@ -29,13 +29,6 @@ BASE = {"etc/os": b"base"}
 
 
 @pytest.fixture
-def store(tmp_path: Path) -> ImageStore:
-    made = ImageStore(tmp_path / "images", tmp_path / "roots")
-    made.open()
-    return made
-
-
-@pytest.fixture
 def layout(tmp_path: Path) -> Path:
     """An image with two layers, and another one that shares the lower."""
     directory = tmp_path / "layout"
@@ -88,9 +81,13 @@ def test_registry_gives_only_what_is_missing_to_who_logs_in(
         with pytest.raises(ValueError, match="no such image, or denies access"):
             pull(store, f"{host}/team/app:1")
         assert read(store, pull(store, f"{host}/team/app:1", str(logins))) == [b"base", b"1"]
-        before = len(kind.answers)
+        before = len(kind.requests)
         pull(store, f"{host}/team/app:1", str(logins))
-        assert kind.answers[before:] == [401, 200, 200]  # its manifest is asked for, with a token
+        assert kind.requests[before:] == [
+            ("HEAD", "manifests"),
+            ("GET", "token"),
+            ("HEAD", "manifests"),
+        ]
         with pytest.raises(ValueError, match="no such image"):
             pull(store, f"{host}/team/app:3", str(logins))
 

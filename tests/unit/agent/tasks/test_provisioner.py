@@ -27,7 +27,7 @@ from agent.tasks.provisioner import FETCHING_MAX, PendingLaunch, Provisioner, is
 from agent.tasks.sandbox import Account
 from protocol.messages.values import Container, Image, Uri
 from protocol.resources import parse_resources
-from tests.support.http_servers import QuietHandler, answering, web
+from tests.support.http_servers import QuietHandler, answering, refusing_port, web
 from tests.support.images import build
 from tests.unit.agent.core.harness import launch_of
 
@@ -236,9 +236,11 @@ def test_task_is_brought_no_more_than_its_disk_holds(tmp_path: Path) -> None:
 
 def test_trouble_with_an_image_names_its_registry(tmp_path: Path) -> None:
     provisioner = provisioner_of(tmp_path)
-    provisioner._image_rules = replace(provisioner._image_rules, registry="127.0.0.1:9")
-    with pytest.raises(FetchFailed, match=r"^image 127\.0\.0\.1:9/app:latest: Connection refused$"):
-        asyncio.run(provisioner.pull(start_of(image="app"), Account()))
+    with refusing_port() as port:
+        provisioner._image_rules = replace(provisioner._image_rules, registry=f"127.0.0.1:{port}")
+        with pytest.raises(FetchFailed) as caught:
+            asyncio.run(provisioner.pull(start_of(image="app"), Account()))
+    assert str(caught.value) == f"image 127.0.0.1:{port}/app:latest: Connection refused"
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="images need root")
