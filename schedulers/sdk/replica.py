@@ -5,9 +5,9 @@ import os
 import random
 import socket
 import time
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable
 from dataclasses import replace
-from typing import Any, Generic, TypeVar
+from typing import Generic, TypeVar
 
 from protocol.errors import Denied, Unavailable
 from protocol.messages.values import Label
@@ -65,7 +65,7 @@ class Replica(Generic[S]):
         self._rng = rng or random.Random()
         self._client = StateClient(self.framework, framework.name, rng=self._rng)
         self._holder = f"{socket.gethostname()}-{os.getpid()}"
-        self._is_removed = False
+        self._token = self._removed_token = ""  # of the current and of a removed framework
 
     async def run(self) -> None:
         """Lead whenever elected, until cancelled. Tasks keep running when this ends.
@@ -85,7 +85,8 @@ class Replica(Generic[S]):
                     reason = str(error)
                 except (Denied, Refusal) as error:
                     code = error.reason if isinstance(error, Refusal) else error.code
-                    self._is_removed = code == "FRAMEWORK_REMOVED"
+                    if code == "FRAMEWORK_REMOVED":
+                        self._removed_token = self._token
                     if code not in (*DEPOSED, "COMPACTED", "FRAMEWORK_REMOVED"):
                         raise
                     reason = str(error)
@@ -102,9 +103,10 @@ class Replica(Generic[S]):
         if leadership.lost.is_set():
             return
         identity = store.table("sdk.identity", str)
-        if "token" not in identity or self._is_removed:
+        if identity.get("token", self._removed_token) == self._removed_token:
             identity["token"] = f"{self._rng.getrandbits(128):032x}"
-        framework = replace(self.framework, token=identity["token"], epoch=leadership.token)
+        self._token = identity["token"]
+        framework = replace(self.framework, token=self._token, epoch=leadership.token)
         timers, agents = Timers(self._now), AgentDirectory(framework, self._rng)
         scheduler = self._make_scheduler(
             Term(framework, store, timers, agents, self._now, self._rng)
@@ -123,17 +125,18 @@ class Replica(Generic[S]):
             await scheduler.run()
             await asyncio.Event().wait()
 
+        parts = (leadership.lost.wait, store.run, timers.run, agents.run, subscribe, run_scheduler)
+        tasks = [asyncio.ensure_future(part()) for part in parts]
         try:
-            await _until_first_ends(
-                leadership.lost.wait(),
-                store.run(),
-                timers.run(),
-                agents.run(),
-                subscribe(),
-                run_scheduler(),
-            )
+            done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
         finally:
-            self.scheduler = None
+            self.scheduler = None  # at once, since closing the connections can take seconds
+            for task in tasks:
+                task.cancel()
+            await asyncio.gather(*tasks, return_exceptions=True)
+        for task in tasks:
+            if task in done:
+                task.result()
 
 
 async def run_replica(framework: Framework, make_scheduler: Callable[[Term], S]) -> None:
@@ -142,16 +145,3 @@ async def run_replica(framework: Framework, make_scheduler: Callable[[Term], S])
     Pass a subclass of `DeclarativeScheduler` as `make_scheduler`. Raises: as `Replica.run`.
     """
     await Replica(framework, make_scheduler).run()
-
-
-async def _until_first_ends(*coroutines: Coroutine[Any, Any, object]) -> None:
-    tasks = [asyncio.ensure_future(each) for each in coroutines]
-    try:
-        done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
-    finally:
-        for task in tasks:
-            task.cancel()
-        await asyncio.gather(*tasks, return_exceptions=True)
-    for task in tasks:
-        if task in done:
-            task.result()

@@ -124,3 +124,18 @@ async def test_faults_lose_no_availability_and_run_each_job_once(cluster, seed):
     assert all(
         each.last.status.state.name == "FINISHED" for each in scheduler.instances.in_group("")
     )
+
+
+@scenario()
+async def test_replica_registers_once_more_after_the_framework_was_removed(cluster):
+    scheduler = await started(cluster)
+    scheduler.instances.declare("a", spec_of())
+    await cluster.until(lambda: scheduler.instances["a"].is_available)
+    cluster.kill("s1")
+    await cluster.ask(RemoveFramework(framework_id=scheduler.framework_id))
+    successor = await started(cluster)
+    await cluster.until(lambda: len(cluster.launches) == 2)
+    cluster.pause("s2", 5)
+    assert (await cluster.scheduler()).framework_id == successor.framework_id
+    await asyncio.sleep(10)
+    assert (len(cluster.launches), len(cluster.tasks)) == (2, 1)
