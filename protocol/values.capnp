@@ -261,13 +261,37 @@ enum TaskState {
 
 # The cause of a task's status update.
 enum TaskReason {
-  none @0; commandExited @1; killedByFramework @2; killedByOperator @3; frameworkRemoved @4;
-  memoryLimit @5; launchFailed @6; fetchFailed @7; invalidTask @8; agentUnreachable @9;
-  agentReturned @10; agentForgot @11; reconciliation @12; agentRestarted @13; supervisorLost @14; agentRemoved @15;
-  agentDraining @16; agentGone @17; resized @18; resizeRefused @19; completionTime @20; preempted @21;
-  unhealthy @22; checked @23; revoked @24; groupEnded @25; diskLimit @26;
-  throttled @27; executorEnded @28; executorSilent @29;
-  cutOff @30;
+  none @0;                        # The status has no particular cause.
+  commandExited @1;               # The command exited by itself.
+  killedByFramework @2;           # The framework killed the task.
+  killedByOperator @3;            # An operator killed the task.
+  frameworkRemoved @4;            # The task's framework was removed.
+  memoryLimit @5;                 # The task exceeded its memory limit.
+  launchFailed @6;                # The agent could not start the container or the command.
+  fetchFailed @7;                 # The agent could not fetch a file or an image.
+  invalidTask @8;                 # The task's description is not valid.
+  agentUnreachable @9;            # The agent has stopped responding.
+  agentReturned @10;              # The unreachable agent has reconnected.
+  agentForgot @11;                # The agent reconnected without the task.
+  reconciliation @12;             # The status answers a reconciliation.
+  agentRestarted @13;             # The agent's host rebooted.
+  supervisorLost @14;             # The task's supervisor died, so the exit status is unknown.
+  agentRemoved @15;               # The unreachable agent never reconnected.
+  agentDraining @16;              # The agent was drained.
+  agentGone @17;                  # An operator declared the agent gone.
+  resized @18;                    # The agent applied a resize.
+  resizeRefused @19;              # The agent could not apply a resize.
+  completionTime @20;             # The task exceeded its maximum run time.
+  preempted @21;                  # The task's resources were needed for another role.
+  unhealthy @22;                  # A health check failed too often.
+  checked @23;                    # The result of a health or readiness check has changed.
+  revoked @24;                    # The task's revocable resources were revoked.
+  groupEnded @25;                 # Another task of the group ended.
+  diskLimit @26;                  # The task exceeded its disk limit.
+  throttled @27;                  # The revocable task's CPU share changed to protect regular tasks.
+  executorEnded @28;              # The task's executor ended.
+  executorSilent @29;             # The executor did not subscribe or kill a task in time.
+  cutOff @30;                     # The task's disconnect timeout expired.
 }
 
 # A status update of a task.
@@ -275,7 +299,7 @@ struct TaskStatus {
   frameworkId @0 :Text; taskId @1 :Text; agentId @2 :Text;
   launch @3 :UInt64;              # The number of the task's launch. Never reused in a cluster.
   # Numbers the statuses of one launch, from 1. 0: a status outside that sequence, such as a
-  # reconciliation result, which needs no acknowledgement.
+  # reconciliation result, which needs no acknowledgement. The numbers jump ahead after a restore.
   sequence @4 :UInt64;
   state @5 :TaskState; reason @6 :TaskReason; message @7 :Text;
   stampNs @8 :Int64;
@@ -309,4 +333,6 @@ struct ContainerUsage {
   cpuStalledNs @23 :UInt64; memoryStalledNs @24 :UInt64;
   # The sandbox's size, which may be a few minutes old.
   diskBytes @25 :UInt64;
+  # The number of the container's processes that the kernel killed for lack of memory.
+  oomKills @26 :UInt64;
 }

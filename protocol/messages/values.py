@@ -553,7 +553,40 @@ class TaskState(IntEnum):
 
 
 class TaskReason(IntEnum):
-    """The cause of a task's status update."""
+    """The cause of a task's status update.
+
+    - `none`: The status has no particular cause.
+    - `command_exited`: The command exited by itself.
+    - `killed_by_framework`: The framework killed the task.
+    - `killed_by_operator`: An operator killed the task.
+    - `framework_removed`: The task's framework was removed.
+    - `memory_limit`: The task exceeded its memory limit.
+    - `launch_failed`: The agent could not start the container or the command.
+    - `fetch_failed`: The agent could not fetch a file or an image.
+    - `invalid_task`: The task's description is not valid.
+    - `agent_unreachable`: The agent has stopped responding.
+    - `agent_returned`: The unreachable agent has reconnected.
+    - `agent_forgot`: The agent reconnected without the task.
+    - `reconciliation`: The status answers a reconciliation.
+    - `agent_restarted`: The agent's host rebooted.
+    - `supervisor_lost`: The task's supervisor died, so the exit status is unknown.
+    - `agent_removed`: The unreachable agent never reconnected.
+    - `agent_draining`: The agent was drained.
+    - `agent_gone`: An operator declared the agent gone.
+    - `resized`: The agent applied a resize.
+    - `resize_refused`: The agent could not apply a resize.
+    - `completion_time`: The task exceeded its maximum run time.
+    - `preempted`: The task's resources were needed for another role.
+    - `unhealthy`: A health check failed too often.
+    - `checked`: The result of a health or readiness check has changed.
+    - `revoked`: The task's revocable resources were revoked.
+    - `group_ended`: Another task of the group ended.
+    - `disk_limit`: The task exceeded its disk limit.
+    - `throttled`: The revocable task's CPU share changed to protect regular tasks.
+    - `executor_ended`: The task's executor ended.
+    - `executor_silent`: The executor did not subscribe or kill a task in time.
+    - `cut_off`: The task's disconnect timeout expired.
+    """
 
     NONE = 0
     COMMAND_EXITED = 1
@@ -594,7 +627,8 @@ class TaskStatus:
 
     - `launch`: The number of the task's launch. Never reused in a cluster.
     - `sequence`: Numbers the statuses of one launch, from 1. 0: a status outside that sequence,
-      such as a reconciliation result, which needs no acknowledgement.
+      such as a reconciliation result, which needs no acknowledgement. The numbers jump ahead after
+      a restore.
     - `exit_code`: Valid if the process has exited and `signal` is 0.
     - `signal`: The signal that ended the process, or 0.
     - `pid`: The host pid of the container's first process.
@@ -636,6 +670,8 @@ class ContainerUsage:
     - `cpu_stalled_ns` and `memory_stalled_ns` are pressure stall times (PSI "some"); 0 if the
       kernel does not report them.
     - `disk_bytes`: The sandbox's size, which may be a few minutes old.
+    - `oom_kills`: The number of the container's processes that the kernel killed for lack of
+      memory.
     """
 
     cpu_ns: int = 0
@@ -664,6 +700,7 @@ class ContainerUsage:
     cpu_stalled_ns: int = 0
     memory_stalled_ns: int = 0
     disk_bytes: int = 0
+    oom_kills: int = 0
 
 
 CONTAINER_USAGE_UNSET = ContainerUsage()

@@ -7,18 +7,12 @@ from typing import Any
 
 import typer
 
-from quorate.cli.main import app
+from quorate.cli.registry import ALIASES
+from quorate.cli.root import app
 from quorate.reference.markdown import prose, table
 
-# `quorate NAME` hands its arguments to the application in this module.
-PROGRAMS = {
-    "quorate agent": "agent.main",
-    "quorate journal": "quorate.cli.commands.state.journal",
-    "quorate master": "master.main",
-    "quorate rlog": "rlog.standalone.main",
-    "quorate run": "schedulers.run.main",
-    "quorate state": "quorate.cli.commands.state.commands",
-}
+# Without a verb, `quorate NAME` hands its arguments to the application in this module.
+PROGRAMS = {"quorate agent": "agent.main", "quorate master": "master.main"}
 SHARED_MIN = 10  # an option of at least this many commands is described only once
 
 
@@ -31,6 +25,12 @@ def render() -> Iterator[str]:
     header = ("Argument or option", "Description", "Default")
     yield "# Commands"
     yield "Every command prints the same information with `--help`."
+    yield "## Short forms"
+    yield table(
+        ("Short form", "Command"),
+        ((f"`quorate {alias}`", f"`quorate {name}`") for alias, name in ALIASES.items()),
+    )
+    yield "`quorate masters` without a verb lists the masters."
     yield "## Common options"
     yield table(header, shared)
     for name, command in commands[1:]:
@@ -45,7 +45,6 @@ def _walk(name: str, command: Any) -> Iterator[tuple[str, Any]]:
     children = dict(getattr(command, "commands", {}))
     if name in PROGRAMS:
         command = typer.main.get_command(importlib.import_module(PROGRAMS[name]).app)
-        children |= getattr(command, "commands", {})
     yield name, command
     for child_name, child in sorted(children.items()):
         if not child.hidden:

@@ -7,6 +7,8 @@ from collections.abc import Iterable, Sequence
 from functools import cache
 from typing import Any
 
+NOTE = re.compile(r"^ *- `(\w+)`: (.*(?:\n {6}.*)*)\n?", re.MULTILINE)  # describes one field
+
 
 def table(header: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
     """Return a table, or nothing if there are no rows."""
@@ -29,11 +31,15 @@ def field_comments(kind: type) -> dict[str, str]:
     for each in reversed(kind.__mro__):
         if each.__module__.partition(".")[0] in ("builtins", "enum", "msgspec", "typing"):
             continue
+        # A generated class lists the comments of its schema in its docstring.
+        comments |= {
+            name: " ".join(text.split()) for name, text in NOTE.findall(each.__doc__ or "")
+        }
         lines, classes = _parse(inspect.getmodule(each))
         for node in classes[each.__name__].body:
             match node:
                 case ast.AnnAssign(target=ast.Name(name)) | ast.Assign(targets=[ast.Name(name)]):
-                    comments[name] = _comment_of(node, lines) or comments.get(name, "")
+                    comments[name] = _comment_of(node, lines) or comments.get(name.lower(), "")
     return comments
 
 

@@ -12,7 +12,7 @@ from typing import Any
 import msgspec
 
 import quorate
-from quorate.reference.markdown import field_comments, prose, table
+from quorate.reference.markdown import NOTE, field_comments, prose, table
 
 OWN_PACKAGES = ("protocol", "quorate", "rlog", "schedulers")
 HIDDEN = ("Alias", "Deprecated alias", "Internal:")  # the starts of docstrings to leave out
@@ -39,7 +39,10 @@ def _class(kind: type) -> Iterator[str]:
         yield f"Subclass of `{kind.__mro__[1].__name__}`."
     for each in own[:1] if issubclass(kind, Exception | msgspec.Struct) else own:
         if each.__doc__ and not each.__doc__.startswith(f"{each.__name__}("):
-            yield prose(inspect.cleandoc(each.__doc__))
+            is_tabled = issubclass(kind, Enum) or dataclasses.is_dataclass(kind)
+            yield prose(
+                inspect.cleandoc(NOTE.sub("", each.__doc__) if is_tabled else each.__doc__)
+            ).strip()
     if issubclass(kind, Enum):
         comments = field_comments(kind)
         yield table(("Member", "Meaning"), ((f"`{m.name}`", comments[m.name]) for m in kind))

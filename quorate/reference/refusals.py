@@ -2,7 +2,6 @@
 
 from collections.abc import Iterator
 
-from agent.core.state import Reason as AgentReason
 from master.core.reasons import Reason as MasterReason
 from protocol.messages.values import TaskReason
 from quorate.reference.markdown import field_comments, table
@@ -11,7 +10,6 @@ from rlog.kv.records import SpaceReason
 SECTIONS = {
     "Refusals by a master": MasterReason,
     "Refusals of requests for stored state": SpaceReason,
-    "Refusals by an agent": AgentReason,
     "Reasons in a task's status": TaskReason,
 }
 

@@ -15,16 +15,16 @@ SECOND_NS = 1_000_000_000
 class SpaceReason(IntEnum):
     """The reasons for refusing a key-value request. Clients see these names."""
 
-    BAD_NAME = 1
-    BAD_DURATION = 2
-    OTHER_OWNER = 3
+    BAD_NAME = 1  # The name of a space, key, lease or journal is not valid.
+    BAD_DURATION = 2  # A lease's TTL is out of range.
+    OTHER_OWNER = 3  # The space belongs to another principal.
     CONFLICT = 4  # A key's version differs from the condition.
     FENCED = 5  # The lease has ended or has another token.
     HELD = 6  # The lease has another holder.
-    OVER_QUOTA = 7
-    TOO_MANY = 8
+    OVER_QUOTA = 7  # A value, the space or its owner would exceed a size limit.
+    TOO_MANY = 8  # A count exceeds its limit.
     COMPACTED = 9  # The requested changes are no longer retained.
-    UNKNOWN_SPACE = 10
+    UNKNOWN_SPACE = 10  # No space has this name.
     WRONG_POSITION = 11  # The position is not the journal's next, or is beyond its end.
     UPGRADE_UNFINISHED = 12  # Some member does not support the entry that would be written.
     BAD_RECORDS = 13  # The record sizes do not add up to the contents.
