@@ -14,7 +14,7 @@ def record(shape: type[T]) -> type[T]:
     """Make a hashable dataclass with slots that the type checker treats as frozen.
 
     It is not frozen at run time, because that makes construction several times slower and the
-    daemons create many records. Its methods are compiled on first use, which shortens startup: a
+    daemons create many records. Each method is compiled on first use, which shortens startup: a
     program defines hundreds of records and uses a few dozen.
     """
     # Without a docstring, `dataclass` spends time building one from the signature.
@@ -27,18 +27,22 @@ def record(shape: type[T]) -> type[T]:
 
 def _compile_when_called(cls: type, name: str) -> Callable[..., Any]:
     def call(self: object, *arguments: Any, **named: Any) -> Any:
-        _compile(cls)
+        _compile(cls, name)
         return getattr(cls, name)(self, *arguments, **named)
 
     return call
 
 
-def _compile(cls: type) -> None:
-    """Give a record the methods of a dataclass with the same fields."""
+def _compile(cls: type, name: str) -> None:
+    """Give a record one method of a dataclass with the same fields."""
     content = {each.name: each for each in fields(cls)}
     types = {each.name: each.type for each in fields(cls)}
     twin = type(cls.__name__, (), {**content, "__annotations__": types})
     twin.__doc__ = cls.__doc__
-    whole: type = dataclass(unsafe_hash=True)(twin)
-    for name in METHODS:
-        setattr(cls, name, getattr(whole, name))
+    whole: type = dataclass(
+        init=name == "__init__",
+        repr=name == "__repr__",
+        eq=name == "__eq__",
+        unsafe_hash=name == "__hash__",
+    )(twin)
+    setattr(cls, name, getattr(whole, name))

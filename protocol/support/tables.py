@@ -1,14 +1,14 @@
 """Render command-line tables that stay readable in 80 columns."""
 
 import shutil
+import sys
+import unicodedata
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
+from itertools import zip_longest
 from typing import Any
 
-from rich.console import Console
-from rich.table import Table
-from rich.text import Text
-
+from protocol.support.colors import paint, supports_colors
 from protocol.support.text import escape
 
 GAP = 2  # Spaces between columns.
@@ -26,10 +26,21 @@ class Column:
     shrinks: bool = False
 
 
-def open_console() -> Console:
-    """Return a console as wide as the terminal, or very wide if stdout is a pipe."""
-    width = shutil.get_terminal_size((PIPED_COLUMNS, 25)).columns
-    return Console(width=width, highlight=False)
+def terminal_width() -> int:
+    """Return the width of the terminal, or a very large width if stdout is a pipe."""
+    return shutil.get_terminal_size((PIPED_COLUMNS, 25)).columns
+
+
+def print_table(
+    columns: Sequence[Column],
+    items: Sequence[Any],
+    now_ns: int = 0,
+    styles: Mapping[str, str] | None = None,
+) -> None:
+    """Print one row for each item on stdout. `styles` maps a cell's text to its colour."""
+    rows = [[column.cell(item, now_ns) for column in columns] for item in items]
+    colors = (styles or {}) if supports_colors(sys.stdout) else None
+    sys.stdout.write(format_table(columns, rows, terminal_width(), colors))
 
 
 def shorten(text: str, width: int) -> str:
@@ -40,40 +51,49 @@ def shorten(text: str, width: int) -> str:
     return f"{text[: width - 1 - tail]}…{text[len(text) - tail :]}"
 
 
-def tabulate(
+def format_table(
     columns: Sequence[Column],
     rows: Sequence[Sequence[str]],
     width: int,
     styles: Mapping[str, str] | None = None,
-) -> Table:
+) -> str:
     """Return a table that fits `width` if possible, shortening only columns that may shrink.
 
-    `styles` maps a cell's text to its style.
+    `styles` maps a cell's text to its colour. If it is None, the table has no escape sequences.
     """
-    rows = [["\n".join(map(escape, cell.split("\n"))) for cell in row] for row in rows]
-    widths = _fit(columns, rows, width)
-    styles = styles or {}
-    table = Table(box=None, padding=(0, GAP, 0, 0), pad_edge=False, header_style="bold")
-    for column, column_width in zip(columns, widths, strict=True):
-        table.add_column(
-            column.title,
-            justify="right" if column.is_number else "left",
-            no_wrap=True,
-            width=column_width,
-        )
-    for row in rows:
-        cells = [
-            "\n".join(shorten(line, size) for line in cell.splitlines())
-            for cell, size in zip(row, widths, strict=True)
-        ]
-        table.add_row(*[Text(cell, styles.get(cell, "")) for cell in cells])
-    return table
+    lines = [
+        [escape(cell) for cell in line]
+        for row in rows
+        for line in zip_longest(*(cell.split("\n") for cell in row), fillvalue="")
+    ]
+    widths = _fit(columns, lines, width)
+
+    def format_line(cells: Sequence[str], style_of: Callable[[str], str]) -> str:
+        padded = []
+        for cell, column, size in zip(cells, columns, widths, strict=True):
+            text = shorten(cell, size)
+            padding = " " * (size - _measure(text))
+            text = text if styles is None else paint(text, style_of(cell))
+            padded.append(padding + text if column.is_number else text + padding)
+        return (" " * GAP).join(padded).rstrip() + "\n"
+
+    heading = format_line([column.title for column in columns], lambda _: "bold")
+    return heading + "".join(
+        format_line(line, lambda cell: (styles or {}).get(cell, "")) for line in lines
+    )
+
+
+def _measure(text: str) -> int:
+    """Return the number of terminal columns that the text fills."""
+    if text.isascii():
+        return len(text)
+    return sum(1 + (unicodedata.east_asian_width(each) in ("W", "F")) for each in text)
 
 
 def _fit(columns: Sequence[Column], rows: Sequence[Sequence[str]], width: int) -> list[int]:
     """Return the column widths, narrowing the widest shrinkable column until the table fits."""
     widths = [
-        max(len(column.title), *(len(line) for row in rows for line in row[index].splitlines()), 0)
+        max(len(column.title), *(_measure(row[index]) for row in rows), 0)
         for index, column in enumerate(columns)
     ]
     while sum(widths) + GAP * (len(columns) - 1) > width:

@@ -2,7 +2,6 @@
 
 import asyncio
 import getpass
-import logging
 import socket
 import sys
 import time
@@ -10,7 +9,6 @@ from collections.abc import Callable, Coroutine, Sequence
 from dataclasses import replace
 from typing import Any, TypeVar
 
-import structlog
 import uvloop
 
 from protocol.credentials import Credentials, CredentialsError, load_credentials
@@ -50,6 +48,7 @@ from protocol.messages.operator import (
 )
 from protocol.model.operator_calls import List
 from protocol.security.handshake import LinkIdentity
+from protocol.support.library_logging import silence_logging
 from protocol.transport.operator_client import OperatorClient
 from quorate.cli.target import CommandError, MisuseError, RefusedError, Target
 
@@ -87,11 +86,6 @@ PAGES: dict[type, tuple[type, str, Callable[[Any], str]]] = {
     ListWindows: (Windows, "windows", lambda view: view.name),
     ListTasks: (Tasks, "tasks", lambda view: f"{view.status.launch:020}"),
 }
-
-
-def silence_logging() -> None:
-    """Suppress the connection layer's log lines, so that only the command's output appears."""
-    structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(logging.CRITICAL))
 
 
 def run(request: Coroutine[Any, Any, T]) -> T:

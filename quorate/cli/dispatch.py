@@ -1,44 +1,64 @@
-"""Replace the `quorate` process with the program that implements a subcommand."""
+"""Start the programs that also run without `quorate`: the daemons and the cluster clients."""
 
 import os
+import pkgutil
 import sys
-from typing import NoReturn
+from typing import Any, NoReturn
 
-PROGRAMS = {
-    "master": "master",
-    "agent": "agent",
-    "rlog": "rlog",
-    "run": "schedulers.run",
-    "state": "quorate.cli.commands.state",
-    "journal": "quorate.cli.commands.state.journal",
-}
-CLIENT_PROGRAMS = ("run", "state", "journal")  # These programs default to the running dev cluster.
+import typer
+from typer.core import TyperGroup
+
+from quorate.cli.target import read_dev_file
+from quorate.cli.user_command import count_own_arguments
+
+DAEMONS = ("agent", "master", "rlog")  # Each is also the name of its package.
+DEV_CLIENTS = ("journal", "run", "state")  # These programs default to the running dev cluster.
 # Each flag that selects a cluster, with its environment variable.
 TARGETS = {"--masters": "QUORATE_MASTERS", "--log": "QUORATE_LOG"}
+HELP_FLAGS = ("-h", "--help")
 
 
-def exec_program(program: str, arguments: list[str]) -> NoReturn:
-    """Execute the program in place of this process, so that signals reach it directly."""
-    environment = dict(os.environ)
-    has_target = not environment.keys().isdisjoint(TARGETS.values()) or any(
-        argument.partition("=")[0] in TARGETS for argument in _own_arguments(arguments)
+def starts_daemon(name: str, arguments: list[str]) -> bool:
+    """Return whether `quorate NAME ARGUMENTS` names a daemon, and neither a verb nor its help."""
+    if name not in DAEMONS:
+        return False
+    return not arguments or (arguments[0].startswith("-") and arguments[0] not in HELP_FLAGS)
+
+
+def exec_daemon(name: str, arguments: list[str]) -> NoReturn:
+    """Execute the daemon in place of this process, so that signals reach it directly."""
+    command = [sys.executable, "-P", "-m", name, *arguments]
+    os.execve(sys.executable, command, os.environ)  # noqa: S606 - The name is one of DAEMONS.
+
+
+class DaemonGroup(TyperGroup):
+    """The verbs of a daemon's noun. Its help and completion also show the daemon's flags."""
+
+    def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
+        if args and args[0].startswith("-"):
+            self._add_daemon_flags()
+        return super().parse_args(ctx, args)
+
+    def shell_complete(self, ctx: Any, incomplete: str) -> Any:
+        if incomplete.startswith("-"):
+            self._add_daemon_flags()
+        elif ctx.params:  # No verb can follow a flag of the daemon.
+            return []
+        return super().shell_complete(ctx, incomplete)
+
+    def _add_daemon_flags(self) -> None:
+        self.params = typer.main.get_command(pkgutil.resolve_name(f"{self.name}.main:app")).params
+
+
+def default_to_dev_cluster(command: Any, arguments: list[str]) -> None:
+    """Point the environment at the running dev cluster, unless the user has named a cluster."""
+    if isinstance(command, TyperGroup):
+        own = arguments[: arguments.index("--")] if "--" in arguments else arguments
+    else:  # The remaining arguments are the user's command.
+        own = arguments[: count_own_arguments(command, arguments, operands=0)]
+    has_target = not os.environ.keys().isdisjoint(TARGETS.values()) or any(
+        argument.partition("=")[0] in TARGETS for argument in own
     )
-    if program in CLIENT_PROGRAMS and not has_target:
-        from quorate.cli.target import read_dev_file
-
-        dev = read_dev_file()
-        if dev is not None:
-            environment["QUORATE_MASTERS"] = ",".join(dev.masters)
-            environment.setdefault("QUORATE_CREDENTIALS", dev.credentials)
-    command = [sys.executable, "-P", "-m", PROGRAMS[program], *arguments]
-    os.execve(sys.executable, command, environment)  # noqa: S606 - The module name is a constant.
-
-
-def _own_arguments(arguments: list[str]) -> list[str]:
-    """Return the arguments before the user's command, guessing which options take a value."""
-    for index, word in enumerate(arguments):
-        before = arguments[index - 1] if index else ""
-        is_value = before.startswith("-") and "=" not in before
-        if word == "--" or not (word.startswith("-") or is_value):
-            return arguments[:index]
-    return arguments
+    if not has_target and (dev := read_dev_file()):
+        os.environ["QUORATE_MASTERS"] = ",".join(dev.masters)
+        os.environ.setdefault("QUORATE_CREDENTIALS", dev.credentials)

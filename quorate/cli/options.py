@@ -7,6 +7,7 @@ from typing import Annotated, Literal, TypeAlias
 import typer
 
 from protocol.support.flags import with_option_group
+from quorate.cli.completion import complete_ids
 from quorate.cli.target import DEFAULT_MASTERS, Target, find_target
 
 FindTarget: TypeAlias = Callable[[], Target]
@@ -41,7 +42,27 @@ Force = Annotated[
 ]
 Plan = Annotated[bool, typer.Option("--plan", help="Show the effects without making the change.")]
 Task = Annotated[
-    str, typer.Argument(metavar="TASK", help="ID of the task, as TASK or FRAMEWORK/TASK.")
+    str,
+    typer.Argument(
+        metavar="TASK",
+        help="ID of the task, as TASK or FRAMEWORK/TASK.",
+        autocompletion=complete_ids("tasks"),
+    ),
+]
+Follow = Annotated[
+    bool, typer.Option("-f", "--follow", help="Keep printing output until the tasks end.")
+]
+Stderr = Annotated[bool, typer.Option("--stderr", help="Print stderr instead of stdout.")]
+Tail = Annotated[
+    int | None,
+    typer.Option(
+        "-n",
+        "--tail",
+        metavar="N",
+        min=-1,
+        help="Start at the last N lines of each task's output. -1 selects all lines.",
+        show_default="all",
+    ),
 ]
 Output = Annotated[Literal["table", "json"], typer.Option("-o", "--output", help="Output format.")]
 
@@ -57,9 +78,8 @@ def target_of(
     Raises: MisuseError.
     """
     before = context.obj or ("", "", False)
-    if not _is_on_command_line(
-        context, "masters"
-    ):  # The group's value already includes the environment.
+    # The group's values already include the environment.
+    if not _is_on_command_line(context, "masters"):
         masters = before[0] or masters
     if not _is_on_command_line(context, "credentials"):
         credentials = before[1] or credentials
@@ -81,24 +101,3 @@ def _is_on_command_line(context: typer.Context, option: str) -> bool:
     """Return whether this option appears on the command line after the subcommand."""
     source = context.get_parameter_source(option)
     return source is not None and source.name == "COMMANDLINE"
-
-
-def group_of(subject: str, text: str) -> typer.Typer:
-    """Return a command group that lists objects of this kind if it has no subcommand."""
-    group = typer.Typer(no_args_is_help=False)
-
-    @group.callback(invoke_without_command=True, help=text)
-    def show(
-        context: typer.Context,
-        masters: Masters = "",
-        credentials: Credentials = "",
-        insecure: Insecure = False,
-        output: Output = "table",
-    ) -> None:
-        context.obj = (masters, credentials, insecure)
-        if context.invoked_subcommand is None:
-            from quorate.cli.commands.lists import show_list
-
-            show_list(subject, find_target(masters, credentials, insecure), output)
-
-    return group

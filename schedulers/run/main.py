@@ -1,19 +1,18 @@
 """The command line of `quorate run`."""
 
-import logging
 import signal
 from typing import Annotated, Literal
 
-import structlog
 import typer
 import uvloop
 
 from protocol.errors import QuorateError
 from protocol.messages.framework import Revocable
 from protocol.support.flag_aliases import with_hidden_aliases
+from protocol.support.flag_values import duration_flag
+from protocol.support.library_logging import silence_logging
 from schedulers.identity import DEFAULT_MASTERS, Framework, load_secrets
 from schedulers.run.errors import JobError
-from schedulers.run.group_file import GroupFile
 from schedulers.run.job import make_job
 from schedulers.run.options import collect_job, find_given
 from schedulers.run.progress import ProgressPrinter
@@ -131,7 +130,8 @@ def run(
     timeout: Annotated[
         float,
         typer.Option(
-            metavar="SECONDS",
+            parser=duration_flag(),
+            metavar="DURATION",
             help="Fail if the tasks have not all started within this time. 0 means no limit.",
         ),
     ] = 0,
@@ -143,8 +143,8 @@ def run(
         float,
         typer.Option(
             "--disconnect-timeout",
-            metavar="SECONDS",
-            min=0,
+            metavar="DURATION",
+            parser=duration_flag(),
             help="Kill a task when its agent has had no connection to a master for this long. 0 "
             "means never.",
         ),
@@ -152,16 +152,16 @@ def run(
     max_time: Annotated[
         float,
         typer.Option(
-            metavar="SECONDS",
-            min=0,
+            metavar="DURATION",
+            parser=duration_flag(),
             help="Kill a task after it has run for this long. 0 means no limit.",
         ),
     ] = 0,
     kill_grace: Annotated[
         float,
         typer.Option(
-            metavar="SECONDS",
-            min=0,
+            metavar="DURATION",
+            parser=duration_flag(),
             show_default="set by the agent",
             help="Time between the kill signal and SIGKILL.",
         ),
@@ -283,6 +283,8 @@ def run(
         typer.Option(
             metavar="N",
             help="Preemption priority. Tasks with a lower priority are preempted first.",
+            min=-(2**31),
+            max=2**31 - 1,
         ),
     ] = 0,
     revocable: Annotated[
@@ -346,8 +348,8 @@ def run(
     check_delay: Annotated[
         float,
         typer.Option(
-            metavar="SECONDS",
-            min=0,
+            metavar="DURATION",
+            parser=duration_flag(),
             help="Time before the first check.",
             rich_help_panel=PANEL_CHECKS,
         ),
@@ -355,14 +357,17 @@ def run(
     check_interval: Annotated[
         float,
         typer.Option(
-            metavar="SECONDS", min=0, help="Time between checks.", rich_help_panel=PANEL_CHECKS
+            metavar="DURATION",
+            parser=duration_flag(),
+            help="Time between checks.",
+            rich_help_panel=PANEL_CHECKS,
         ),
     ] = CHECK_INTERVAL_S,
     check_timeout: Annotated[
         float,
         typer.Option(
-            metavar="SECONDS",
-            min=0,
+            metavar="DURATION",
+            parser=duration_flag(),
             help="Time after which an unanswered check fails.",
             rich_help_panel=PANEL_CHECKS,
         ),
@@ -370,8 +375,8 @@ def run(
     check_grace: Annotated[
         float,
         typer.Option(
-            metavar="SECONDS",
-            min=0,
+            metavar="DURATION",
+            parser=duration_flag(),
             help="Ignore failed health checks for this long after the start, or until the first "
             "success.",
             rich_help_panel=PANEL_CHECKS,
@@ -382,6 +387,7 @@ def run(
         typer.Option(
             metavar="N",
             min=0,
+            max=1_000_000,
             help="Number of consecutive failed health checks after which a task is killed.",
             rich_help_panel=PANEL_CHECKS,
         ),
@@ -451,6 +457,7 @@ def run(
         typer.Option(
             metavar="N",
             min=0,
+            max=1000,
             show_default="the kernel's, 100",
             help="Relative weight for disk I/O, from 1 to 1000.",
             rich_help_panel=PANEL_ISOLATION,
@@ -516,13 +523,14 @@ def run(
     until another process resumes it.
     """
     given = locals()
-    # Suppress the connection layer's log lines, so that the user sees only progress output.
-    structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(logging.CRITICAL))
+    silence_logging()
     progress = ProgressPrinter(is_json=output == "json")
     try:
         given["name"] = name = name or durable
         job = None  # None resumes the recorded durable job.
         if group:
+            from schedulers.run.group_file import GroupFile  # Other jobs need no TOML parser.
+
             job = GroupFile(group, context).make_job(name, instances)
         elif not durable or find_given(context):
             job = make_job(collect_job(given))

@@ -1,14 +1,13 @@
 """Progress output of `quorate run` on stderr, as text or JSON."""
 
+import json
 import sys
-
-import msgspec
-from rich.console import Console
-from rich.text import Text
 
 from protocol.messages.values import TaskReason, TaskState, TaskStatus
 from protocol.model.task import HEALTH, READINESS, describe_checks
+from protocol.support.colors import paint, supports_colors
 from protocol.support.stdout import print_line
+from protocol.support.text import escape
 
 STYLES = {
     TaskState.RUNNING: "green",
@@ -21,27 +20,19 @@ STYLES = {
 }
 
 
-class ProgressConsole(Console):
-    """A console that tolerates a closed pipe. Rich's default would discard stdout and exit."""
-
-    def on_broken_pipe(self) -> None:
-        """Discard all further output."""
-        self.quiet = True
-
-
 class ProgressPrinter:
     """Writes one line per event, with colours only on a terminal."""
 
     def __init__(self, *, is_json: bool) -> None:
         self._is_json = is_json
-        self._console = ProgressConsole(stderr=True, highlight=False, soft_wrap=True)
+        self._has_colors = supports_colors(sys.stderr)
 
     def say(self, text: str, style: str = "dim") -> None:
         """Write a progress message."""
         if self._is_json:
             self._write_json({"message": text})
         else:
-            self._console.print(Text(f"quorate: {text}", style))
+            print_line(self._format(f"quorate: {text}", style), sys.stderr)
 
     def warn(self, text: str) -> None:
         """Write a warning."""
@@ -52,20 +43,27 @@ class ProgressPrinter:
         if self._is_json:
             self._write_json(status_fields(status))
             return
-        line = Text(f"{status.framework_id}/{status.task_id} ")
-        line.append(status.state.name, STYLES.get(status.state, "yellow"))
-        line.append(describe_status(status), "dim")
-        self._console.print(line)
+        state = self._format(status.state.name, STYLES.get(status.state, "yellow"))
+        details = self._format(describe_status(status), "dim")
+        print_line(f"{status.framework_id}/{status.task_id} {state}{details}", sys.stderr)
 
     def print_result(self, lines: list[str], fields: dict[str, object]) -> None:
         """Write the result to stdout. Raises: BrokenPipeError."""
         if self._is_json:
-            lines = [msgspec.json.encode(fields).decode()]
+            lines = [_encode(fields)]
         sys.stdout.write("".join(f"{line}\n" for line in lines))
         sys.stdout.flush()
 
     def _write_json(self, fields: dict[str, object]) -> None:
-        print_line(msgspec.json.encode(fields).decode(), sys.stderr)
+        print_line(_encode(fields), sys.stderr)
+
+    def _format(self, text: str, style: str) -> str:
+        text = "\n".join(map(escape, text.split("\n")))
+        return paint(text, style) if self._has_colors else text
+
+
+def _encode(fields: dict[str, object]) -> str:
+    return json.dumps(fields, separators=(",", ":"))
 
 
 def status_fields(status: TaskStatus) -> dict[str, object]:

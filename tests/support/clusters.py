@@ -12,7 +12,8 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 from protocol.messages.operator import MasterView
-from quorate.cli.client import query_all_masters, silence_logging
+from protocol.support.library_logging import silence_logging
+from quorate.cli.client import query_all_masters
 from quorate.cli.dev.cluster import EmbeddedCluster
 from quorate.cli.output.json_views import plain_task
 

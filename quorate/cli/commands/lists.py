@@ -1,9 +1,8 @@
-"""Implementation of the commands that list cluster objects, such as `quorate ps`."""
+"""Implementation of the commands that list cluster objects, such as `quorate task list`."""
 
 import re
 import sys
-from collections.abc import Sequence
-from dataclasses import replace
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from protocol.messages.operator import (
@@ -33,7 +32,8 @@ from protocol.messages.operator import (
     VolumeView,
     WindowView,
 )
-from protocol.support.tables import open_console
+from protocol.support.tables import print_table
+from protocol.support.text import escape
 from quorate.cli.client import (
     fetch_list,
     now_ns,
@@ -42,25 +42,29 @@ from quorate.cli.client import (
     require_leader,
     run,
 )
-from quorate.cli.output.tables import show
+from quorate.cli.commands.agent.failure_guard import print_guard_status
+from quorate.cli.commands.filters import matches, parse_filters, split_values
+from quorate.cli.output.details import wide_columns
+from quorate.cli.output.identity import names_of
+from quorate.cli.output.tables import STYLES, show
 from quorate.cli.target import Target
 from rlog.raft.cluster_id import is_other
 
 # A view is sorted by the first of these fields that it has.
 KEYS = ("offer_id", "framework_id", "agent_id", "role", "name")
 REQUESTS: dict[str, tuple[type, Any]] = {
-    "tasks": (TaskView, ListTasks()),
-    "agents": (AgentView, ListAgents()),
-    "frameworks": (FrameworkView, ListFrameworks()),
-    "offers": (OfferView, ListOffers()),
-    "roles": (RoleView, ListRoles()),
-    "policies": (PolicyView, ListPolicies()),
-    "quotas": (QuotaView, ListQuotas()),
-    "bookings": (BookingView, ListBookings()),
-    "volumes": (VolumeView, ListVolumes()),
-    "reservations": (ReservationView, ListReservations()),
-    "operations": (OperationView, ListOperations()),
-    "windows": (WindowView, ListWindows()),
+    "tasks": (TaskView, ListTasks),
+    "agents": (AgentView, ListAgents),
+    "frameworks": (FrameworkView, ListFrameworks),
+    "offers": (OfferView, ListOffers),
+    "roles": (RoleView, ListRoles),
+    "policies": (PolicyView, ListPolicies),
+    "quotas": (QuotaView, ListQuotas),
+    "bookings": (BookingView, ListBookings),
+    "volumes": (VolumeView, ListVolumes),
+    "reservations": (ReservationView, ListReservations),
+    "operations": (OperationView, ListOperations),
+    "windows": (WindowView, ListWindows),
 }
 EMPTY = {
     TaskView: "no tasks; start one with: quorate run -- echo hello",
@@ -71,28 +75,60 @@ EMPTY = {
     QuotaView: "no quotas; set one with: quorate quota set ROLE --limit cpus:4",
     BookingView: "no bookings; create one with: quorate booking set NAME ROLE --share 20",
     VolumeView: "no volumes; create one with: quorate volume create AGENT RESERVATION 20GiB",
-    ReservationView: "no reservations; create one with: quorate reserve AGENT ROLE cpus:2",
+    ReservationView: "no reservations; add one with: quorate reservation create AGENT ROLE cpus:2",
     OperationView: "no operations: all have finished and been acknowledged",
     WindowView: "no windows; add one with: quorate maintenance schedule NAME AGENT… --start +2h",
     RoleView: "no roles: no framework has subscribed yet",
 }
 
 
-def show_list(subject: str, target: Target, form: str, is_all: bool = False) -> None:
-    """Print all objects of one kind.
+def show_list(
+    subject: str,
+    target: Target,
+    form: str,
+    is_all: bool = False,
+    filters: Mapping[str, Sequence[str]] | None = None,
+) -> None:
+    """Print the objects of one kind that pass the filters.
 
-    Raises: CommandError if no master responds.
+    A filter by state also searches the tasks and frameworks that have ended.
+
+    Raises: CommandError if no master responds; MisuseError for a filter that is not valid.
     """
-    kind, views = run(fetch(subject, target, is_all))
-    console = open_console()
-    if not views and form == "table":
-        sys.stderr.write(f"{EMPTY[kind]}\n")
-        return
-    show(console, kind, views, form, now_ns())
-    if kind is MasterView and form == "table":
-        _show_below(views)
+    filters = dict(filters or {})
+    kind = MasterView if subject == "masters" else REQUESTS[subject][0]
+    is_selected = parse_filters(kind, filters)
+    if "framework" in filters and kind is not TaskView:  # These views lack the framework's name.
+        filters["framework"] = _add_framework_ids(target, filters["framework"])
+        is_selected = parse_filters(kind, filters)
+    is_all = is_all or ("state" in filters and kind in (TaskView, FrameworkView))
+    _, found = run(fetch(subject, target, is_all))
+    views = [view for view in found if is_selected(view)]
+    is_table = form in ("table", "wide")
+    if is_table and not views:
+        sys.stderr.write(f"no {subject} match the filters\n" if filters else f"{EMPTY[kind]}\n")
+    elif form == "name":
+        sys.stdout.writelines(f"{escape(names_of(view)[0])}\n" for view in views)
+    elif form == "wide":
+        print_table(wide_columns(kind), views, now_ns(), STYLES)
+    else:
+        show(kind, views, form, now_ns())
+    sys.stdout.flush()  # Notes on stderr follow the table.
+    if kind is AgentView and is_table:
+        print_guard_status(target)
+    if kind is MasterView and is_table:
+        _show_below(found)
     if kind is MasterView:
-        require_leader(views)
+        require_leader(found)
+
+
+def _add_framework_ids(target: Target, texts: Sequence[str]) -> list[str]:
+    """Return the patterns, followed by the IDs of the frameworks whose names they match."""
+    patterns = split_values(texts)
+    views = run(fetch_list(target, ListFrameworks(), allow_stale=True))
+    return patterns + [
+        view.framework_id for view in views if any(matches(view.name, each) for each in patterns)
+    ]
 
 
 def _show_below(views: Sequence[MasterView]) -> None:
@@ -115,9 +151,8 @@ async def fetch(subject: str, target: Target, is_all: bool = False) -> tuple[typ
     """Return the view type and the views for a kind of object."""
     if subject == "masters":
         return MasterView, await query_all_masters(target)
-    kind, request = REQUESTS[subject]
-    if is_all:
-        request = replace(request, all=True)
+    kind, request_type = REQUESTS[subject]
+    request = request_type(all=True) if is_all else request_type()
     views = await fetch_list(target, request, allow_stale=True)
     if kind is not TaskView:  # Tasks already arrive in launch order.
         views.sort(key=_natural_key)

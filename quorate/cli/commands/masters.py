@@ -1,19 +1,27 @@
-"""Definitions of the `quorate masters` subcommands for status, membership and leadership."""
+"""Definitions of the `quorate master` verbs for status, membership and leadership."""
 
 from typing import Annotated
 
 import typer
 
-from quorate.cli.options import Plan, group_of, on_cluster
+from protocol.support.flag_values import duration_flag
+from quorate.cli.dispatch import DaemonGroup
+from quorate.cli.nouns import group_of, noun_of
+from quorate.cli.options import Plan, on_cluster
 from quorate.cli.target import Target
 
 # The default wait of `replace` is long because the new master receives the whole log.
 WAIT_S = 600.0
 
-app = group_of(
+verbs = typer.Typer()
+app = noun_of(
     "masters",
-    "Show the status of the masters, change membership or transfer leadership.",
+    "Manage the masters with a command, or start a master on this host with the options.",
+    cls=DaemonGroup,
 )
+app.add_typer(verbs)
+plural_app = group_of("masters", "List the masters, change membership or transfer leadership.")
+plural_app.add_typer(verbs)
 
 Address = Annotated[
     str, typer.Argument(metavar="ADDRESS", help="Address (host:port) of the master.")
@@ -21,15 +29,14 @@ Address = Annotated[
 Wait = Annotated[
     float,
     typer.Option(
-        metavar="SECONDS",
+        metavar="DURATION",
         help="Wait up to this long for the new master to catch up.",
-        min=0,
-        max=86_400,
+        parser=duration_flag(maximum_s=86_400),
     ),
 ]
 
 
-@app.command("add")
+@verbs.command("add")
 @on_cluster
 def add_master(
     target: Target,
@@ -44,7 +51,7 @@ def add_master(
     add_master(target, address)
 
 
-@app.command("promote")
+@verbs.command("promote")
 @on_cluster
 def promote_master(
     target: Target,
@@ -57,7 +64,7 @@ def promote_master(
     promote_master(target, address, wait)
 
 
-@app.command("remove")
+@verbs.command("remove")
 @on_cluster
 def remove_master(
     target: Target,
@@ -70,7 +77,7 @@ def remove_master(
     (plan_removal if plan else remove_master)(target, address)
 
 
-@app.command("replace")
+@verbs.command("replace")
 @on_cluster
 def replace_master(
     target: Target,
@@ -88,7 +95,7 @@ def replace_master(
     replace_master(target, old, new, wait)
 
 
-@app.command("transfer")
+@verbs.command("transfer")
 @on_cluster
 def transfer_leadership(
     target: Target,

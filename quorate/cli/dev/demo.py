@@ -15,20 +15,23 @@ from pathlib import Path
 import uvloop
 from rich.console import Console
 from rich.markup import escape
+from rich.text import Text
 
 from protocol.errors import QuorateError, Unavailable
 from protocol.messages.operator import ListTasks, MasterView, TaskView
+from protocol.support.library_logging import silence_logging
 from protocol.support.stop_signals import discard_closed_output
+from protocol.support.tables import format_table
 from protocol.support.text import count_of
 from protocol.transport.operator_client import OperatorClient
-from quorate.cli.client import identify, list_all, now_ns, query_all_masters, silence_logging
+from quorate.cli.client import identify, list_all, now_ns, query_all_masters
 from quorate.cli.commands.lists import fetch
 from quorate.cli.commands.task.logs import read_log
 from quorate.cli.dev.cluster import EmbeddedCluster
 from quorate.cli.dev.demo_framework import OfferHolder
 from quorate.cli.dev.demo_workloads import Workload
 from quorate.cli.dev.processes import Child, remove_tree
-from quorate.cli.output.tables import exit_of, show
+from quorate.cli.output.tables import COLUMNS, STYLES, exit_of
 from quorate.cli.target import CommandError, MisuseError
 
 POLL_S = 0.1
@@ -276,7 +279,10 @@ class Demo:
 
     def _show_views(self, kind: type, views: Sequence[object]) -> None:
         if views:
-            show(self._console, kind, views, "table", now_ns())
+            columns, now = COLUMNS[kind], now_ns()
+            rows = [[column.cell(view, now) for column in columns] for view in views]
+            table = format_table(columns, rows, self._console.width, STYLES)
+            self._console.print(Text.from_ansi(table.rstrip()), soft_wrap=True)
         else:
             self._console.print("(none)", style="dim")
 

@@ -9,10 +9,10 @@ from pathlib import Path
 
 import uvloop
 
+from protocol.support.library_logging import silence_logging
 from protocol.support.stdout import print_line
 from protocol.support.stop_signals import discard_closed_output
 from protocol.support.text import count_of
-from quorate.cli.client import silence_logging
 from quorate.cli.dev.cluster import EmbeddedCluster
 from quorate.cli.target import CommandError, read_dev_file, remove_dev_file, write_dev_file
 

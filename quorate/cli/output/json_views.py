@@ -22,7 +22,6 @@ from protocol.messages.values import Discovery, Quantity
 from protocol.model.port_mappings import find_published
 from protocol.model.task import HEALTH, READINESS
 from protocol.resources import Resources
-from rlog.kv.reads import SpaceView
 
 BYTES = ("mem", "disk")
 PORTS_MAX = 100  # The most ports listed for one task.
@@ -137,13 +136,13 @@ def plain_task(view: TaskView) -> Plain:
         "labels": {each.name: each.value for each in view.description.labels},
         "group": view.description.group.name or None,
         "discovery": _plain_discovery(view.description.discovery),
-        "reached_at": _plain_ports(view),
+        "reached_at": plain_ports(view),
         "launched_ns": view.launched_ns,
         "stamp_ns": status.stamp_ns,
     }
 
 
-def _plain_ports(view: TaskView) -> list[Plain]:
+def plain_ports(view: TaskView) -> list[Plain]:
     """Return each host address of a task together with the container port that it maps to."""
     host = view.agent_address.rpartition(":")[0]
     description = view.description
@@ -308,5 +307,4 @@ PLAIN: Mapping[type, Callable[..., Plain]] = {
     OperationView: plain_operation,
     WindowView: asdict,
     BookingView: plain_booking,
-    SpaceView: asdict,
 }

@@ -1,10 +1,9 @@
 """Define the table columns of each view and format their cells."""
 
 import json
+import sys
 from collections.abc import Sequence
 from typing import Any
-
-from rich.console import Console
 
 from protocol.messages.operator import (
     AgentView,
@@ -24,9 +23,8 @@ from protocol.messages.operator import (
 from protocol.messages.values import Quantity, TaskReason, TaskState
 from protocol.model.task import HEALTH, READINESS, TERMINAL
 from protocol.resources import Resources, format_amount, format_resources
-from protocol.support.tables import Column, tabulate
+from protocol.support.tables import Column, print_table
 from quorate.cli.output.json_views import BYTES, PLAIN, is_exited
-from rlog.kv.reads import SpaceView
 
 AMOUNT_CHARS_MAX = 7
 STYLES = {
@@ -332,15 +330,6 @@ COLUMNS: dict[type, tuple[Column, ...]] = {
         Column("YES", lambda v, _: str(v.accepted), is_number=True),
         Column("NO", lambda v, _: str(v.declined), is_number=True),
     ),
-    SpaceView: (
-        Column("SPACE", lambda v, _: v.space, shrinks=True),
-        Column("OWNER", lambda v, _: v.owner or "-", shrinks=True),
-        Column("REVISION", lambda v, _: str(v.revision), is_number=True),
-        Column("KEYS", lambda v, _: str(v.keys), is_number=True),
-        Column("BYTES", lambda v, _: str(v.size_bytes), is_number=True),
-        Column("LEASES", lambda v, _: str(v.leases), is_number=True),
-        Column("JOURNALS", lambda v, _: str(v.journals), is_number=True),
-    ),
     MasterView: (
         Column("MASTER", lambda v, _: v.address, shrinks=True),
         Column("ROLE", lambda v, _: role_of(v)),
@@ -357,11 +346,9 @@ def _known(view: MasterView, number: int) -> str:
     return str(number) if view.is_reachable else "-"
 
 
-def show(console: Console, kind: type, views: Sequence[Any], form: str, now_ns: int) -> None:
+def show(kind: type, views: Sequence[Any], form: str, now_ns: int) -> None:
     """Print views of one kind as `form`: "table" or "json"."""
     if form == "json":
-        console.file.write(json.dumps([PLAIN[kind](view) for view in views], indent=2) + "\n")
-        return
-    columns = COLUMNS[kind]
-    rows = [[column.cell(view, now_ns) for column in columns] for view in views]
-    console.print(tabulate(columns, rows, console.width, STYLES))
+        sys.stdout.write(json.dumps([PLAIN[kind](view) for view in views], indent=2) + "\n")
+    else:
+        print_table(COLUMNS[kind], views, now_ns, STYLES)

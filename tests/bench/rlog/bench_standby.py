@@ -10,7 +10,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
-from quorate.cli.client import silence_logging
+from protocol.support.library_logging import silence_logging
 from quorate.cli.dev.processes import Child
 from rlog.client import Connection
 from tests.bench.measure import describe_place, median

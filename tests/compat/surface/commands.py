@@ -15,7 +15,7 @@ from unittest import mock
 
 import typer
 
-# `quorate NAME` replaces itself with another program for each of these.
+# Each of these is a program of its own, which `quorate NAME` may execute in its own place.
 DELEGATED = ("agent", "journal", "master", "rlog", "run", "state")
 
 
@@ -42,11 +42,24 @@ def load_programs(script):
     root = _load_parser(pkgutil.resolve_name(script))
     programs = {"quorate": root}
     for name in DELEGATED:
-        with mock.patch.object(sys, "argv", ["quorate", name, "--help"]):
-            argv = intercept(os, "execve", lambda _, argv, __: argv, root.main)
-        module = argv[argv.index("-m") + 1]
-        programs[f"quorate {name}"] = _load_parser(lambda module=module: _run_module(module))
+        if module := _find_executed_module(root, name):
+            programs[f"quorate {name}"] = _load_parser(lambda module=module: _run_module(module))
+        else:
+            programs[f"quorate {name}"] = root.commands[name]
     return programs
+
+
+def _find_executed_module(root, name):
+    """Return the module that `quorate NAME` executes, or None if it parses the flags itself."""
+    with (
+        mock.patch.object(sys, "argv", ["quorate", name, "--no-such-flag"]),
+        mock.patch.dict(os.environ),
+        contextlib.redirect_stderr(io.StringIO()),
+        contextlib.suppress(SystemExit),
+    ):
+        argv = intercept(os, "execve", lambda _, argv, __: argv, root.main)
+        return argv[argv.index("-m") + 1]
+    return None
 
 
 def describe_commands(programs):

@@ -15,8 +15,9 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from protocol.messages.operator import CompactLog, Failed, LogCompacted, MasterView
+from protocol.support.library_logging import silence_logging
 from protocol.transport.operator_client import OperatorClient
-from quorate.cli.client import identify, query_all_masters, silence_logging
+from quorate.cli.client import identify, query_all_masters
 from quorate.cli.dev.processes import Child, free_ports
 from quorate.cli.target import Target
 from tests.bench.rlog.history import write_history

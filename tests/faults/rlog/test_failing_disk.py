@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.cli.client import silence_logging
+from protocol.support.library_logging import silence_logging
 from quorate.cli.dev.processes import stop_all
 from rlog.client import StateClient
 from tests.faults.harness.cluster import until

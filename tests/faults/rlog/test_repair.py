@@ -17,7 +17,8 @@ from protocol.messages.operator import (
     SetWeight,
     TransferLeadership,
 )
-from quorate.cli.client import ask, fetch_list, silence_logging
+from protocol.support.library_logging import silence_logging
+from quorate.cli.client import ask, fetch_list
 from quorate.cli.commands.log.compact import compact_masters
 from quorate.cli.dev.cluster import EmbeddedCluster
 from quorate.cli.dev.processes import Child, free_ports

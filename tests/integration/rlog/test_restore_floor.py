@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.cli.client import silence_logging
+from protocol.support.library_logging import silence_logging
 from rlog.client.requests import Refusal
 from rlog.kv.messages import Change
 from tests.support.clusters import Cluster, running_cluster, wait_for

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.cli.client import silence_logging
+from protocol.support.library_logging import silence_logging
 from quorate.cli.dev.processes import free_ports
 from rlog.client import Journal, StateClient
 from rlog.client.requests import Refusal

@@ -5,8 +5,7 @@ from typing import Annotated
 import pytest
 import typer
 
-from quorate.cli.dispatch import PROGRAMS
-from tests.compat.surface.commands import load_programs
+from tests.compat.surface.commands import DELEGATED, load_programs
 
 
 def find_missing_help(name, command):
@@ -30,7 +29,7 @@ def programs():
     return load_programs("quorate.cli.main:main")
 
 
-@pytest.mark.parametrize("name", ["quorate", *(f"quorate {name}" for name in PROGRAMS)])
+@pytest.mark.parametrize("name", ["quorate", *(f"quorate {name}" for name in DELEGATED)])
 def test_every_command_argument_and_flag_has_help(programs, name):
     assert list(find_missing_help(name, programs[name])) == []
 

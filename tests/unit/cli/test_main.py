@@ -1,18 +1,16 @@
 """The command line: what it offers, and how it says no."""
 
 import os
+import re
 import subprocess
 import sys
+from importlib import metadata
 from pathlib import Path
 
 import pytest
 
-from quorate.cli.dispatch import _own_arguments
+from quorate.cli.registry import ALIASES, COMMANDS
 
-COMMANDS = (
-    "ps", "agents", "frameworks", "offers", "masters", "roles", "weight", "quota", "explain",
-    "kill", "teardown", "logs", "master", "agent", "run", "dev", "demo",
-)  # fmt: skip
 HEAVY = ("uvloop", "capnp", "asyncio", "lmdb", "msgspec", "structlog")
 
 
@@ -30,8 +28,16 @@ def quorate(*arguments: str, home: Path | None = None) -> subprocess.CompletedPr
 
 
 def test_help_names_every_command() -> None:
-    listed = {line.strip("│ ").split(" ")[0] for line in quorate("--help").stdout.splitlines()}
-    assert set(COMMANDS) <= listed
+    text = quorate("--help").stdout
+    listed = {line.split()[1] for line in text.splitlines() if re.match(r"│ [a-z]", line)}
+    assert listed == set(COMMANDS)
+    assert set(ALIASES) <= set(re.findall(r"\w+", text.partition("Short")[2]))
+
+
+@pytest.mark.parametrize("word", ["--version", "version"])
+def test_version_is_that_of_the_installed_package(word):
+    ran = quorate(word)
+    assert (ran.returncode, ran.stdout) == (0, f"quorate {metadata.version('quorate')}\n")
 
 
 def test_help_imports_nothing_heavy() -> None:
@@ -93,17 +99,3 @@ os.execvp("sh", ["sh", "-c", "found=$(readlink /proc/$$/fd/0 /proc/$$/fd/1); ech
     command = ["sh", "-c", 'exec "$@" <&- >&-', "sh", sys.executable, "-c", code]
     ran = subprocess.run(command, stderr=subprocess.PIPE, text=True, timeout=30, check=False)
     assert ran.stderr == "/dev/null /dev/null\n"
-
-
-@pytest.mark.parametrize(
-    ("words", "own"),
-    [
-        (["echo", "--masters", "x"], []),
-        (["--", "echo", "--masters=x"], []),
-        (["-n", "2", "--cpus=1", "--", "--masters", "x"], ["-n", "2", "--cpus=1"]),
-        (["--masters", "m:1", "--", "true"], ["--masters", "m:1"]),
-        (["--masters=m:1", "true"], ["--masters=m:1"]),
-    ],
-)
-def test_options_of_the_users_command_are_not_ours(words: list[str], own: list[str]) -> None:
-    assert _own_arguments(words) == own

@@ -5,7 +5,8 @@ from pathlib import Path
 import pytest
 from typer.testing import CliRunner
 
-from quorate.cli.options import group_of, on_cluster
+from quorate.cli.nouns import group_of
+from quorate.cli.options import on_cluster
 from quorate.cli.target import Target
 
 

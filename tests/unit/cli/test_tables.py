@@ -2,11 +2,13 @@
 
 import io
 import json
+import os
 from collections.abc import Sequence
+from contextlib import redirect_stdout
 from dataclasses import replace
+from unittest import mock
 
 import pytest
-from rich.console import Console
 
 from protocol.messages.operator import (
     AgentView,
@@ -29,7 +31,7 @@ from protocol.messages.values import (
     Verdict,
 )
 from protocol.resources import Resources
-from protocol.support.tables import Column, shorten, tabulate
+from protocol.support.tables import Column, format_table, shorten
 from quorate.cli.output.tables import amount, exit_of, format_age, progress_of, share, show, weight
 
 SECOND_NS = 1_000_000_000
@@ -71,8 +73,9 @@ KILLED = TaskView(
 
 def render(kind: type, views: Sequence[object], width: int = 80, form: str = "table") -> str:
     file = io.StringIO()
-    show(Console(file=file, width=width, highlight=False), kind, views, form, NOW_NS)
-    return "\n".join(line.rstrip() for line in file.getvalue().splitlines())
+    with redirect_stdout(file), mock.patch.dict(os.environ, COLUMNS=str(width), NO_COLOR="1"):
+        show(kind, views, form, NOW_NS)
+    return file.getvalue().removesuffix("\n")
 
 
 def test_tasks_fit_in_80_columns() -> None:
@@ -290,6 +293,15 @@ op-2       fw-1       FAILED   a1     its framework  90s  disk is full"""
 
 
 def test_cells_steer_no_terminal() -> None:
-    out, name = io.StringIO(), Column("NAME", lambda view, _: str(view))
-    Console(file=out, width=80).print(tabulate([name], [["a\x1b[2J\rb"]], 80))
-    assert out.getvalue().split() == ["NAME", "a\\x1b[2J\\rb"]
+    name = Column("NAME", lambda view, _: str(view))
+    assert format_table([name], [["a\x1b[2J\rb"]], 80).split() == ["NAME", "a\\x1b[2J\\rb"]
+
+
+def test_colours_and_wide_characters_keep_columns_aligned():
+    columns = [Column("STATE", str), Column("N", str, is_number=True)]
+    table = format_table(columns, [["up", "1"], ["日本", "22"]], 80, {"up": "green"})
+    assert table.splitlines() == [
+        "\x1b[1mSTATE\x1b[0m   \x1b[1mN\x1b[0m",
+        "\x1b[32mup\x1b[0m      1",
+        "日本   22",
+    ]

@@ -1,31 +1,28 @@
 """The `quorate agent` subcommands. Without a subcommand, `quorate agent` starts an agent."""
 
-from typing import Annotated, Any
+from typing import Annotated
 
 import typer
-from typer.core import TyperGroup
 
+from protocol.support.flag_values import duration_flag
 from protocol.support.flags import Yes
-from quorate.cli.dispatch import exec_program
+from quorate.cli.completion import complete_ids
+from quorate.cli.dispatch import DaemonGroup
+from quorate.cli.nouns import noun_of
 from quorate.cli.options import Force, Plan, on_cluster
 from quorate.cli.target import Target
 
-Agent = Annotated[str, typer.Argument(metavar="AGENT", help="ID or hostname of the agent.")]
+Agent = Annotated[
+    str,
+    typer.Argument(
+        metavar="AGENT", help="ID or hostname of the agent.", autocompletion=complete_ids("agents")
+    ),
+]
 
-
-class AgentGroup(TyperGroup):
-    """Passes the arguments to the agent daemon unless they start with a subcommand."""
-
-    def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
-        if not args or args[0] not in self.commands:
-            exec_program("agent", args)
-        return super().parse_args(ctx, args)
-
-
-app = typer.Typer(
-    cls=AgentGroup,
-    help="Start an agent on this host (`quorate agent --help`), or manage agents with drain, "
-    "undrain, deactivate, activate, gone and release (`quorate agent drain --help`).",
+app = noun_of(
+    "agents",
+    "Manage agents with a command, or start an agent on this host with the options.",
+    cls=DaemonGroup,
 )
 
 
@@ -38,21 +35,19 @@ def drain(
     grace: Annotated[
         float | None,
         typer.Option(
-            metavar="SECONDS",
+            metavar="DURATION",
             help="Maximum time between a task's kill signal and SIGKILL.",
             show_default="each task's own",
-            min=0,
-            max=86_400,
+            parser=duration_flag(maximum_s=86_400),
         ),
     ] = None,
     deadline: Annotated[
         float | None,
         typer.Option(
-            metavar="SECONDS",
+            metavar="DURATION",
             help="Time for tasks to finish or move before they are killed.",
             show_default="0",
-            min=0,
-            max=30 * 86_400,
+            parser=duration_flag(maximum_s=30 * 86_400),
         ),
     ] = None,
     mark_gone: Annotated[
@@ -62,10 +57,9 @@ def drain(
     wait: Annotated[
         float,
         typer.Option(
-            metavar="SECONDS",
+            metavar="DURATION",
             help="Wait up to this long for the agent to become empty.",
-            min=0,
-            max=30 * 86_400,
+            parser=duration_flag(maximum_s=30 * 86_400),
         ),
     ] = 0,
     force: Force = False,
@@ -121,10 +115,9 @@ def release(
         float,
         typer.Option(
             "--for",
-            metavar="SECONDS",
+            metavar="DURATION",
             help="Time after which the guard applies again. 0 restores it now.",
-            min=0,
-            max=86_400,
+            parser=duration_flag(maximum_s=86_400),
         ),
     ] = 600,
     plan: Plan = False,

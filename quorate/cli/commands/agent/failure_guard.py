@@ -13,7 +13,6 @@ from protocol.messages.operator import (
 )
 from protocol.support.text import count_of
 from quorate.cli.client import ask, fetch_list, now_ns, run
-from quorate.cli.commands.agent.drain import print_truncated
 from quorate.cli.output.tables import format_age
 from quorate.cli.target import Target
 
@@ -32,6 +31,8 @@ def suspend_guard(target: Target, seconds: float) -> None:
 
 def print_release_plan(target: Target) -> None:
     """Print the agents that would be marked unreachable. Raises: CommandError."""
+    from quorate.cli.commands.agent.drain import print_truncated  # `agent list` does not need it.
+
     views: list[AgentView] = run(fetch_list(target, ListAgents()))
     unresponsive = [view for view in views if view.state == "disconnected"]
     tasks = count_of(sum(view.tasks for view in unresponsive), "task")

@@ -5,7 +5,9 @@ from typing import Annotated
 
 import typer
 
-from quorate.cli.options import Force, Plan, group_of, on_cluster
+from protocol.support.flag_values import duration_flag
+from quorate.cli.nouns import group_of
+from quorate.cli.options import Force, Plan, on_cluster
 from quorate.cli.target import Target
 
 TIME = (
@@ -40,11 +42,10 @@ def schedule(
     grace: Annotated[
         float,
         typer.Option(
-            metavar="SECONDS",
+            metavar="DURATION",
             help="Maximum time between a task's kill signal and SIGKILL.",
             show_default="each task's own",
-            min=0,
-            max=86_400,
+            parser=duration_flag(maximum_s=86_400),
         ),
     ] = 0,
     force: Force = False,

@@ -4,6 +4,7 @@ from typing import Annotated
 
 import typer
 
+from protocol.parsing.numbers import INTEGER_MAX
 from quorate.cli.commands.log.recover import recover_log
 from quorate.cli.options import FindTarget, Output, on_cluster, on_optional_cluster
 from quorate.cli.target import Target
@@ -45,7 +46,13 @@ def export(
     data_dir: DataDir,
     first: Annotated[
         int,
-        typer.Option("--from", metavar="INDEX", help="Index of the first entry to export.", min=1),
+        typer.Option(
+            "--from",
+            metavar="INDEX",
+            help="Index of the first entry to export.",
+            min=1,
+            max=INTEGER_MAX,
+        ),
     ] = 1,
     last: Annotated[
         int,
@@ -55,6 +62,7 @@ def export(
             help="Index of the last entry to export.",
             show_default="end of the log",
             min=0,
+            max=INTEGER_MAX,
         ),
     ] = 0,
     output: Annotated[
@@ -87,6 +95,7 @@ def replay(
             metavar="EVENTS",
             help="Print a state digest after every EVENTS events. 0 prints only the final one.",
             min=0,
+            max=INTEGER_MAX,
         ),
     ] = 0,
     output: Output = "table",
@@ -189,10 +198,16 @@ def restore(
     restore(file, data_dir, listen, peers)
 
 
-top_level = typer.Typer()  # These commands appear directly under `quorate`.
+event_app = typer.Typer(no_args_is_help=True)
+replay_app = typer.Typer()
 
 
-@top_level.command("events")
+@event_app.callback()
+def event() -> None:
+    """List or follow the cluster's events."""
+
+
+@event_app.command("list")
 @on_cluster
 def show_events(
     target: Target,
@@ -211,6 +226,7 @@ def show_events(
             metavar="N",
             help="Number of latest events to print if --from is not passed.",
             min=1,
+            max=INTEGER_MAX,
         ),
     ] = 50,
     follow: Annotated[
@@ -249,7 +265,7 @@ def show_events(
     show_events(target, query)
 
 
-@top_level.command("replay")
+@replay_app.command("replay")
 @on_optional_cluster
 def replay_cluster(
     find: FindTarget,

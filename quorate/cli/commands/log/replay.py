@@ -4,6 +4,7 @@ import json
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from dataclasses import asdict
 from typing import Any
 
 from master.core.reservations.view import (
@@ -36,13 +37,14 @@ from protocol.messages.operator import (
     VolumeView,
     WindowView,
 )
-from protocol.support.tables import open_console
+from protocol.parsing.numbers import is_integer
+from protocol.support.tables import Column, print_table
 from quorate.cli.commands.log.log_types import AnyState, LogType, log_type_of_archive
 from quorate.cli.commands.log.sources import LogSource
 from quorate.cli.output.durations import format_time, parse_time
 from quorate.cli.output.json_views import PLAIN
 from quorate.cli.output.progress import Advance, progress
-from quorate.cli.output.tables import show
+from quorate.cli.output.tables import COLUMNS, STYLES
 from quorate.cli.target import CommandError, MisuseError
 from rlog.kv.reads import SpaceView, view_spaces
 from rlog.log import Committed
@@ -50,6 +52,15 @@ from rlog.storage.readonly import ReadOnlyLog, open_readonly
 
 # A view type and the function that builds its views from a state.
 List = tuple[type, Callable[[Any], Sequence[Any]]]
+SPACE_COLUMNS = (
+    Column("SPACE", lambda v, _: v.space, shrinks=True),
+    Column("OWNER", lambda v, _: v.owner or "-", shrinks=True),
+    Column("REVISION", lambda v, _: str(v.revision), is_number=True),
+    Column("KEYS", lambda v, _: str(v.keys), is_number=True),
+    Column("BYTES", lambda v, _: str(v.size_bytes), is_number=True),
+    Column("LEASES", lambda v, _: str(v.leases), is_number=True),
+    Column("JOURNALS", lambda v, _: str(v.journals), is_number=True),
+)
 SPACES: Mapping[str, List] = {"spaces": (SpaceView, lambda state: view_spaces(state.spaces))}
 LISTS: Mapping[str, List] = {
     "frameworks": (FrameworkView, lambda state: view_frameworks(state, is_all=True)),
@@ -154,7 +165,7 @@ def _parse_until(until: str, source: LogSource) -> tuple[int, int | None]:
     """
     if not until:
         return source.committed, None
-    if until.isdecimal():
+    if is_integer(until):
         if int(until) > source.last:
             raise MisuseError(f"--until: the log ends at entry {source.last}")
         if int(until) < source.index:
@@ -180,12 +191,13 @@ def _show_state(replayed: Replay, form: str) -> None:
             "digest": digest,
         }
         for name, (kind, view) in lists.items():
-            found[name] = [PLAIN[kind](each) for each in view(state)]
+            plain = asdict if kind is SpaceView else PLAIN[kind]
+            found[name] = [plain(each) for each in view(state)]
         sys.stdout.write(json.dumps(found, indent=2) + "\n")
         return
-    console = open_console()
     for kind, view in lists.values():
         if subject := view(state):
-            show(console, kind, subject, form, state.now_ns)
+            columns = SPACE_COLUMNS if kind is SpaceView else COLUMNS[kind]
+            print_table(columns, subject, state.now_ns, STYLES)
     when = format_time(state.now_ns) if state.now_ns else "the beginning"
-    console.print(f"entry {replayed.index}, {when}\nstate {digest}", soft_wrap=True)
+    sys.stdout.write(f"entry {replayed.index}, {when}\nstate {digest}\n")

@@ -4,7 +4,7 @@ import json
 import sys
 
 from protocol.messages.operator import MasterView
-from protocol.support.tables import Column, open_console, tabulate
+from protocol.support.tables import Column, print_table
 from quorate.cli.client import (
     is_suspended,
     print_master_errors,
@@ -25,10 +25,7 @@ def show_status(target: Target, form: str) -> None:
         found = [plain_master(view) | plain_log(view, committed) for view in views]
         sys.stdout.write(json.dumps(found, indent=2) + "\n")
     else:
-        console = open_console()
-        columns = _columns(committed)
-        rows = [[column.cell(view, 0) for column in columns] for view in views]
-        console.print(tabulate(columns, rows, console.width, STYLES))
+        print_table(_columns(committed), views, styles=STYLES)
         print_master_errors(views)
     require_leader(views)
 

@@ -7,7 +7,8 @@ import typer
 
 from protocol.support.flag_values import number_flag
 from quorate.cli.commands.resources.reservations import Force
-from quorate.cli.options import Plan, group_of, on_cluster
+from quorate.cli.nouns import group_of
+from quorate.cli.options import Plan, on_cluster
 from quorate.cli.target import Target
 
 app = group_of(

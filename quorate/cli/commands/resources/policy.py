@@ -7,7 +7,8 @@ from typing import Annotated, Any
 import typer
 
 from protocol.support.flag_aliases import with_hidden_aliases
-from quorate.cli.options import Plan, group_of, on_cluster
+from quorate.cli.nouns import group_of
+from quorate.cli.options import Plan, on_cluster
 from quorate.cli.target import Target
 
 app = group_of("policies", "List, set and remove the offer policies of roles.")

@@ -6,7 +6,8 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from quorate.cli.options import Plan, group_of, on_cluster
+from quorate.cli.nouns import group_of
+from quorate.cli.options import Plan, on_cluster
 from quorate.cli.target import MisuseError, Target
 
 if TYPE_CHECKING:

@@ -1,4 +1,4 @@
-"""The `quorate reservations`, `quorate reserve` and `quorate unreserve` commands."""
+"""`quorate reservation`: reserve resources on agents and release them."""
 
 import sys
 from dataclasses import replace
@@ -6,7 +6,9 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from quorate.cli.options import Output, Plan, on_cluster
+from protocol.support.flag_values import duration_flag
+from quorate.cli.nouns import group_of
+from quorate.cli.options import Plan, on_cluster
 from quorate.cli.target import Target
 
 if TYPE_CHECKING:
@@ -16,7 +18,7 @@ if TYPE_CHECKING:
 
 SECOND_NS = 1_000_000_000
 
-app = typer.Typer()
+app = group_of("reservations", "List, create and remove reservations.")
 
 Agent = Annotated[str, typer.Argument(metavar="AGENT", help="ID or hostname of the agent.")]
 Force = Annotated[
@@ -25,19 +27,7 @@ Force = Annotated[
 ]
 
 
-@app.command("reservations")
-@on_cluster
-def list_reservations(
-    target: Target,
-    output: Output = "table",
-) -> None:
-    """List the reservations with their roles and usage."""
-    from quorate.cli.commands.lists import show_list
-
-    show_list("reservations", target, output)
-
-
-@app.command("reserve")
+@app.command("create")
 @on_cluster
 def reserve(
     target: Target,
@@ -73,9 +63,9 @@ def reserve(
     ttl: Annotated[
         float,
         typer.Option(
-            metavar="SECONDS",
+            metavar="DURATION",
             help="Time after which the reservation expires. 0 means never.",
-            min=0,
+            parser=duration_flag(),
         ),
     ] = 0.0,
     force: Force = False,
@@ -103,7 +93,7 @@ def reserve(
     apply_and_print(target, request, plan)
 
 
-@app.command("unreserve")
+@app.command("remove")
 @on_cluster
 def unreserve(
     target: Target,

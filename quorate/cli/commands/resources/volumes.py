@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from protocol.support.flags import Yes, confirm
-from quorate.cli.options import Plan, group_of, on_cluster
+from quorate.cli.nouns import group_of
+from quorate.cli.options import Plan, on_cluster
 from quorate.cli.target import Target
 
 if TYPE_CHECKING:
@@ -93,13 +94,13 @@ def destroy_volume(
 def _change(
     agent: str, volume: str, verb: str, *, size: str = "", reservation: str = "", plan: bool
 ) -> dict[str, Any]:
-    from protocol.resources import parse_resources
+    from protocol.parsing.sizes import parse_size
     from quorate.cli.target import MisuseError
 
     size_bytes = 0
     if size:
         try:
-            size_bytes = parse_resources(f"disk:{size}").scalars.get("disk", 0)
+            size_bytes = parse_size(size)
         except ValueError as error:
             raise MisuseError(f"SIZE: {error}") from None
     return {

@@ -1,18 +1,18 @@
 """Connection options and error handling shared by `quorate state` and `quorate journal`."""
 
-import logging
+import asyncio
 import os
 import sys
 from collections.abc import Callable, Coroutine
 from dataclasses import dataclass
 from typing import Annotated, Any, NoReturn
 
-import structlog
 import typer
 import uvloop
 
 from protocol.errors import QuorateError
 from protocol.support.flags import with_option_group
+from protocol.support.library_logging import silence_logging
 from rlog.client import StateClient, connect
 from rlog.client.requests import RequestClient
 from schedulers.identity import DEFAULT_MASTERS, Framework, load_secrets
@@ -94,10 +94,11 @@ def run_work(
     connection: ConnectionOptions,
 ) -> None:
     """Run `work` with a client for the space. On an error, print one line and exit."""
-    # Suppress the connection layer's log lines, so that the user sees only the command's output.
-    structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(logging.CRITICAL))
+    silence_logging()
     try:
         uvloop.run(_work(work, connection, space))
+    except asyncio.CancelledError:  # An interrupt cancelled the work.
+        raise SystemExit(130) from None
     except ValueError as error:
         exit_with_error(str(error), 2)
     except QuorateError as error:

@@ -7,7 +7,7 @@ import sys
 from collections.abc import Sequence
 from typing import Any
 
-from protocol.support.tables import Column, open_console, tabulate
+from protocol.support.tables import Column, print_table
 from rlog.client.journal import Record
 from rlog.kv.messages import Item
 
@@ -44,7 +44,7 @@ BRIEF_CHARS_MAX = 60
 def print_items(items: Sequence[Item], output: str) -> None:
     """Print keys and their values."""
     if output == "table":
-        _print_table(ITEM_COLUMNS, items)
+        print_table(ITEM_COLUMNS, items)
     for item in items if output != "table" else ():
         if output == "json":
             print_line(
@@ -57,7 +57,7 @@ def print_items(items: Sequence[Item], output: str) -> None:
 def print_records(records: Sequence[Record], output: str) -> None:
     """Print journal records in order."""
     if output == "table":
-        _print_table(RECORD_COLUMNS, records)
+        print_table(RECORD_COLUMNS, records)
     for record in records if output != "table" else ():
         if output == "json":
             print_line(json.dumps({"position": record.position, **plain_value(record.content)}))
@@ -68,7 +68,7 @@ def print_records(records: Sequence[Record], output: str) -> None:
 def print_messages(columns: Sequence[Column], messages: Sequence[Any], output: str) -> None:
     """Print messages as a table or as lines of JSON."""
     if output == "table":
-        _print_table(columns, messages)
+        print_table(columns, messages)
     for thing in messages if output == "json" else ():
         print_line(json.dumps(dataclasses.asdict(thing)))
 
@@ -103,9 +103,3 @@ def print_raw(content: bytes) -> None:
     """Print raw bytes followed by a newline."""
     sys.stdout.buffer.write(content + b"\n")
     sys.stdout.buffer.flush()
-
-
-def _print_table(columns: Sequence[Column], messages: Sequence[Any]) -> None:
-    console = open_console()
-    rows = [[column.cell(thing, 0) for column in columns] for thing in messages]
-    console.print(tabulate(columns, rows, console.width))

@@ -1,18 +1,138 @@
-"""Definitions of `quorate task resize` and `quorate top`."""
+"""Definitions of the `quorate task` verbs."""
 
 from typing import Annotated, Literal
 
 import typer
 
-from quorate.cli.options import Output, Plan, Task, on_cluster
+from protocol.support.flag_values import duration_flag
+from quorate.cli.completion import complete_ids
+from quorate.cli.nouns import noun_of
+from quorate.cli.options import Follow, Output, Plan, Stderr, Tail, Task, on_cluster
 from quorate.cli.target import Target
+from quorate.cli.user_command import CommandInTask
 
-app = typer.Typer(no_args_is_help=True)
+app = noun_of("tasks", "List, inspect, enter, resize and kill tasks.")
 
 
-@app.callback()
-def main() -> None:
-    """Change a running task."""
+@app.command("logs")
+@on_cluster
+def read_logs(
+    target: Target, task: Task, *, follow: Follow = False, stderr: Stderr = False, tail: Tail = None
+) -> None:
+    """Print a task's output.
+
+    If TASK is the ID or name of a framework, print the output of all its tasks.
+    """
+    from quorate.cli.commands.task.logs import LogOptions, print_log
+
+    print_log(target, task, LogOptions("stderr" if stderr else "stdout", follow, tail))
+
+
+@app.command("exec", cls=CommandInTask)
+@on_cluster
+def run_in_task(
+    target: Target,
+    task: Task,
+    command: Annotated[
+        list[str],
+        typer.Argument(metavar="COMMAND…", help="The program to run, followed by its arguments."),
+    ],
+    *,
+    terminal: Annotated[
+        bool,
+        typer.Option("-t", "--tty", help="Allocate a terminal and connect it to the local one."),
+    ] = False,
+    interactive: Annotated[
+        bool,
+        typer.Option(
+            "-i",
+            "--stdin",
+            "--interactive",
+            help="Forward stdin, which is also the default. With -t, continue without a terminal "
+            "if there is no local one.",
+        ),
+    ] = False,
+) -> None:
+    """Run a command in a task's container, forward stdin to it, and exit with its status.
+
+    Every word after the name of the program is passed to the program.
+    """
+    from quorate.cli.commands.task.exec import run_in_task
+
+    raise SystemExit(
+        run_in_task(target, task, command, has_terminal=terminal, is_interactive=interactive)
+    )
+
+
+@app.command("attach")
+@on_cluster
+def attach_to_task(
+    target: Target,
+    task: Task,
+) -> None:
+    """Attach to a task that was started with a terminal or open stdin. Ctrl-P Ctrl-Q detaches."""
+    from quorate.cli.commands.task.exec import attach_to_task
+
+    raise SystemExit(attach_to_task(target, task))
+
+
+@app.command("files")
+@on_cluster
+def show_files(
+    target: Target,
+    task: Task,
+    path: Annotated[
+        str,
+        typer.Argument(
+            metavar="[PATH]", help="Path inside the sandbox.", show_default="the sandbox's root"
+        ),
+    ] = "",
+    *,
+    save: Annotated[
+        str,
+        typer.Option(
+            metavar="DEST",
+            help="Copy the file or directory to this local path. Use - to write a file to stdout.",
+        ),
+    ] = "",
+    output: Output = "table",
+) -> None:
+    """List or download the files in a task's sandbox, even after the task has ended."""
+    from quorate.cli.commands.task.files import save_files, show_files
+
+    if save:
+        save_files(target, task, path, save)
+    else:
+        show_files(target, task, path, output)
+
+
+@app.command("kill")
+@on_cluster
+def kill_tasks(
+    target: Target,
+    tasks: Annotated[
+        list[str],
+        typer.Argument(
+            metavar="TASK…",
+            help="Tasks to kill, each as TASK or FRAMEWORK/TASK.",
+            autocompletion=complete_ids("tasks"),
+        ),
+    ],
+    grace: Annotated[
+        float | None,
+        typer.Option(
+            metavar="DURATION",
+            help="Time between a task's kill signal and SIGKILL.",
+            show_default="each task's own",
+            parser=duration_flag(maximum_s=86_400),
+        ),
+    ] = None,
+    plan: Plan = False,
+) -> None:
+    """Kill tasks."""
+    from quorate.cli.commands.actions import kill_tasks
+
+    kill_tasks(target, tasks, grace, is_plan=plan)
 
 
 @app.command("resize")
@@ -36,10 +156,9 @@ def resize(
     wait: Annotated[
         float,
         typer.Option(
-            metavar="SECONDS",
+            metavar="DURATION",
             help="Wait up to this long for the agent to apply the change. 0 returns at once.",
-            min=0,
-            max=3600,
+            parser=duration_flag(maximum_s=3600),
         ),
     ] = 30,
     plan: Plan = False,
@@ -55,10 +174,7 @@ def resize(
     resize(target, options, wait, is_plan=plan)
 
 
-top_level = typer.Typer()  # These commands appear directly under `quorate`.
-
-
-@top_level.command("top")
+@app.command("top")
 @on_cluster
 def show_busiest(
     target: Target,
@@ -78,7 +194,10 @@ def show_busiest(
         typer.Option("--by", help="Sort by the usage of this resource, highest first."),
     ] = "cpu",
     count: Annotated[
-        int, typer.Option("-n", metavar="N", help="Maximum number of tasks to show.", min=1)
+        int,
+        typer.Option(
+            "-n", metavar="N", help="Maximum number of tasks to show.", min=1, max=1_000_000
+        ),
     ] = 30,
     output: Output = "table",
 ) -> None:

@@ -1,6 +1,7 @@
 """Implementation of `quorate exec` and `quorate attach`."""
 
 import os
+import sys
 from collections.abc import Sequence
 
 from protocol.messages.operator import AttachToTask, ExecInTask, TaskView
@@ -11,13 +12,24 @@ from quorate.cli.commands.task.terminal import join
 from quorate.cli.target import CommandError, MisuseError, Target
 
 
-def run_in_task(target: Target, task: str, command: Sequence[str], *, has_terminal: bool) -> int:
+def run_in_task(
+    target: Target,
+    task: str,
+    command: Sequence[str],
+    *,
+    has_terminal: bool,
+    is_interactive: bool = False,
+) -> int:
     """Run a command in a task's container and return its exit status.
 
     Raises: CommandError, MisuseError.
     """
     if has_terminal and not (os.isatty(0) and os.isatty(1)):
-        raise MisuseError("--tty needs a terminal on stdin and stdout; omit the flag")
+        if not is_interactive:
+            raise MisuseError("--tty needs a terminal on stdin and stdout; omit the flag")
+        # Scripts pass -it out of habit, and kubectl continues in the same way.
+        sys.stderr.write("quorate: stdin or stdout is not a terminal; continuing without --tty\n")
+        has_terminal = False
     return run(_run_in_task(target, task, command, has_terminal))
 
 

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from protocol.messages.operator import FileChunk, FileList, FileView, ListFiles, ReadFile, TaskView
 from protocol.model.file_chunks import ChunkAssembler
-from protocol.support.tables import Column, open_console, tabulate
+from protocol.support.tables import Column, print_table
 from protocol.support.text import escape
 from protocol.transport.operator_client import OperatorClient
 from quorate.cli.client import connect, identify, now_ns, run, send_over
@@ -107,9 +107,7 @@ async def _show_files(target: Target, task: str, path: str, form: str) -> None:
     if form == "json":
         sys.stdout.write(json.dumps([plain(view) for view in views], indent=2) + "\n")
         return
-    console = open_console()
-    rows = [[column.cell(view, now_ns()) for column in COLUMNS] for view in views]
-    console.print(tabulate(COLUMNS, rows, console.width))
+    print_table(COLUMNS, views, now_ns())
 
 
 async def _list_path(sandbox: Sandbox, path: str) -> list[FileView]:

@@ -1,19 +1,21 @@
-"""Implementation of `quorate logs`, which reads a task's output from its sandbox."""
+"""Implementation of `quorate task logs`, which reads a task's output from its sandbox."""
 
 import asyncio
 import sys
 from collections.abc import Callable
-from dataclasses import replace
+from dataclasses import dataclass, replace
+from functools import partial
 
 from protocol.errors import Unavailable
-from protocol.messages.operator import FileChunk, ReadFile, TaskView
+from protocol.messages.operator import FileChunk, ListFrameworks, ListTasks, ReadFile, TaskView
 from protocol.messages.values import TaskReason, TaskState, TaskStatus
 from protocol.model.file_chunks import ChunkAssembler
 from protocol.model.task import TERMINAL
 from protocol.support.stdout import check_stdout_open
 from protocol.transport.operator_client import OperatorClient
-from quorate.cli.client import connect, identify, run, send_over
+from quorate.cli.client import connect, identify, list_all, run, send_over
 from quorate.cli.commands.actions import find_container_task
+from quorate.cli.commands.task.tail import Read, find_tail
 from quorate.cli.target import CommandError, Target
 
 CHUNK_BYTES = 256 << 10
@@ -29,25 +31,39 @@ INFERRED_END_REASONS = (
 )
 
 
-def print_log(target: Target, task: str, file: str, *, is_followed: bool) -> None:
-    """Copy a task's output to stdout. With `is_followed`, continue until the task ends.
+@dataclass(frozen=True, slots=True)
+class LogOptions:
+    """The stream to read, and the part of it. A `tail` of None or -1 selects all lines."""
+
+    file: str = "stdout"
+    is_followed: bool = False
+    tail: int | None = None
+
+
+def print_log(target: Target, name: str, options: LogOptions) -> None:
+    """Copy the output of the task with this name to stdout, or else that of the framework.
 
     Raises: CommandError.
     """
-    run(_print_log(target, task, file, is_followed))
+    run(_print_log(target, name, options))
 
 
 async def read_log(target: Target, view: TaskView, file: str) -> bytes:
     """Return a task's output so far. Raises: CommandError, Unavailable, Denied."""
     found: list[bytes] = []
-    await _copy(target, view, file, found.append, is_followed=False)
+    await _connect_and_copy(target, view, LogOptions(file), found.append)
     return b"".join(found)
 
 
-async def _print_log(target: Target, task: str, file: str, is_followed: bool) -> None:
+async def _print_log(target: Target, name: str, options: LogOptions) -> None:
     client = await connect(target)
     try:
-        view = await find_container_task(client, task, is_all=True)
+        if not await list_all(client, ListTasks(task=name)) and await _is_framework(client, name):
+            from quorate.cli.commands.task.framework_logs import copy_framework_logs
+
+            await copy_framework_logs(target, name, options)
+            return
+        view = await find_container_task(client, name, is_all=True)
     finally:
         await client.close()
     no_output_reason = explain_missing_output(view.status)
@@ -56,15 +72,20 @@ async def _print_log(target: Target, task: str, file: str, is_followed: bool) ->
     def write(content: bytes) -> None:
         nonlocal has_written
         has_written = has_written or bool(content)
-        _write(content)
+        write_stdout(content)
 
     try:
-        await _copy(target, view, file, write, is_followed=is_followed)
+        await _connect_and_copy(target, view, options, write)
     except (CommandError, Unavailable):  # A task that never ran may have no sandbox or no agent.
         if not no_output_reason:
             raise
     if no_output_reason and not has_written:
         raise CommandError(no_output_reason)
+
+
+async def _is_framework(client: OperatorClient, name: str) -> bool:
+    views = await list_all(client, ListFrameworks(all=True))
+    return any(name in (view.framework_id, view.name) for view in views)
 
 
 def explain_missing_output(status: TaskStatus) -> str:
@@ -79,41 +100,55 @@ def explain_missing_output(status: TaskStatus) -> str:
     return f"{text}: {status.message}" if status.message else text
 
 
-async def _copy(
-    target: Target, view: TaskView, file: str, take: Callable[[bytes], object], *, is_followed: bool
-) -> None:
-    status = view.status
+async def connect_to_agent(target: Target, view: TaskView) -> OperatorClient:
+    """Return a client for a task's agent. Raises: CommandError, Unavailable, Denied."""
     if not view.agent_address:
-        raise CommandError(f"the agent {status.agent_id} of this task is no longer known")
-    agent = await OperatorClient.connect_agent(view.agent_address, identify(target))
-    request = ReadFile(
-        framework_id=status.framework_id, task_id=status.task_id, file=file, length=CHUNK_BYTES
-    )
-    chunks = ChunkAssembler(take, lambda text: sys.stderr.write(f"quorate: {file}: {text}\n"))
-    has_begun = False
+        raise CommandError(f"the agent {view.status.agent_id} of this task is no longer known")
+    return await OperatorClient.connect_agent(view.agent_address, identify(target))
+
+
+async def _connect_and_copy(
+    target: Target, view: TaskView, options: LogOptions, take: Callable[[bytes], object]
+) -> None:
+    agent = await connect_to_agent(target, view)
     try:
-        while True:
-            chunk = await _read_chunk(agent, request, should_retry=is_followed and has_begun)
-            has_begun = True
-            if chunks.has_new_data(chunk):
-                chunks.add(chunk)
-                request = replace(request, offset=chunks.offset)
-                continue
-            if not is_followed or chunk.is_final:
-                chunks.finish()
-                return
-            check_stdout_open()
-            await asyncio.sleep(POLL_S)
+        await copy_output(partial(send_over, agent, answer=FileChunk), view.status, options, take)
     finally:
         await agent.close()
 
 
-async def _read_chunk(agent: OperatorClient, request: ReadFile, *, should_retry: bool) -> FileChunk:
+async def copy_output(
+    read: Read, status: TaskStatus, options: LogOptions, take: Callable[[bytes], object]
+) -> None:
+    """Pass a task's output to `take`. Raises: CommandError, Unavailable, Denied."""
+    file, is_followed = options.file, options.is_followed
+    request = ReadFile(
+        framework_id=status.framework_id, task_id=status.task_id, file=file, length=CHUNK_BYTES
+    )
+    chunks = ChunkAssembler(take, lambda text: sys.stderr.write(f"quorate: {file}: {text}\n"))
+    if options.tail is not None and options.tail >= 0:
+        chunks.offset = await find_tail(read, request, options.tail)
+    has_begun = False
+    while True:
+        request = replace(request, offset=chunks.offset)
+        chunk = await _read_chunk(read, request, should_retry=is_followed and has_begun)
+        has_begun = True
+        if chunks.has_new_data(chunk):
+            chunks.add(chunk)
+        elif not is_followed or chunk.is_final:
+            chunks.finish()
+            return
+        else:
+            check_stdout_open()
+            await asyncio.sleep(POLL_S)
+
+
+async def _read_chunk(read: Read, request: ReadFile, *, should_retry: bool) -> FileChunk:
     """Return the next chunk. With `should_retry`, keep trying while the agent is unavailable."""
     has_warned = False
     while True:
         try:
-            return await send_over(agent, request, FileChunk)
+            return await read(request)
         except Unavailable as error:
             if not should_retry:
                 raise
@@ -122,6 +157,6 @@ async def _read_chunk(agent: OperatorClient, request: ReadFile, *, should_retry:
             has_warned = True
 
 
-def _write(content: bytes) -> None:
+def write_stdout(content: bytes) -> None:
     sys.stdout.buffer.write(content)
     sys.stdout.buffer.flush()

@@ -10,7 +10,7 @@ from typing import Any
 from protocol.errors import Unavailable
 from protocol.messages.operator import ListTasks, ListUsage, TaskUsage, TaskView, Usages
 from protocol.messages.values import ContainerUsage
-from protocol.support.tables import Column, open_console, tabulate
+from protocol.support.tables import Column, print_table
 from protocol.transport.operator_client import OperatorClient
 from quorate.cli.client import fetch_list, identify, now_ns, run, send_over
 from quorate.cli.commands.task.exec import connect_agent_of
@@ -110,9 +110,7 @@ def _print(
     if form == "json":
         sys.stdout.write(json.dumps([plain(row) for row in rows], indent=2) + "\n")
     elif rows:
-        console, now = open_console(), now_ns()
-        cells = [[column.cell(row, now) for column in columns] for row in rows]
-        console.print(tabulate(columns, cells, console.width))
+        print_table(columns, rows, now_ns())
 
 
 def _plain(used: TaskUsage) -> dict[str, object]:

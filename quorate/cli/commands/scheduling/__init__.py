@@ -1,0 +1,1 @@
+"""Commands for frameworks, roles, offers and offer operations."""
