@@ -9,7 +9,7 @@ from typing import Any
 from master.config import MasterConfig
 from master.core.agents.failure_guard import view_guard
 from master.core.settings import SECOND_NS, Settings
-from master.core.state import State
+from master.core.state import State, log_time_of
 from master.core.views.explain_framework import explain
 from master.metrics_hooks import MasterHooks, NullMasterHooks
 from master.rpc.effects import EffectSender
@@ -25,6 +25,7 @@ from protocol.transport.server import Server
 from rlog.admin.handlers import LogRequestHandler, list_members
 from rlog.admin.log_stream import LogCopier
 from rlog.admin.membership import MembershipManager
+from rlog.admin.private_values import PrivateCopier
 from rlog.apply.loop import ApplyLoop
 from rlog.replicated_log import ReplicatedLog
 from rlog.server.kv_handlers import SpaceReceiver
@@ -71,7 +72,9 @@ class Master(ServedMember[State]):
         )
         membership = MembershipManager(log_config, self._log)
         settings = self.settings = _settings(config)
-        machine = MasterStateMachine(settings, lambda: self._log.cluster_id, self._log.slowest)
+        machine = MasterStateMachine(
+            settings, lambda: self._log.cluster_id, self._log.slowest, clock_ns
+        )
         self._loop = ApplyLoop(machine, self._log, self._sender.perform, clock_ns, hooks)
         submit, query, respond = (
             self._loop.submit,
@@ -85,7 +88,13 @@ class Master(ServedMember[State]):
         log_admin = LogRequestHandler(
             partial(list_members, self._log, membership, VERSION),
             membership.begin,
-            LogCopier(self._log, config.cluster, clock_ns),
+            PrivateCopier(
+                LogCopier(self._log, config.cluster, clock_ns),
+                machine,
+                lambda: self.state.spaces,
+                credentials,
+                LinkRole.FRAMEWORK,
+            ),
         )
         self._server = Server(
             config.server(credentials),
@@ -106,12 +115,16 @@ class Master(ServedMember[State]):
         self, settings: Settings, clock_ns: Callable[[], int], machine: MasterStateMachine
     ) -> QueryHandlers:
         """Return the callbacks for operator queries that need more than the state."""
+
+        def now_ns(state: State) -> int:
+            return log_time_of(state, clock_ns())
+
         return QueryHandlers(
             local_read=self._local_read,
             as_of=lambda: AsOf(self._log.name, self._log.applied, self.state.now_ns),
-            explain=lambda state, question: explain(settings, state, question, clock_ns()),
+            explain=lambda state, question: explain(settings, state, question, now_ns(state)),
             plan=machine.dry_run,
-            guard=lambda state: view_guard(state, settings, clock_ns()),
+            guard=lambda state: view_guard(state, settings, now_ns(state)),
             now_ns=clock_ns,
             excludes=settings.fairness_excludes,
         )

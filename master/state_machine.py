@@ -1,17 +1,20 @@
-"""Adapts the core to the replicated log by adding event encoding and version checks."""
+"""Adapts the core to the replicated log by adding event encoding, version checks and the clock."""
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 import msgspec
+import structlog
 
 from master.codec import decode_batch, encode_batch
 from master.core import snapshot
+from master.core.clock_offset import ClockRead, next_read_ns
 from master.core.decision_builder import Outcome
 from master.core.events import Batch, Event
 from master.core.leadership import TakeOver
 from master.core.machine import Command, Machine
 from master.core.reasons import Reason
+from master.core.settings import SECOND_NS
 from master.core.state import State
 from protocol.errors import CorruptLog, Malformed
 from protocol.security.handshake import no_id
@@ -25,27 +28,48 @@ from rlog.core.versions import (
     validate_upgrade,
 )
 
+log = structlog.get_logger()
+
 
 @dataclass(frozen=True, slots=True)
 class MasterStateMachine(Machine):
     """The master's implementation of `rlog.core.state_machine.Machine`.
 
     `identify` returns the id of the log. `slowest` returns the other master with the lowest log
-    version.
+    version. `wall_ns` reads the wall clock; without it, the log's time counts as wall-clock time.
     """
 
     identify: Callable[[], str] = no_id
     slowest: Callable[[], OldestMember] = no_other_members
+    wall_ns: Callable[[], int] | None = None
 
     def take_over(self, term: int, address: str) -> TakeOver:
         return TakeOver(term, address, self.identify())
 
     def decide(self, state: State, command: Command, now_ns: int) -> Outcome:
+        """Give the core the wall-clock time, and decide the command."""
+        if self.wall_ns is not None:
+            before_ns = state.soft.clock_offset_ns
+            self.apply_soft(state, ClockRead(now_ns, self.wall_ns()))
+            if (offset_ns := state.soft.clock_offset_ns) not in (0, before_ns):
+                log.warning(
+                    "the log's time differs from this host's clock; "
+                    "maintenance windows and bookings follow the clock",
+                    log_ahead_s=round(offset_ns / SECOND_NS),
+                )
+        return self.evaluate(state, command, now_ns)
+
+    def due(self, state: State) -> int | None:
+        due_ns = Machine.due(self, state)
+        read_ns = None if self.wall_ns is None else next_read_ns(state)
+        return due_ns if read_ns is None else min(read_ns, read_ns if due_ns is None else due_ns)
+
+    def evaluate(self, state: State, command: Command, now_ns: int) -> Outcome:
         """Decide the command with the core, and check that every master can read its events.
 
         Refuses: UPGRADE_UNFINISHED if a master is too old for them, and the core's refusals.
         """
-        outcome = Machine.decide(self, state, command, now_ns)
+        outcome = Machine.evaluate(self, state, command, now_ns)
         if snapshot.SINCE and not isinstance(outcome, Refused):
             needed = needed_by(outcome.events, snapshot.SINCE)
             if objection := validate_upgrade(needed, state.version, self.slowest()):

@@ -19,6 +19,9 @@ struct RegisterAgent {
   canLend @12 :Bool;
   estimates @13 :Bool;            # The agent will report its slack in `AgentUsage`.
   keepsVolumes @14 :Bool;         # The agent supports `KeepVolumes` and `RemoveVolumes`.
+  # The ports that programs outside the agent's tasks hold. The master does not offer them.
+  busyPorts @15 :V.Resources;
+  instance @16 :UInt64;           # A random number that identifies the agent's process, or 0.
 }
 struct AgentRegistered { agentId @0 :Text; }
 struct AgentRefused { reason @0 :Text; text @1 :Text; }
@@ -46,6 +49,8 @@ struct AgentUsage {
   frameworks @0 :List(FrameworkUsage);   # Totals over the running containers of each framework.
   # `slack` is the agent's estimate of the resources that its tasks hold and will not use.
   knowsSlack @1 :Bool; slack @2 :V.Resources;
+  # Replaces `RegisterAgent.busyPorts`.
+  busyPorts @3 :V.Resources;
 }
 # A framework message between a scheduler and its executor, in either direction.
 struct PassedNote { frameworkId @0 :Text; taskId @1 :Text; content @2 :Data; }

@@ -101,8 +101,9 @@ struct StreamInput { call @0 :UInt64; content @1 :Data; isEnd @2 :Bool; taken @3
 # Index 0 starts reading the newest snapshot.
 struct ReadSnapshot { call @0 :UInt64; index @1 :UInt64; offset @2 :UInt64; }
 # Read committed entries. If `first` is 0, only the log's bounds are returned. `waitNs` is how long
-# to wait if no requested entry is committed yet.
-struct ReadEntries { call @0 :UInt64; first @1 :UInt64; last @2 :UInt64; waitNs @3 :Int64; }
+# to wait if no requested entry is committed yet. With `hidesValues`, the values and records in other
+# principals' spaces are replaced by `[hidden]`.
+struct ReadEntries { call @0 :UInt64; first @1 :UInt64; last @2 :UInt64; waitNs @3 :Int64; hidesValues @4 :Bool; }
 # Make the receiving master take a snapshot and delete the entries that it covers. The response is
 # sent when both are on disk.
 struct CompactLog { call @0 :UInt64; }

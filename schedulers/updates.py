@@ -8,9 +8,11 @@ from typing import Any
 
 from protocol.messages.framework import Acknowledge, Acknowledgement
 from protocol.messages.values import TaskStatus
+from protocol.model.task import is_ended
 from schedulers.callbacks import CallbackQueue
 
 SEEN_MAX = 100_000  # The number of tasks whose latest update is kept for deduplication.
+SEQUENCE_MAX = 2**64 - 1
 ACKNOWLEDGEMENTS_MAX = 1000  # The batch size of one message.
 
 
@@ -38,7 +40,7 @@ class UpdateTracker:
         ack = Acknowledgement(status.task_id, status.launch, status.sequence)
         if not status.sequence or self._is_later(ack):
             if status.sequence:
-                self._see(ack)
+                self._see(ack, is_last=is_ended(status.state))
                 self._unhandled.add(ack)
             self._callbacks.add(partial(deliver, status), partial(self._handled, ack))
         elif ack not in self._unhandled:
@@ -68,8 +70,9 @@ class UpdateTracker:
     def _is_later(self, ack: Acknowledgement) -> bool:
         return (ack.launch, ack.sequence) > self._newest.get(ack.task_id, (0, 0))
 
-    def _see(self, ack: Acknowledgement) -> None:
-        self._newest[ack.task_id] = ack.launch, ack.sequence
+    def _see(self, ack: Acknowledgement, *, is_last: bool) -> None:
+        """Record a delivery. Masters that were restored may report an ended launch again."""
+        self._newest[ack.task_id] = ack.launch, SEQUENCE_MAX if is_last else ack.sequence
         self._newest.move_to_end(ack.task_id)
         if len(self._newest) > SEEN_MAX:
             self._newest.popitem(last=False)

@@ -21,6 +21,7 @@ from protocol.messages.agent import (
     VolumeReports,
 )
 from protocol.messages.values import TaskStatus
+from protocol.resources import EMPTY, Resources
 from protocol.security.handshake import LinkIdentity
 from protocol.transport.connection import Peer
 from protocol.transport.master_connections import MasterConnections
@@ -31,6 +32,8 @@ log = structlog.get_logger()
 REGISTRATION_RETRY_S = 10.0  # An unanswered or refused registration is retried after this time.
 STATUSES_PER_MESSAGE = 256  # Well below the frame size limit.
 GONE = "AGENT_GONE"  # The only refusal reason that is permanent.
+# After a restart or reboot, this refusal lasts only until the old connection times out.
+ID_IN_USE, ID_IN_USE_RETRY_S = "AGENT_ID_IN_USE", 2.0
 
 
 class Session:
@@ -55,11 +58,14 @@ class Session:
     ) -> None:
         """If `origin` is set, masters of other clusters are ignored whatever their epoch is."""
         self.is_registered = False
+        self._busy_ports = EMPTY
+        self._usage = AgentUsage()  # The last report.
         self.on_leader: Callable[[], None] = lambda: None
         self.on_gone: Callable[[], None] = lambda: None
         self.on_led: Callable[[bool], None] = lambda is_led: None
         self.on_message: Callable[[AgentMessage, int], None] = lambda message, size_bytes: None
         self._agent_id = identity.name
+        self._instance = rng.randrange(1, 2**63)
         self._hooks = hooks
         self._connections = MasterConnections(masters, identity, self, rng, timeouts, origin=origin)
         self._peer: Peer | None = None
@@ -88,8 +94,10 @@ class Session:
 
     def register(self, registration: RegisterAgent) -> None:
         """Send a registration, and retry if the master does not answer."""
+        registration = replace(registration, busy_ports=self._busy_ports)
         if self._peer is None:
             return
+        registration = replace(registration, instance=self._instance)
         content = encode_agent_message(registration)
         if len(content) > self._peer.payload_bytes_max:
             content = encode_agent_message(without_texts(registration))
@@ -126,10 +134,16 @@ class Session:
 
     def send_usage(self, usage: AgentUsage) -> bool:
         """Send a usage report and return whether it was sent. The next one replaces a lost one."""
+        usage = self._usage = replace(usage, busy_ports=self._busy_ports)
         if not self.is_registered or self._peer is None or not self._peer.is_writable:
             return False
         self._peer.send(encode_agent_message(usage), self._epoch)
         return True
+
+    def report_busy_ports(self, ports: Resources) -> None:
+        """Report the ports that other programs hold, now and in later reports and registrations."""
+        self._busy_ports = ports
+        self.send_usage(self._usage)
 
     # Callbacks of the master connections.
 
@@ -159,7 +173,8 @@ class Session:
         elif isinstance(message, AgentRefused):
             log.error("agent refused", reason=message.reason, text=message.text)
             self.is_registered = False
-            self.reregister_after(REGISTRATION_RETRY_S)
+            is_in_use = message.reason == ID_IN_USE
+            self.reregister_after(ID_IN_USE_RETRY_S if is_in_use else REGISTRATION_RETRY_S)
             if message.reason == GONE:
                 self.on_gone()
             return

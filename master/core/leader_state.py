@@ -8,6 +8,7 @@ from master.core.agents import inverse_offer_state
 from master.core.allocation import demand_state, dirty_agents
 from master.core.allocation.demand_state import DemandEvent
 from master.core.allocation.dirty_agents import DirtyEvent
+from master.core.clock_offset import ClockRead, apply_clock_read
 from master.core.frameworks import call_dedup
 from master.core.offers import accounting, observers
 from master.core.offers.observers import ObserverEvent, forget_observer, record_agent_change
@@ -78,6 +79,7 @@ class AgentAttached:
     can_lend: bool = False
     keeps_volumes: bool = False
     estimates: bool = False  # The agent will report slack estimates.
+    instance: int = 0
 
 
 @record
@@ -92,6 +94,14 @@ class FrameworkAttached:
     filters: tuple[OfferFilter, ...] = ()
     revocable: Revocable = Revocable.REFUSED
     is_region_aware: bool = False
+
+
+@record
+class BusyPortsReported:
+    """An agent reported the ports that programs outside its tasks hold."""
+
+    agent_id: AgentId
+    ports: Resources
 
 
 @record
@@ -171,6 +181,7 @@ SoftEvent: TypeAlias = (
     | RemovalsCounted
     | FrameworkAttached
     | SlackReported
+    | BusyPortsReported
     | FrameworkDetached
     | TimerSet
     | AlarmsTaken
@@ -179,6 +190,7 @@ SoftEvent: TypeAlias = (
     | ObserverEvent
     | call_dedup.CallMade
     | AllocatorCached
+    | ClockRead
     | LeaseRuns
     | inverse_offer_state.InverseOfferEvent
 )
@@ -246,6 +258,7 @@ def apply_decline_filters_cleared(state: State, event: DeclineFiltersCleared) ->
 
 def apply_agent_attached(state: State, event: AgentAttached) -> None:
     state.soft.agent_links[event.agent_id] = event.link
+    state.soft.agent_instances[event.agent_id] = event.instance
     state.soft.resizers.pop(event.agent_id, None)
     if event.can_resize:
         state.soft.resizers[event.agent_id] = None
@@ -264,12 +277,19 @@ def apply_agent_attached(state: State, event: AgentAttached) -> None:
 
 def apply_agent_detached(state: State, event: AgentDetached) -> None:
     state.soft.agent_links.pop(event.agent_id, None)
+    state.soft.agent_instances.pop(event.agent_id, None)
     state.soft.idle.pop(event.agent_id, None)
     state.soft.resizers.pop(event.agent_id, None)
     state.soft.keepers.pop(event.agent_id, None)
     state.soft.lenders.pop(event.agent_id, None)
     state.soft.spare.pop(event.agent_id, None)
     record_agent_change(state.soft, event.agent_id, state.now_ns)
+
+
+def apply_busy_ports_reported(state: State, event: BusyPortsReported) -> None:
+    state.soft.busy_ports.pop(event.agent_id, None)
+    if ports := event.ports.ranges.get("ports"):
+        state.soft.busy_ports[event.agent_id] = Resources(ranges={"ports": ports})
 
 
 def apply_slack_reported(state: State, event: SlackReported) -> None:
@@ -373,10 +393,12 @@ APPLY: dict[type, Callable[[State, Any], None]] = {
     RemovalsCounted: apply_removals_counted,
     FrameworkAttached: apply_framework_attached,
     SlackReported: apply_slack_reported,
+    BusyPortsReported: apply_busy_ports_reported,
     FrameworkDetached: apply_framework_detached,
     TimerSet: apply_timer_set,
     AlarmsTaken: apply_timers_taken,
     AllocatorCached: apply_allocator_cached,
+    ClockRead: apply_clock_read,
     LeaseRuns: apply_lease_runs,
     **dict.fromkeys(inverse_offer_state.APPLY, apply_inverse_offer_event),
 }

@@ -21,7 +21,7 @@ from master.core.reservations import bookings, operations, reserve, volumes
 from master.core.reservations.volume_events import send_volume
 from master.core.roles.preemption import on_preemption_timer
 from master.core.settings import Settings
-from master.core.state import State
+from master.core.state import State, wall_time_of
 from master.core.tasks.agent_commands import send_kill, send_launch, send_resize, send_updates
 from master.core.tasks.lifecycle import reconcile_page
 from master.core.timers import TimerKind
@@ -74,7 +74,7 @@ def decide_take_over(state: State, command: TakeOver, now_ns: int, settings: Set
         else:
             builder.set_timer(TimerKind.AGENT_TIMEOUT, (agent.id,), settings.agent_timeout_ns)
     for window in state.windows.values():
-        if (after_ns := maintenance.window_timer_ns(window, now_ns)) >= 0:
+        if (after_ns := maintenance.window_timer_ns(window, wall_time_of(state, now_ns))) >= 0:
             builder.set_timer(TimerKind.WINDOW, (window.name,), after_ns)
     builder.soft.extend(restart_lease_timers(state.spaces, now_ns))
     reserve.schedule_expiries(builder, state)
@@ -167,9 +167,9 @@ def _resend_pending(builder: DecisionBuilder, state: State, task: Task) -> None:
         if task.kill:
             send_kill(builder, task, task.kill)
         if task.resize:
-            send_resize(builder, task, task.resize)
+            send_resize(builder, state, task, task.resize)
     if task.pending and task.framework_id in state.soft.framework_links:
-        send_updates(builder, task)
+        send_updates(builder, state, task)
 
 
 def _on_failover_timeout(builder: DecisionBuilder, state: State, key: tuple[str, ...]) -> None:
@@ -210,13 +210,13 @@ def _on_kill_retry(builder: DecisionBuilder, state: State, key: tuple[str, ...])
 def _on_resize_retry(builder: DecisionBuilder, state: State, key: tuple[str, ...]) -> None:
     task = state.tasks.get(TaskKey(key[0]))
     if task and task.resize and _is_reachable(state, task):
-        send_resize(builder, task, task.resize)
+        send_resize(builder, state, task, task.resize)
 
 
 def _on_update_retry(builder: DecisionBuilder, state: State, key: tuple[str, ...]) -> None:
     task = state.tasks.get(TaskKey(key[0]))
     if task and task.pending and task.framework_id in state.soft.framework_links:
-        send_updates(builder, task)
+        send_updates(builder, state, task)
 
 
 def _on_reconcile_page(builder: DecisionBuilder, state: State, key: tuple[str, ...]) -> None:

@@ -7,6 +7,7 @@ from typing import Any, TypeAlias
 from master.core import events as of
 from master.core import idempotency, kv, leader_state, leadership, snapshot
 from master.core.agents import drain, failure_guard, inverse_offers, maintenance, registration
+from master.core.agents.busy_ports import ReportBusyPorts, decide_busy_ports
 from master.core.agents.drain import ActivateAgent, DeactivateAgent, DeclareGone, DrainAgent
 from master.core.agents.failure_guard import LiftGuard
 from master.core.agents.inverse_offers import AnswerInverseOffers
@@ -78,6 +79,7 @@ Command: TypeAlias = (
     | DeclineOffers
     | RequestResources
     | ReportSlack
+    | ReportBusyPorts
     | ObserveCluster
     | TransactLaunches
     | ReviveOffers
@@ -135,6 +137,7 @@ _DECIDE: dict[type, Callable[[State, Any, int, Settings], Outcome]] = {
     DeclineOffers: offers.decide_decline,
     RequestResources: demand.decide_request,
     ReportSlack: revocable.decide_slack,
+    ReportBusyPorts: decide_busy_ports,
     ObserveCluster: transactions.decide_observe,
     TransactLaunches: transactions.decide_transact,
     ReviveOffers: weights.decide_revive,
@@ -221,11 +224,15 @@ class Machine:
         return State()
 
     def decide(self, state: State, command: Command, now_ns: int) -> Outcome:
+        return self.evaluate(state, command, now_ns)
+
+    def evaluate(self, state: State, command: Command, now_ns: int) -> Outcome:
+        """Return a command's outcome. This is the part of `decide` that a dry run shares."""
         return _DECIDE[type(command)](state, command, now_ns, self.settings)
 
     def dry_run(self, state: State, command: Command) -> OperatorReply | Refused:
         """Describe the result that a command would have now, without applying it."""
-        outcome = self.decide(state, command, state.now_ns)
+        outcome = self.evaluate(state, command, state.now_ns)
         if isinstance(outcome, Refused):
             return outcome
         if isinstance(outcome.reply, OperatorReply):

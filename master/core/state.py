@@ -65,6 +65,8 @@ class LeaderState:
         default_factory=dict
     )
     agent_links: dict[AgentId, int] = field(default_factory=dict)
+    # The random number that identifies each connected agent's process, or 0.
+    agent_instances: dict[AgentId, int] = field(default_factory=dict)
     # Connected agents that support volumes.
     keepers: dict[AgentId, None] = field(default_factory=dict)
     # Connected agents that support resizing.
@@ -81,6 +83,8 @@ class LeaderState:
     travellers: dict[FrameworkId, None] = field(default_factory=dict)  # Region-aware frameworks.
     # Connected agents that support revocable tasks.
     lenders: dict[AgentId, None] = field(default_factory=dict)
+    # The ports that programs outside the tasks hold, for the agents that have any.
+    busy_ports: dict[AgentId, Resources] = field(default_factory=dict)
     # The last slack that each agent reported.
     slack: dict[AgentId, Resources] = field(default_factory=dict)
     # Agents with unoffered revocable resources.
@@ -113,6 +117,8 @@ class LeaderState:
     held: tuple[Zone, ...] = ()  # Zones in which the guard was tripped at the last check.
     # Virtual time of the removal rate limiter. Each removal adds one interval.
     removals_counted_ns: int = 0
+    clock_offset_ns: int = 0  # The log's time minus the wall clock; see `clock_offset`.
+    clock_read_ns: int = 0  # The log's time at which the wall clock was last read.
     alarms: Timers[TimerKind] = field(default_factory=Timers)
 
 
@@ -120,7 +126,7 @@ class LeaderState:
 class State:
     """The master's state. Everything except `soft` is the result of applying the log."""
 
-    now_ns: int = 0  # Wall-clock time of the latest events, set by the apply loop.
+    now_ns: int = 0  # The log's time of the latest events, set by the apply loop.
     version: int = FIRST  # The highest log version of any applied entry.
     origin: str = ""  # Distinguishes clusters of the same name. It survives recoveries.
     log_id: str = ""  # Id of the log since the last restore; empty if it is still `origin`.
@@ -170,6 +176,16 @@ def find_framework(state: State, framework_id: str) -> Framework | Refused:
         text = f"framework {framework_id} was removed: {framework.removal}"
         return Refused(Reason.FRAMEWORK_REMOVED, text)
     return framework
+
+
+def wall_time_of(state: State, log_ns: int) -> int:
+    """Convert the log's time to the leader's wall-clock time. 0 means "never" and stays 0."""
+    return log_ns and log_ns - state.soft.clock_offset_ns
+
+
+def log_time_of(state: State, wall_ns: int) -> int:
+    """Convert the leader's wall-clock time to the log's time."""
+    return wall_ns + state.soft.clock_offset_ns
 
 
 def weight_of(state: State, role: str) -> int:
@@ -230,6 +246,12 @@ def free_of(state: State, agent: Agent) -> Resources:
     return free - sum_resources((*idle_of(state, agent).values(), *held))
 
 
+def without_busy_ports(state: State, agent: Agent, resources: Resources) -> Resources:
+    """Return the resources without the ports that other programs hold on the agent."""
+    busy = state.soft.busy_ports.get(agent.id)
+    return resources - (resources & busy) if busy else resources
+
+
 def idle_of(state: State, agent: Agent) -> dict[str, Resources]:
     """Return the portion of each reservation that is not in a task, an offer or a volume."""
     if not agent.reservations:
@@ -244,10 +266,10 @@ def idle_of(state: State, agent: Agent) -> dict[str, Resources]:
 
 
 def unavailability_of(state: State, agent: Agent) -> Unavailability | None:
-    """Return the agent's scheduled unavailability, or None if it has no drain or window."""
+    """Return the agent's unavailability in wall-clock time, or None without a drain or window."""
     window = state.windows.get(state.window_of.get(agent.id, ""))
     if agent.drain and not agent.drain.window:
-        return Unavailability(agent.drain.kill_ns, 0)
+        return Unavailability(wall_time_of(state, agent.drain.kill_ns), 0)
     return Unavailability(window.start_ns, window.end_ns) if window else None
 
 

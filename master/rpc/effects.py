@@ -222,7 +222,7 @@ class EffectSender:
         self._hooks.links(*self._sessions.counts)
         if before is not None and before is not connection:
             log.warning(
-                "agent connection replaced; if this repeats, two agents have the same agent id",
+                "agent connection replaced by a newer one",
                 agent=effect.agent_id,
                 before=before.address,
                 now=connection.address,

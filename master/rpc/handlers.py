@@ -4,6 +4,7 @@ import asyncio
 
 import structlog
 
+from master.core.agents.busy_ports import ReportBusyPorts
 from master.core.agents.inverse_offers import AnswerInverseOffers
 from master.core.agents.registration import AgentConnectionLost, RegisterAgent
 from master.core.allocation.demand import RequestResources
@@ -161,6 +162,7 @@ class AgentReceiver:
                     self._hooks.usage(agent, message.frameworks)
                     if message.knows_slack:
                         self._submit(ReportSlack(agent, message.slack))
+                    self._submit(ReportBusyPorts(agent, message.busy_ports))
             case _:
                 raise Malformed(f"unexpected {type(message).__name__} from an agent")
 

@@ -69,6 +69,8 @@ _REGISTER_AGENT__CAN_RESIZE = _REGISTER_AGENT["canResize"]
 _REGISTER_AGENT__CAN_LEND = _REGISTER_AGENT["canLend"]
 _REGISTER_AGENT__ESTIMATES = _REGISTER_AGENT["estimates"]
 _REGISTER_AGENT__KEEPS_VOLUMES = _REGISTER_AGENT["keepsVolumes"]
+_REGISTER_AGENT__BUSY_PORTS = _REGISTER_AGENT["busyPorts"]
+_REGISTER_AGENT__INSTANCE = _REGISTER_AGENT["instance"]
 
 
 def read_register_agent(reader: Any) -> RegisterAgent:
@@ -89,6 +91,8 @@ def read_register_agent(reader: Any) -> RegisterAgent:
         get(_REGISTER_AGENT__CAN_LEND),
         get(_REGISTER_AGENT__ESTIMATES),
         get(_REGISTER_AGENT__KEEPS_VOLUMES),
+        read_resources(get(_REGISTER_AGENT__BUSY_PORTS)),
+        get(_REGISTER_AGENT__INSTANCE),
     )
 
 
@@ -128,6 +132,10 @@ def write_register_agent(message: RegisterAgent, builder: Any) -> None:
         put(_REGISTER_AGENT__ESTIMATES, message.estimates)
     if message.keeps_volumes:
         put(_REGISTER_AGENT__KEEPS_VOLUMES, message.keeps_volumes)
+    if message.busy_ports:
+        write_resources(message.busy_ports, builder._init_by_field(_REGISTER_AGENT__BUSY_PORTS))
+    if message.instance:
+        put(_REGISTER_AGENT__INSTANCE, message.instance)
 
 
 _AGENT_REGISTERED = _AGENT.AgentRegistered.schema.fields
@@ -500,14 +508,16 @@ _AGENT_USAGE = _AGENT.AgentUsage.schema.fields
 _AGENT_USAGE__FRAMEWORKS = _AGENT_USAGE["frameworks"]
 _AGENT_USAGE__KNOWS_SLACK = _AGENT_USAGE["knowsSlack"]
 _AGENT_USAGE__SLACK = _AGENT_USAGE["slack"]
+_AGENT_USAGE__BUSY_PORTS = _AGENT_USAGE["busyPorts"]
 
 
 def read_agent_usage(reader: Any) -> AgentUsage:
     get = reader._get_by_field
     return AgentUsage(
-        loader.read_structs(get(_AGENT_USAGE__FRAMEWORKS), read_framework_usage, 29),
+        loader.read_structs(get(_AGENT_USAGE__FRAMEWORKS), read_framework_usage, 30),
         get(_AGENT_USAGE__KNOWS_SLACK),
         read_resources(get(_AGENT_USAGE__SLACK)),
+        read_resources(get(_AGENT_USAGE__BUSY_PORTS)),
     )
 
 
@@ -521,6 +531,8 @@ def write_agent_usage(message: AgentUsage, builder: Any) -> None:
         put(_AGENT_USAGE__KNOWS_SLACK, message.knows_slack)
     if message.slack:
         write_resources(message.slack, builder._init_by_field(_AGENT_USAGE__SLACK))
+    if message.busy_ports:
+        write_resources(message.busy_ports, builder._init_by_field(_AGENT_USAGE__BUSY_PORTS))
 
 
 _PASSED_NOTE = _AGENT.PassedNote.schema.fields
@@ -564,14 +576,14 @@ _AGENT_MESSAGE__RESIZE_TASKS = _AGENT_MESSAGE["resizeTasks"]
 _AGENT_MESSAGE__PASSED_NOTE = _AGENT_MESSAGE["passedNote"]
 
 _AGENT_MESSAGE_READERS: dict[str, loader.Arm[AgentMessage]] = {
-    "registerAgent": (_AGENT_MESSAGE__REGISTER_AGENT, read_register_agent, 15),
+    "registerAgent": (_AGENT_MESSAGE__REGISTER_AGENT, read_register_agent, 20),
     "agentRegistered": (_AGENT_MESSAGE__AGENT_REGISTERED, read_agent_registered, 1),
     "agentRefused": (_AGENT_MESSAGE__AGENT_REFUSED, read_agent_refused, 2),
     "statusUpdates": (_AGENT_MESSAGE__STATUS_UPDATES, read_status_updates, 1),
     "acknowledgeStatuses": (_AGENT_MESSAGE__ACKNOWLEDGE_STATUSES, read_acknowledge_statuses, 1),
     "launchTasks": (_AGENT_MESSAGE__LAUNCH_TASKS, read_launch_tasks, 1),
     "killTasks": (_AGENT_MESSAGE__KILL_TASKS, read_kill_tasks, 1),
-    "agentUsage": (_AGENT_MESSAGE__AGENT_USAGE, read_agent_usage, 6),
+    "agentUsage": (_AGENT_MESSAGE__AGENT_USAGE, read_agent_usage, 10),
     "keepVolumes": (_AGENT_MESSAGE__KEEP_VOLUMES, read_keep_volumes, 1),
     "removeVolumes": (_AGENT_MESSAGE__REMOVE_VOLUMES, read_remove_volumes, 1),
     "volumeReports": (_AGENT_MESSAGE__VOLUME_REPORTS, read_volume_reports, 1),

@@ -1425,6 +1425,7 @@ _READ_ENTRIES__CALL = _READ_ENTRIES["call"]
 _READ_ENTRIES__FIRST = _READ_ENTRIES["first"]
 _READ_ENTRIES__LAST = _READ_ENTRIES["last"]
 _READ_ENTRIES__WAIT_NS = _READ_ENTRIES["waitNs"]
+_READ_ENTRIES__HIDES_VALUES = _READ_ENTRIES["hidesValues"]
 
 
 def read_read_entries(reader: Any) -> ReadEntries:
@@ -1434,6 +1435,7 @@ def read_read_entries(reader: Any) -> ReadEntries:
         get(_READ_ENTRIES__FIRST),
         get(_READ_ENTRIES__LAST),
         get(_READ_ENTRIES__WAIT_NS),
+        get(_READ_ENTRIES__HIDES_VALUES),
     )
 
 
@@ -1447,6 +1449,8 @@ def write_read_entries(message: ReadEntries, builder: Any) -> None:
         put(_READ_ENTRIES__LAST, message.last)
     if message.wait_ns:
         put(_READ_ENTRIES__WAIT_NS, message.wait_ns)
+    if message.hides_values:
+        put(_READ_ENTRIES__HIDES_VALUES, message.hides_values)
 
 
 _COMPACT_LOG = _OPERATOR.CompactLog.schema.fields
@@ -1523,7 +1527,7 @@ def read_task_usage(reader: Any) -> TaskUsage:
         get(_TASK_USAGE__READ_BYTES_PER_S),
         get(_TASK_USAGE__WRITTEN_BYTES_PER_S),
         get(_TASK_USAGE__THROTTLED_MILLIONTHS),
-        loader.read_structs(get(_TASK_USAGE__SAMPLES), read_container_usage, 25),
+        loader.read_structs(get(_TASK_USAGE__SAMPLES), read_container_usage, 26),
         get(_TASK_USAGE__RECEIVED_BYTES_PER_S),
         get(_TASK_USAGE__SENT_BYTES_PER_S),
     )
@@ -1565,7 +1569,7 @@ def read_usages(reader: Any) -> Usages:
     get = reader._get_by_field
     return Usages(
         get(_USAGES__CALL),
-        loader.read_structs(get(_USAGES__USAGES), read_task_usage, 36),
+        loader.read_structs(get(_USAGES__USAGES), read_task_usage, 37),
         get(_USAGES__IS_MORE),
     )
 
@@ -3196,7 +3200,7 @@ _OPERATOR_MESSAGE_READERS: dict[str, loader.Arm[OperatorMessage]] = {
     "fileChunk": (_OPERATOR_MESSAGE__FILE_CHUNK, read_file_chunk, 5),
     "failed": (_OPERATOR_MESSAGE__FAILED, read_failed, 4),
     "readSnapshot": (_OPERATOR_MESSAGE__READ_SNAPSHOT, read_read_snapshot, 3),
-    "readEntries": (_OPERATOR_MESSAGE__READ_ENTRIES, read_read_entries, 4),
+    "readEntries": (_OPERATOR_MESSAGE__READ_ENTRIES, read_read_entries, 5),
     "snapshotPart": (_OPERATOR_MESSAGE__SNAPSHOT_PART, read_snapshot_part, 12),
     "entriesPart": (_OPERATOR_MESSAGE__ENTRIES_PART, read_entries_part, 4),
     "addMaster": (_OPERATOR_MESSAGE__ADD_MASTER, read_add_master, 2),

@@ -1159,6 +1159,7 @@ _CONTAINER_USAGE__IO_WRITE_BYTES = _CONTAINER_USAGE["ioWriteBytes"]
 _CONTAINER_USAGE__CPU_STALLED_NS = _CONTAINER_USAGE["cpuStalledNs"]
 _CONTAINER_USAGE__MEMORY_STALLED_NS = _CONTAINER_USAGE["memoryStalledNs"]
 _CONTAINER_USAGE__DISK_BYTES = _CONTAINER_USAGE["diskBytes"]
+_CONTAINER_USAGE__OOM_KILLS = _CONTAINER_USAGE["oomKills"]
 
 
 def read_container_usage(reader: Any) -> ContainerUsage:
@@ -1190,6 +1191,7 @@ def read_container_usage(reader: Any) -> ContainerUsage:
         get(_CONTAINER_USAGE__CPU_STALLED_NS),
         get(_CONTAINER_USAGE__MEMORY_STALLED_NS),
         get(_CONTAINER_USAGE__DISK_BYTES),
+        get(_CONTAINER_USAGE__OOM_KILLS),
     )
 
 
@@ -1247,3 +1249,5 @@ def write_container_usage(message: ContainerUsage, builder: Any) -> None:
         put(_CONTAINER_USAGE__MEMORY_STALLED_NS, message.memory_stalled_ns)
     if message.disk_bytes:
         put(_CONTAINER_USAGE__DISK_BYTES, message.disk_bytes)
+    if message.oom_kills:
+        put(_CONTAINER_USAGE__OOM_KILLS, message.oom_kills)

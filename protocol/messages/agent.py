@@ -32,6 +32,9 @@ class RegisterAgent:
     - `can_lend`: The agent can run revocable tasks at a lower priority than all others.
     - `estimates`: The agent will report its slack in `AgentUsage`.
     - `keeps_volumes`: The agent supports `KeepVolumes` and `RemoveVolumes`.
+    - `busy_ports`: The ports that programs outside the agent's tasks hold. The master does not
+      offer them.
+    - `instance`: A random number that identifies the agent's process, or 0.
     """
 
     agent_id: str = ""
@@ -49,6 +52,8 @@ class RegisterAgent:
     can_lend: bool = False
     estimates: bool = False
     keeps_volumes: bool = False
+    busy_ports: Resources = EMPTY
+    instance: int = 0
 
 
 @record
@@ -172,11 +177,13 @@ class AgentUsage:
 
     - `frameworks`: Totals over the running containers of each framework.
     - `slack` is the agent's estimate of the resources that its tasks hold and will not use.
+    - `busy_ports`: Replaces `RegisterAgent.busyPorts`.
     """
 
     frameworks: tuple[FrameworkUsage, ...] = ()
     knows_slack: bool = False
     slack: Resources = EMPTY
+    busy_ports: Resources = EMPTY
 
 
 @record

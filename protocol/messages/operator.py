@@ -465,13 +465,15 @@ class ReadSnapshot:
 @record
 class ReadEntries:
     """Read committed entries. If `first` is 0, only the log's bounds are returned. `wait_ns` is how
-    long to wait if no requested entry is committed yet.
+    long to wait if no requested entry is committed yet. With `hides_values`, the values and records
+    in other principals' spaces are replaced by `[hidden]`.
     """
 
     call: int = 0
     first: int = 0
     last: int = 0
     wait_ns: int = 0
+    hides_values: bool = False
 
 
 @record

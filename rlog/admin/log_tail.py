@@ -18,6 +18,8 @@ class Caller(Protocol):
 
     @property
     def is_open(self) -> bool: ...
+    @property
+    def principal(self) -> str: ...
 
 
 @dataclass(frozen=True, slots=True)

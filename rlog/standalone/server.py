@@ -14,6 +14,7 @@ from protocol.transport.server import Server
 from rlog.admin.handlers import LogOperatorReceiver, LogRequestHandler, list_members
 from rlog.admin.log_stream import LogCopier
 from rlog.admin.membership import MembershipManager
+from rlog.admin.private_values import PrivateCopier
 from rlog.apply.loop import ApplyLoop
 from rlog.kv.commands import SpaceTouched
 from rlog.metrics_hooks import LogHooks, LoopHooks, NullLogHooks, NullLoopHooks
@@ -91,7 +92,13 @@ class StandaloneMember(ServedMember[State]):
         handler = LogRequestHandler(
             partial(list_members, self._log, membership, VERSION),
             membership.begin,
-            LogCopier(self._log, config.cluster, clock_ns),
+            PrivateCopier(
+                LogCopier(self._log, config.cluster, clock_ns),
+                machine,
+                lambda: self.state.spaces,
+                credentials,
+                LinkRole.KEEPER,
+            ),
         )
         self._server = Server(
             config.server(credentials),

@@ -17,7 +17,17 @@ from protocol.transport.operator_client import OperatorClient
 from schedulers.run.log_follower import Source
 
 REQUEST_TIMEOUT_S = 3.0  # The timeout for connecting and for each response.
-SHORTAGE = "SHORTAGE"
+# The findings that explain a delay, best first, each with a hint. A job that needs specific ports
+# sends no request, so the masters report only the last two for it.
+QUOTA_HINT = "`quorate quota` shows the quotas"
+AGENTS_HINT = "`quorate agents` shows the available resources"
+DELAYS = {
+    "QUOTA_BLOCKS": QUOTA_HINT,
+    "SHORTAGE": AGENTS_HINT,
+    "HELD": AGENTS_HINT,
+    "LIMIT_REACHED": QUOTA_HINT,
+    "KEPT_BY_QUOTAS": QUOTA_HINT,
+}
 VOLUME_HINT = "`quorate volume` lists the volumes, and `quorate volume create` creates one"
 
 
@@ -30,10 +40,15 @@ async def find_agent(masters: tuple[str, ...], identity: LinkIdentity, source: S
 
 
 async def find_shortage(masters: tuple[str, ...], identity: LinkIdentity, framework_id: str) -> str:
-    """Return the masters' explanation of a framework's resource shortage, or "" if none."""
+    """Return the masters' explanation of a framework's delay with a hint, or "" if none."""
     answer = await _query(masters, identity, Explain(framework_id=framework_id))
     findings = answer.findings if isinstance(answer, Explanation) else ()
-    return next((each.text for each in findings if each.reason == SHORTAGE), "")
+    texts = {each.reason: each.text for each in reversed(findings)}
+    reason = next((each for each in DELAYS if each in texts), "")
+    if not reason:
+        return ""
+    subject = "the free resources are " if reason in ("HELD", "KEPT_BY_QUOTAS") else ""
+    return f"{subject}{texts[reason]}; {DELAYS[reason]}"
 
 
 async def find_absent_volume(

@@ -22,7 +22,12 @@ from schedulers.identity import Framework
 from schedulers.run.errors import JournalRefused, TakenOver
 from schedulers.run.job import Job
 from schedulers.run.log_follower import AgentOutput, Source, follow, write_stderr, write_stdout
-from schedulers.run.operator_queries import find_absent_volume, find_agent, find_shortage
+from schedulers.run.operator_queries import (
+    AGENTS_HINT,
+    find_absent_volume,
+    find_agent,
+    find_shortage,
+)
 from schedulers.run.progress import ProgressPrinter
 from schedulers.run.scheduler import JobScheduler
 
@@ -292,9 +297,10 @@ class Runner:
         if not self._driver.is_subscribed:
             return self._explain_masters() if waited_s >= QUIET_S else ""
         shortage = self._scheduler.explain_waiting() if waited_s >= WAITING_S else ""
-        if shortage:  # Offers show only matching resources, but the masters see the whole cluster.
-            shortage = await self._query_shortage() or shortage
-        return f"{shortage}; `quorate agents` shows the available resources" if shortage else ""
+        if not shortage:
+            return ""
+        # Offers show only matching resources, but the masters see the whole cluster.
+        return await self._query_shortage() or f"{shortage}; {AGENTS_HINT}"
 
     async def _query_shortage(self) -> str:
         """Return the masters' explanation of the shortage, cached for `REPEAT_S`, or ""."""

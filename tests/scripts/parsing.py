@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 from master.core.settings import SECOND_NS
-from protocol.constraints import SIGN, parse_constraint
+from protocol.constraints import parse_constraint
 from protocol.messages.agent import RegisterAgent
 from protocol.messages.framework import OfferFilter, Placement, Revocable, Want
 from protocol.messages.values import Attribute, Execution, Group, TaskDescription
@@ -75,8 +75,8 @@ def parse_filter(text: str) -> OfferFilter:
     """Return what `rack=r1;cpus:4;role=web` says."""
     parts = text.split(";")
     role = next((each[5:] for each in parts if each.startswith("role=")), "")
-    where = [each for each in parts if SIGN.search(each) and not each.startswith("role=")]
-    least = parse_quantities(";".join(each for each in parts if not SIGN.search(each)))
+    where = [each for each in parts if _has_sign(each) and not each.startswith("role=")]
+    least = parse_quantities(";".join(each for each in parts if not _has_sign(each)))
     return OfferFilter(role, tuple(map(parse_constraint, where)), listed_quantities(least))
 
 
@@ -124,3 +124,7 @@ def able(register: RegisterAgent, version: str) -> RegisterAgent:
         keeps_volumes=is_new,
         estimates=version == "estimating",
     )
+
+
+def _has_sign(text: str) -> bool:
+    return any(sign in text for sign in "=~<>")

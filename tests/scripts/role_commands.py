@@ -3,6 +3,7 @@
 from itertools import zip_longest
 
 from master.allocator.quota_tracker import Quota
+from master.core.agents.busy_ports import ReportBusyPorts
 from master.core.allocation.policies import SetPolicy
 from master.core.frameworks.update_roles import SetRoles
 from master.core.machine import Command
@@ -56,6 +57,10 @@ class Shares:
     def do_slack(self, words: list[str], options: Options) -> None:
         """slack AGENT [AMOUNTS]: what it estimates that its tasks hold and do not use"""
         self.submit(ReportSlack(AgentId(words[0]), resources_of(options)))
+
+    def do_busy(self, words: list[str], options: Options) -> None:
+        """busy AGENT [PORTS]: the agent reports the ports that other programs hold."""
+        self.submit(ReportBusyPorts(AgentId(words[0]), resources_of(options)))
 
     def do_region(self, words: list[str], options: Options) -> None:
         """region NAME: begin with masters that are there."""

@@ -26,7 +26,7 @@ from master.core.leader_state import (
 )
 from master.core.records import Agent, Zone
 from master.core.settings import DAY_NS, Settings
-from master.core.state import State
+from master.core.state import State, wall_time_of
 from master.core.timers import TimerKind
 from master.core.validation import check_duration, check_texts
 from protocol.messages.operator import GuardView, ZoneView
@@ -103,7 +103,7 @@ def view_guard(state: State, settings: Settings, now_ns: int) -> GuardView:
     return GuardView(
         zones=tuple(ZoneView(z.name, z.known, z.absent, z.is_held, z.is_all) for z in zones),
         waiting=len(state.soft.overdue),
-        lifted_until_ns=state.guard_lifted_ns if is_lifted else 0,
+        lifted_until_ns=wall_time_of(state, state.guard_lifted_ns) if is_lifted else 0,
     )
 
 

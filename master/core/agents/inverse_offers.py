@@ -16,7 +16,7 @@ from master.core.records import Agent, Framework
 from master.core.reservations.booking_amounts import ANNOUNCED, bookings_of, phase_of
 from master.core.reservations.booking_victims import conflicting_tasks
 from master.core.settings import SECOND_NS, Settings
-from master.core.state import State, find_framework, unavailability_of
+from master.core.state import State, find_framework, unavailability_of, wall_time_of
 from master.core.timers import TimerKind
 from master.core.validation import OPERATIONS_MAX, check_count, check_duration
 from protocol.messages import framework as wire
@@ -83,7 +83,8 @@ def refresh_for_framework(builder: DecisionBuilder, state: State, framework: Fra
     for agent in state.agents.values():  # There may be far fewer agents than tasks.
         if unavailability_of(state, agent) and framework.id in _tasks_by_framework(state, agent):
             refresh_inverse_offers(builder, agent.id)
-    if any(phase_of(each, builder.now_ns) == ANNOUNCED for each in state.bookings.values()):
+    wall_ns = wall_time_of(state, builder.now_ns)
+    if any(phase_of(each, wall_ns) == ANNOUNCED for each in state.bookings.values()):
         keys = (task_key(framework.id, each) for each in framework.tasks)
         for agent_id in {state.tasks[key].agent_id: None for key in keys}:
             refresh_inverse_offers(builder, agent_id)
@@ -111,11 +112,12 @@ def on_inverse_offer_timer(builder: DecisionBuilder, state: State, key: tuple[st
             inverse = replace(leave, id=OfferId(f"i{state.leaderships}-{number}"))
             builder.soft.append(InverseMade(inverse))
             put(builder.inverse_offers, framework_id, inverse_offer_of(state, inverse))
+    wall_ns = wall_time_of(state, builder.now_ns)
     times = [each.unavailable_ns for each in leaving.values()]
-    if agent and (absence := unavailability_of(state, agent)) and absence.from_ns > builder.now_ns:
+    if agent and (absence := unavailability_of(state, agent)) and absence.from_ns > wall_ns:
         times.append(absence.from_ns)  # New tasks may be launched until then.
     if times:
-        left_ns = min(times) - builder.now_ns
+        left_ns = min(times) - wall_ns
         builder.set_timer(
             TimerKind.INVERSE,
             key,
@@ -162,8 +164,9 @@ def _needed_inverse_offers(state: State, agent: Agent, now_ns: int) -> dict[Fram
     Drains and bookings that have already begun produce none.
     """
     found: dict[FrameworkId, Inverse] = {}
+    wall_ns = wall_time_of(state, now_ns)
     for booking in sorted(bookings_of(state, agent, now_ns), key=lambda each: each.begin_ns):
-        if booking.begin_ns > now_ns:
+        if booking.begin_ns > wall_ns:
             there: dict[FrameworkId, list[TaskId]] = {}
             for task in conflicting_tasks(state, agent, booking):
                 if task.kill is None:
@@ -181,7 +184,7 @@ def _needed_inverse_offers(state: State, agent: Agent, now_ns: int) -> dict[Fram
                 )
                 found.setdefault(framework_id, asked)
     absence = unavailability_of(state, agent)
-    if absence and absence.from_ns > now_ns:
+    if absence and absence.from_ns > wall_ns:
         for framework_id in _tasks_by_framework(state, agent):
             known = found.get(framework_id)
             if known is None or absence.from_ns <= known.unavailable_ns:

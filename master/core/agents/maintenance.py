@@ -10,7 +10,7 @@ from master.core.offers.offers import close_offers
 from master.core.reasons import Reason
 from master.core.records import Drain, Window
 from master.core.settings import DAY_NS, Settings
-from master.core.state import State
+from master.core.state import State, wall_time_of
 from master.core.timers import TimerKind
 from master.core.validation import check_count, check_duration, check_texts
 from protocol.messages.operator import WindowView
@@ -51,7 +51,8 @@ def decide_schedule(
     Refuses: BAD_ID, BAD_NAME, BAD_DURATION, TOO_MANY, UNKNOWN_AGENT; WINDOW_EXISTS if the name is
     taken; AGENT_IN_WINDOW if an agent is in another window; AGENTS_NEEDED unless forced.
     """
-    refused = _check(state, command, now_ns, settings)
+    wall_ns = wall_time_of(state, now_ns)
+    refused = _check(state, command, wall_ns, settings)
     if refused:
         return refused
     known = state.windows.get(command.name)
@@ -62,7 +63,7 @@ def decide_schedule(
             return Decision()
         text = f"window {command.name} is already scheduled: end it first, or use another name"
         return Refused(Reason.WINDOW_EXISTS, text)
-    span = max(now_ns, command.start_ns), command.end_ns
+    span = max(wall_ns, command.start_ns), command.end_ns
     was_needed = check_needed(state, agents, span, is_forced=command.is_forced)
     if isinstance(was_needed, Refused):
         return was_needed
@@ -78,7 +79,7 @@ def decide_schedule(
             is_forced=was_needed,
         )
     )
-    builder.set_timer(TimerKind.WINDOW, (command.name,), max(0, command.start_ns - now_ns))
+    builder.set_timer(TimerKind.WINDOW, (command.name,), max(0, command.start_ns - wall_ns))
     _announce(builder, state, agents)
     return builder.decision()
 
@@ -96,11 +97,11 @@ def decide_end(state: State, command: EndWindow, now_ns: int, settings: Settings
     return builder.decision()
 
 
-def window_timer_ns(window: Window, now_ns: int) -> int:
+def window_timer_ns(window: Window, wall_ns: int) -> int:
     """Return the time until the window starts or ends, or -1 if it has begun and is open-ended."""
     if not window.is_begun:
-        return max(0, window.start_ns - now_ns)
-    return max(0, window.end_ns - now_ns) if window.end_ns else -1
+        return max(0, window.start_ns - wall_ns)
+    return max(0, window.end_ns - wall_ns) if window.end_ns else -1
 
 
 def on_window_timer(builder: DecisionBuilder, state: State, key: tuple[str, ...]) -> None:
@@ -108,12 +109,15 @@ def on_window_timer(builder: DecisionBuilder, state: State, key: tuple[str, ...]
     window = state.windows.get(key[0])
     if window is None:
         return
+    wall_ns = wall_time_of(state, builder.now_ns)
     if window.is_begun:
-        if 0 < window.end_ns <= builder.now_ns:
+        if window.end_ns > wall_ns:
+            builder.set_timer(TimerKind.WINDOW, key, window.end_ns - wall_ns)
+        elif window.end_ns:
             _end_window(builder, state, window, "")
         return
-    if window.start_ns > builder.now_ns:
-        builder.set_timer(TimerKind.WINDOW, key, window.start_ns - builder.now_ns)
+    if window.start_ns > wall_ns:
+        builder.set_timer(TimerKind.WINDOW, key, window.start_ns - wall_ns)
         return
     builder.events.append(WindowBegun(window.name))
     for agent_id in window.agents:
@@ -122,7 +126,7 @@ def on_window_timer(builder: DecisionBuilder, state: State, key: tuple[str, ...]
             close_offers(builder, state, offer_ids, send_rescind=True)
             builder.set_timer(TimerKind.AGENT_DRAIN, (agent_id,), 0)
     if window.end_ns:
-        builder.set_timer(TimerKind.WINDOW, key, max(0, window.end_ns - builder.now_ns))
+        builder.set_timer(TimerKind.WINDOW, key, max(0, window.end_ns - wall_ns))
 
 
 def view_window(state: State, window: Window) -> WindowView:
@@ -190,7 +194,7 @@ def apply_window_ended(state: State, event: WindowEnded) -> None:
 
 
 def _check(
-    state: State, command: ScheduleWindow, now_ns: int, settings: Settings
+    state: State, command: ScheduleWindow, wall_ns: int, settings: Settings
 ) -> Refused | None:
     if error := check_id(command.name):
         return Refused(Reason.BAD_ID, f"window {command.name[:140]!r}: {error}")
@@ -201,12 +205,12 @@ def _check(
         or check_count("agents in one window", len(command.agents), AGENTS_MAX)
         or check_count("windows", len(state.windows) + 1, WINDOWS_MAX)
         or check_duration("kill grace", command.grace_ns, settings.grace_max_ns)
-        or check_duration("time until the start", max(0, command.start_ns - now_ns), AHEAD_MAX_NS)
+        or check_duration("time until the start", max(0, command.start_ns - wall_ns), AHEAD_MAX_NS)
     )
     if refused:
         return refused
     if command.end_ns:
-        length_ns = command.end_ns - max(command.start_ns, now_ns)
+        length_ns = command.end_ns - max(command.start_ns, wall_ns)
         if refused := check_duration("remaining window length", length_ns, AHEAD_MAX_NS):
             return refused
     for agent_id in map(AgentId, command.agents):

@@ -2,17 +2,19 @@
 
 from dataclasses import dataclass
 
+from master.core.agents.duplicate_id import check_duplicate
 from master.core.agents.reregistration_check import check_fit, used_of
 from master.core.decision_builder import DecisionBuilder, Outcome, ToBeContinued
 from master.core.effects import ConfirmRegistration
-from master.core.events import AgentAdmitted, AgentRemoved, AgentUnreachable
-from master.core.leader_state import AgentAttached, AgentDetached
+from master.core.events import AgentAdmitted, AgentRemoved, AgentUnreachable, ResizeOrdered
+from master.core.leader_state import AgentAttached, AgentDetached, BusyPortsReported
 from master.core.offers.offers import close_offers
 from master.core.reasons import Reason
-from master.core.records import Agent, Declaration, Task
+from master.core.records import Agent, Declaration, ResizeOrder, Task
 from master.core.reservations.operations import end_operation
 from master.core.reservations.tree import rebuild_reservations
 from master.core.reservations.volumes import adopt_volumes, schedule_volume_retries, unknown_volumes
+from master.core.restore_offset import offset_of
 from master.core.settings import Settings
 from master.core.state import State, charge, charge_role, credit, credit_role
 from master.core.tasks.agent_commands import send_kill, send_launch, send_resize
@@ -21,9 +23,10 @@ from master.core.timers import TimerKind
 from master.core.validation import check_count, check_registration
 from protocol.messages.agent import AgentRegistered
 from protocol.messages.agent import RegisterAgent as Registration
-from protocol.messages.values import TaskReason, TaskState
+from protocol.messages.values import TaskReason, TaskState, TaskStatus
 from protocol.model.ids import AgentId
 from protocol.model.task import TERMINAL
+from protocol.resources import EMPTY, validate
 from protocol.support.decision import Decision, Refused
 
 GONE_MAX = 10_000  # Gone agent ids kept on record. `apply` uses the limit, so it is not a setting.
@@ -57,8 +60,8 @@ def decide_register(
     Replies `ToBeContinued` if the task updates exceed one decision. In that case only task updates
     were made, and resubmitting the command continues from there.
 
-    Refuses: AGENT_GONE, TOO_MANY, OTHER_PRINCIPAL, the refusals of `check_registration`, and
-    RESOURCES_IN_USE if the agent's resources no longer cover its running tasks.
+    Refuses: AGENT_GONE, TOO_MANY, OTHER_PRINCIPAL, AGENT_ID_IN_USE, the refusals of
+    `check_registration`, and RESOURCES_IN_USE if the agent's resources no longer cover its tasks.
     """
     register = command.register
     agent_id = AgentId(register.agent_id)
@@ -98,8 +101,12 @@ def decide_register(
             can_lend=register.can_lend,
             keeps_volumes=register.keeps_volumes,
             estimates=register.estimates,
+            instance=register.instance,
         )
     )
+    busy = EMPTY if validate(register.busy_ports) else register.busy_ports
+    if busy or agent_id in state.soft.busy_ports:
+        builder.soft.append(BusyPortsReported(agent_id, busy))
     builder.mark_dirty(agent_id)
     return builder.decision()
 
@@ -219,6 +226,7 @@ def apply_agent_removed(state: State, event: AgentRemoved) -> None:
     assert agent.is_unreachable
     assert not agent.tasks
     state.soft.slack.pop(agent.id, None)
+    state.soft.busy_ports.pop(agent.id, None)
     if agent.gone:
         state.gone[agent.id] = agent.gone
         # Eviction is safe: the tasks of an unknown agent are killed when it registers.
@@ -241,7 +249,7 @@ def _check_known(state: State, command: RegisterAgent, settings: Settings) -> Re
     if agent.principal != command.principal:
         text = f"agent {agent.id} does not belong to principal {command.principal!r}"
         return Refused(Reason.OTHER_PRINCIPAL, text)
-    return None
+    return check_duplicate(state, agent, register, command.link)
 
 
 def _reconcile_volumes(
@@ -320,21 +328,23 @@ def _reconcile_tasks(
 ) -> list[Task]:
     """Apply the reported statuses, resend pending commands and return the tasks still active."""
     agent_id = AgentId(register.agent_id)
-    reported: dict[tuple[str, str, int], None] = {}
+    reported: dict[tuple[str, str, int], TaskStatus] = {}
     for status in register.tasks:
-        reported[status.framework_id, status.task_id, status.launch] = None
+        reported[status.framework_id, status.task_id, status.launch] = status
         recorder.receive(agent_id, status)
     agent = state.agents.get(agent_id)
     tasks = [state.tasks[key] for key in agent.tasks] if agent else []
     for task in tasks:
         if recorder.is_full:
             break
-        if (task.framework_id, task.task_id, task.launch) in reported:
+        if newest := reported.get((task.framework_id, task.task_id, task.launch)):
             _restore(recorder, task)
             if task.kill and recorder.state_of(task) not in TERMINAL:
                 send_kill(builder, task, task.kill)
             if task.resize and not recorder.is_settled(task):
-                send_resize(builder, task, task.resize)
+                send_resize(builder, state, task, task.resize)
+            elif not task.resize and recorder.state_of(task) not in TERMINAL:
+                _undo_lost_resize(builder, state, task, newest)
         elif task.reported is not TaskState.STAGING:
             text = f"agent {agent_id} reregistered without this task"
             recorder.infer(task, TaskState.GONE, TaskReason.AGENT_FORGOT, text)
@@ -345,6 +355,18 @@ def _reconcile_tasks(
             _restore(recorder, task)
             send_launch(builder, state, task)
     return [task for task in tasks if recorder.state_of(task) not in TERMINAL]
+
+
+def _undo_lost_resize(
+    builder: DecisionBuilder, state: State, task: Task, newest: TaskStatus
+) -> None:
+    """Return a task to its recorded size if the agent made a resize that a restore has lost."""
+    if 0 < newest.resize < offset_of(state, task) and newest.resize != task.resizes:
+        order = ResizeOrder(task.resizes + 1, task.resources, builder.now_ns)
+        builder.events.append(
+            ResizeOrdered(task.framework_id, task.task_id, order.number, order.resources)
+        )
+        send_resize(builder, state, task, order)
 
 
 def _restore(recorder: StatusRecorder, task: Task) -> None:

@@ -1,6 +1,7 @@
 """The allocation pass, which turns free resources into offers."""
 
 from collections.abc import Container, Iterable
+from dataclasses import replace
 from functools import partial
 from itertools import islice
 
@@ -44,10 +45,12 @@ from master.core.state import (
     idle_of,
     shared_capacity,
     unavailability_of,
+    wall_time_of,
+    without_busy_ports,
 )
 from master.core.timers import TimerKind
 from protocol.messages import framework as wire
-from protocol.messages.values import Draw
+from protocol.messages.values import Draw, Reservation
 from protocol.model.ids import AgentId, FrameworkId, OfferId
 from protocol.resources import EMPTY, Resources
 
@@ -319,14 +322,14 @@ def _supplies(state: State, agent_ids: Iterable[AgentId], candidates: Candidates
 
 def supply_of(state: State, agent: Agent) -> Supply:
     """Return the agent's offerable resources, both unreserved and by reservation."""
-    free = free_of(state, agent)
+    free = without_busy_ports(state, agent, free_of(state, agent))
     if not agent.reservations:
         return Supply(agent.id, free)
     volumes = _free_volumes(state, agent) if agent.volumes else {}
     reserved_parts = []
     for name, idle in idle_of(state, agent).items():
         known = agent.reservations[name]
-        offerable = EMPTY if known.is_ending else idle
+        offerable = EMPTY if known.is_ending else without_busy_ports(state, agent, idle)
         if offerable or name in volumes:
             reserved_parts.append(
                 ReservedSupply(name, known.role, offerable, *volumes.get(name, ((), 0)))
@@ -388,9 +391,7 @@ def offer_of(state: State, offer: Offer) -> wire.Offer:
         role=offer.role,
         resources=offer.resources,
         attributes=agent.attributes,
-        reserved=tuple(
-            agent.reservations[draw.reservation].to_wire(draw.resources) for draw in offer.draws
-        ),
+        reserved=tuple(_reserved_part(state, agent, draw) for draw in offer.draws),
         bookings=announcements_of(state, agent, offer.role) if state.bookings else (),
         volumes=tuple(
             agent.volumes[name].to_wire(agent.reservations[agent.volumes[name].reservation].role)
@@ -401,3 +402,8 @@ def offer_of(state: State, offer: Offer) -> wire.Offer:
         unavailable_ns=absence.from_ns if absence else 0,
         available_ns=absence.until_ns if absence else 0,
     )
+
+
+def _reserved_part(state: State, agent: Agent, draw: Draw) -> Reservation:
+    part = agent.reservations[draw.reservation].to_wire(draw.resources)
+    return replace(part, expires_ns=wall_time_of(state, part.expires_ns))

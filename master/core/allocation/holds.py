@@ -62,7 +62,7 @@ def begin_hold(
     is_enabled = settings.hold_ns and settings.sorter == "drf"
     if not (is_enabled and grants and soft.demands) or len(soft.holds) >= HOLDS_MAX:
         return
-    served = {_claim_of(each) for each in (*grants, *soft.holds.values())}
+    served = {*map(_claim_of, grants), *map(_claim_of, soft.holds.values())}
     later = [each for each in grants[:GRANTS_MAX] if each.supply.agent_id not in soft.holds]
     for role, framework_id in islice(ledger.in_order(), CLAIMS_MAX):
         claim = FrameworkId(framework_id), role

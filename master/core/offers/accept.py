@@ -39,6 +39,7 @@ from master.core.reservations.volume_events import (
     find_volume,
     resize_volume,
 )
+from master.core.restore_offset import restore_offset
 from master.core.roles.guarantees import QuotaHeadroom
 from master.core.state import State
 from master.core.tasks.agent_commands import (
@@ -236,7 +237,7 @@ class Acceptance:
 
     def _reserve(self, agent: Agent, operation: Reserve) -> Refused | None:
         known, framework = self.left.reservations, self._framework
-        reserver = Reserver(framework.principal, framework.id)
+        reserver = Reserver(framework.principal, framework.id, restore_offset(self._state))
         refused = (
             check_reserve(operation, len(known), self._builder.settings)
             or self._check_role(operation.role)

@@ -22,7 +22,14 @@ from master.core.offers.observers import ObserverSet, PlacementsCounted, ViewSen
 from master.core.reasons import Reason
 from master.core.records import Agent, Framework, Offer
 from master.core.settings import Settings
-from master.core.state import State, charge, charged_by_role, find_framework, free_of
+from master.core.state import (
+    State,
+    charge,
+    charged_by_role,
+    find_framework,
+    free_of,
+    without_busy_ports,
+)
 from master.core.timers import TimerKind
 from master.core.validation import OPERATIONS_MAX, check_count
 from protocol.messages.framework import (
@@ -144,7 +151,7 @@ def state_of(
         hostname=agent.hostname,
         address=agent.address,
         attributes=agent.attributes,
-        free=free_of(state, agent) if agent.is_active else EMPTY,
+        free=without_busy_ports(state, agent, free_of(state, agent)) if agent.is_active else EMPTY,
         version=state.soft.versions.get(agent_id, 1),
     )
 

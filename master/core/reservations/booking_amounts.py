@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from master.allocator.role_tree import is_within
 from master.core.records import Agent
 from master.core.reservations.tree import BOOKED, children_of
-from master.core.state import State
+from master.core.state import State, wall_time_of
 from protocol.messages.values import Announcement, Booking
 from protocol.resources import EMPTY, Resources, is_indivisible, kind_of
 
@@ -14,19 +14,19 @@ MIB = 1 << 20  # A share of memory or disk is rounded down to a multiple of this
 WAITING, ANNOUNCED, OPEN, OVER = "waiting", "announced", "open", "over"
 
 
-def phase_of(booking: Booking, now_ns: int) -> str:
+def phase_of(booking: Booking, wall_ns: int) -> str:
     """Return the booking's phase: waiting, announced, open or over."""
-    if booking.end_ns and now_ns >= booking.end_ns:
+    if booking.end_ns and wall_ns >= booking.end_ns:
         return OVER
-    if now_ns >= booking.begin_ns:
+    if wall_ns >= booking.begin_ns:
         return OPEN
-    return ANNOUNCED if now_ns >= booking.begin_ns - booking.lead_ns else WAITING
+    return ANNOUNCED if wall_ns >= booking.begin_ns - booking.lead_ns else WAITING
 
 
-def next_phase_ns(booking: Booking, now_ns: int) -> int | None:
+def next_phase_ns(booking: Booking, wall_ns: int) -> int | None:
     """Return the time of the booking's next phase change, or None if there is none."""
     turns = (booking.begin_ns - booking.lead_ns, booking.begin_ns, booking.end_ns)
-    return min((turn for turn in turns if turn > now_ns), default=None)
+    return min((turn for turn in turns if turn > wall_ns), default=None)
 
 
 def concerns(booking: Booking, agent: Agent) -> bool:
@@ -72,8 +72,9 @@ def booked_of(agent: Agent, name: str) -> Resources:
 
 def bookings_of(state: State, agent: Agent, now_ns: int) -> Iterator[Booking]:
     """Yield the agent's bookings that are announced or open."""
+    wall_ns = wall_time_of(state, now_ns)
     for booking in state.bookings.values():
-        if phase_of(booking, now_ns) in (ANNOUNCED, OPEN) and concerns(booking, agent):
+        if phase_of(booking, wall_ns) in (ANNOUNCED, OPEN) and concerns(booking, agent):
             yield booking
 
 

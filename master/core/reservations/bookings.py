@@ -47,7 +47,7 @@ from master.core.roles.guarantees import (
     grown,
 )
 from master.core.settings import SECOND_NS, Settings
-from master.core.state import State, charge, free_of, idle_of
+from master.core.state import State, charge, free_of, idle_of, wall_time_of
 from master.core.tasks.lifecycle import request_kill
 from master.core.timers import TimerKind
 from master.core.validation import (
@@ -90,7 +90,8 @@ def decide_booking(state: State, command: SetBooking, now_ns: int, settings: Set
     QUOTA_OVERCOMMITS unless forced.
     """
     booking = replace(command.booking, principal=command.principal)
-    if refused := _check(booking, now_ns, settings):
+    wall_ns = wall_time_of(state, now_ns)
+    if refused := _check(booking, wall_ns, settings):
         return refused
     known = state.bookings.get(booking.id)
     if known is None:
@@ -101,7 +102,7 @@ def decide_booking(state: State, command: SetBooking, now_ns: int, settings: Set
     if refused:
         return refused
     if booking.cron:
-        begin_ns, end_ns = window_at(booking.cron, booking.duration_ns, now_ns)
+        begin_ns, end_ns = window_at(booking.cron, booking.duration_ns, wall_ns)
         booking = replace(booking, begin_ns=begin_ns, end_ns=end_ns)
     agents = [each for each in state.agents.values() if concerns(booking, each)]
     broken = _find_broken(state, booking, agents)
@@ -109,7 +110,7 @@ def decide_booking(state: State, command: SetBooking, now_ns: int, settings: Set
         return refused
     builder = DecisionBuilder(now_ns, settings)
     builder.events.append(BookingSet(booking))
-    _schedule_phase_change(builder, booking)
+    _schedule_phase_change(builder, booking, wall_ns)
     builder.soft.append(BookingsDirty(now_ns))
     whole = sum_resources(wanted_of(booking, each) for each in agents)
     amounts = format_resources(Resources(whole.scalars)) or "nothing yet"
@@ -145,15 +146,19 @@ def on_booking_phase_timer(builder: DecisionBuilder, state: State, key: tuple[st
     booking = state.bookings.get(key[0])
     if booking is None:
         return
-    if phase_of(booking, builder.now_ns) == OVER:
-        if not booking.cron:
-            builder.events.append(BookingRemoved(booking.id))
-            builder.soft.append(BookingsDirty(builder.now_ns))
-            return
-        begin_ns, end_ns = window_at(booking.cron, booking.duration_ns, builder.now_ns)
-        booking = replace(booking, begin_ns=begin_ns, end_ns=end_ns)
-        builder.events.append(BookingSet(booking))
-    _schedule_phase_change(builder, booking)
+    wall_ns = wall_time_of(state, builder.now_ns)
+    phase = phase_of(booking, wall_ns)
+    if phase == OVER and not booking.cron:
+        builder.events.append(BookingRemoved(booking.id))
+        builder.soft.append(BookingsDirty(builder.now_ns))
+        return
+    if booking.cron and phase != OPEN:
+        # A window that is still to come may have been computed with a clock that was ahead.
+        begin_ns, end_ns = window_at(booking.cron, booking.duration_ns, wall_ns)
+        if phase == OVER or begin_ns < booking.begin_ns:
+            booking = replace(booking, begin_ns=begin_ns, end_ns=end_ns)
+            builder.events.append(BookingSet(booking))
+    _schedule_phase_change(builder, booking, wall_ns)
     builder.soft.append(BookingsDirty(builder.now_ns))
 
 
@@ -201,6 +206,7 @@ class _AgentUpdate:
         self._state = state
         self._agent = agent
         self._headroom = headroom
+        self._wall_ns = wall_time_of(state, builder.now_ns)
         self._free = free_of(state, agent)
         self._offers = [
             each
@@ -215,7 +221,7 @@ class _AgentUpdate:
         if self._agent.is_unreachable:
             current.clear()
         is_asked = self._agent.id in self._state.soft.asked.by_agent
-        if is_asked or any(phase_of(each, now_ns) == ANNOUNCED for each in current.values()):
+        if is_asked or any(phase_of(each, self._wall_ns) == ANNOUNCED for each in current.values()):
             refresh_inverse_offers(self._builder, self._agent.id)
         for name, known in self._agent.reservations.items():
             if name.startswith(BOOKED) and is_over(self._state, self._agent, known, now_ns):
@@ -241,9 +247,9 @@ class _AgentUpdate:
         if self._headroom.exceeds(booking.role, lacking) or (
             not booking.is_forced and self._headroom.breaks(booking.role, lacking)
         ):
-            _schedule_phase_change(self._builder, booking, is_held_back=True)
+            _schedule_phase_change(self._builder, booking, self._wall_ns, is_held_back=True)
             return
-        is_open = phase_of(booking, self._builder.now_ns) == OPEN
+        is_open = phase_of(booking, self._wall_ns) == OPEN
         taken = self._take(lacking, is_open=is_open)
         if taken:
             reservation = Reservation(
@@ -309,7 +315,7 @@ def _describe_victims(state: State, booking: Booking, agents: list[Agent]) -> st
     return f"; would kill {count_of(len(victims), 'task')} if it began now: {names}"
 
 
-def _check(booking: Booking, now_ns: int, settings: Settings) -> Refused | None:
+def _check(booking: Booking, wall_ns: int, settings: Settings) -> Refused | None:
     if error := check_id(booking.id):
         return Refused(Reason.BAD_ID, f"booking {booking.id[:140]!r}: {error}")
     refused = (
@@ -321,10 +327,10 @@ def _check(booking: Booking, now_ns: int, settings: Settings) -> Refused | None:
         or check_duration("booking lead time", booking.lead_ns, settings.ttl_max_ns)
         or check_duration("booking window", booking.duration_ns, settings.ttl_max_ns)
     )
-    return refused or _check_terms(booking, now_ns)
+    return refused or _check_terms(booking, wall_ns)
 
 
-def _check_terms(booking: Booking, now_ns: int) -> Refused | None:
+def _check_terms(booking: Booking, wall_ns: int) -> Refused | None:
     error: str | None = None
     if booking.share_millionths > MILLION:
         error = "the share exceeds 100% of an agent"
@@ -334,17 +340,17 @@ def _check_terms(booking: Booking, now_ns: int) -> Refused | None:
         error = check_cron(booking.cron)
         if error is None and not booking.duration_ns:
             error = "a recurring booking needs a duration"
-    elif booking.end_ns and booking.end_ns <= max(now_ns, booking.begin_ns):
+    elif booking.end_ns and booking.end_ns <= max(wall_ns, booking.begin_ns):
         error = "the end must be in the future and after the start"
     return Refused(Reason.BAD_BOOKING, f"booking {booking.id}: {error}") if error else None
 
 
 def _schedule_phase_change(
-    builder: DecisionBuilder, booking: Booking, *, is_held_back: bool = False
+    builder: DecisionBuilder, booking: Booking, wall_ns: int, *, is_held_back: bool = False
 ) -> None:
     """Set a timer for the next phase change, or an earlier retry if `is_held_back` by quotas."""
-    change_ns = next_phase_ns(booking, builder.now_ns)
-    after_ns = None if change_ns is None else change_ns - builder.now_ns
+    change_ns = next_phase_ns(booking, wall_ns)
+    after_ns = None if change_ns is None else change_ns - wall_ns
     if is_held_back:
         after_ns = min(QUOTA_RETRY_NS, QUOTA_RETRY_NS if after_ns is None else after_ns)
     if after_ns is not None:

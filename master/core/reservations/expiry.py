@@ -8,7 +8,7 @@ from master.core.records import Agent
 from master.core.reservations.booking_amounts import ANNOUNCED, OPEN, concerns, phase_of
 from master.core.reservations.records import Reservation
 from master.core.reservations.tree import BOOKED
-from master.core.state import State
+from master.core.state import State, wall_time_of
 from protocol.model.ids import FrameworkId
 
 
@@ -33,6 +33,6 @@ def _is_booked(state: State, agent: Agent, known: Reservation, now_ns: int) -> b
     return (
         booking is not None
         and booking.role == known.role
-        and phase_of(booking, now_ns) in (ANNOUNCED, OPEN)
+        and phase_of(booking, wall_time_of(state, now_ns)) in (ANNOUNCED, OPEN)
         and concerns(booking, agent)
     )

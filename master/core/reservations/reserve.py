@@ -28,6 +28,7 @@ from master.core.reservations.tree import (
     unreserve,
 )
 from master.core.reservations.volume_events import check_whole
+from master.core.restore_offset import restore_offset
 from master.core.roles.guarantees import QuotaHeadroom, check_forced, describe_broken_guarantee
 from master.core.settings import Settings
 from master.core.state import (
@@ -78,7 +79,7 @@ def decide_reserve(
     agent = find_agent(state, command.agent_id)
     if isinstance(agent, Refused):
         return agent
-    reserver = Reserver(command.principal)
+    reserver = Reserver(command.principal, name_offset=restore_offset(state))
     refused = check_reserve(request, len(agent.reservations), settings)
     event = refused or plan_reserve(agent, agent.reservations, request, reserver, now_ns)
     if isinstance(event, Refused):

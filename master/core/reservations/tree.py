@@ -47,6 +47,7 @@ class Reserver:
 
     principal: str
     framework_id: str = ""
+    name_offset: int = 0  # Added to the number in a generated name; see `restore_offset`.
 
 
 def plan_reserve(
@@ -66,7 +67,7 @@ def plan_reserve(
     if isinstance(parent, Refused):
         return parent
     made = Reservation(
-        id=request.reservation or _new_name(agent, reservations),
+        id=request.reservation or _new_name(agent, reservations, reserver.name_offset),
         role=request.role,
         parent=parent,
         principal=reserver.principal,
@@ -215,8 +216,8 @@ def children_of(reservations: Mapping[str, Reservation], name: str) -> Iterator[
     return (each for each in reservations.values() if each.parent == name)
 
 
-def _new_name(agent: Agent, reservations: Reservations) -> str:
-    number = agent.reservations_made + 1
+def _new_name(agent: Agent, reservations: Reservations, offset: int) -> str:
+    number = offset + agent.reservations_made + 1
     while f"r{number}" in reservations:
         number += 1
     return f"r{number}"

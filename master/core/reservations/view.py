@@ -16,7 +16,7 @@ from master.core.reservations.operations import operation_key
 from master.core.reservations.records import Reservation, Volume
 from master.core.reservations.tree import stack_of
 from master.core.reservations.volume_events import users_of
-from master.core.state import State
+from master.core.state import State, log_time_of, wall_time_of
 from master.core.views.listings import Page
 from protocol.messages.operator import BookingView, OperationView, ReservationView, VolumeView
 from protocol.messages.values import Booking, OperationStatus
@@ -27,11 +27,11 @@ from protocol.resources import Resources, sum_resources
 def view_reservations(
     state: State, page: Page | None = None, now_ns: int = 0
 ) -> tuple[ReservationView, ...]:
-    """List reservations by `agent/reservation`. `now_ns` may be later than the log's time."""
+    """List reservations by `agent/reservation`. `now_ns` is the wall-clock time, if known."""
     found: list[tuple[Agent, Reservation]] = list(_reservations_of(state))
     if page is not None:
         found = page.take(found, _key_of)
-    now_ns = max(now_ns, state.now_ns)
+    now_ns = max(now_ns and log_time_of(state, now_ns), state.now_ns)
     return tuple(_view_reservation(state, *each, now_ns) for each in found)
 
 
@@ -60,7 +60,7 @@ def view_bookings(
     names: list[str] = sorted(state.bookings)
     if page is not None:
         names = page.take(names, str)
-    now_ns = max(now_ns, state.now_ns)
+    now_ns = now_ns or wall_time_of(state, state.now_ns)
     return tuple(_view_booking(state, state.bookings[name], now_ns) for name in names)
 
 
@@ -118,7 +118,7 @@ def _view_reservation(
     )
     kind = "static" if known.is_static else "dynamic"
     stack = stack_of(agent.reservations, known)  # A reservation expires with its ancestors.
-    ends = [each.expires_ns for each in stack if each.expires_ns]
+    ends = [wall_time_of(state, each.expires_ns) for each in stack if each.expires_ns]
     return ReservationView(
         agent_id=agent.id,
         hostname=agent.hostname,

@@ -4,6 +4,7 @@ from dataclasses import replace
 
 from master.core.decision_builder import DecisionBuilder, put
 from master.core.records import Framework, KillOrder, ResizeOrder, Task
+from master.core.restore_offset import offset_of, outgoing_status
 from master.core.state import State
 from master.core.timers import TimerKind
 from protocol.messages.agent import Kill, Launch, Resize, StatusAcknowledgement
@@ -61,16 +62,18 @@ def send_kill(builder: DecisionBuilder, task: Task, kill: KillOrder) -> None:
     schedule_kill_retry(builder, task.key)
 
 
-def send_resize(builder: DecisionBuilder, task: Task, order: ResizeOrder) -> None:
+def send_resize(builder: DecisionBuilder, state: State, task: Task, order: ResizeOrder) -> None:
     """Send the resize, and resend it until the agent completes or refuses it."""
-    resize = Resize(task.framework_id, task.task_id, task.launch, order.number, order.resources)
+    number = order.number + offset_of(state, task)
+    resize = Resize(task.framework_id, task.task_id, task.launch, number, order.resources)
     put(builder.resizes, task.agent_id, resize)
     builder.set_timer(TimerKind.RESIZE_RETRY, (task.key,), builder.settings.kill_resend_ns)
 
 
-def send_updates(builder: DecisionBuilder, task: Task) -> None:
+def send_updates(builder: DecisionBuilder, state: State, task: Task) -> None:
     """Send the task's pending updates, and resend them until the framework acknowledges them."""
-    builder.updates.setdefault(task.framework_id, []).extend(task.pending)
+    updates = builder.updates.setdefault(task.framework_id, [])
+    updates.extend(outgoing_status(state, task, status) for status in task.pending)
     schedule_update_retry(builder, task.key)
 
 

@@ -78,7 +78,7 @@ def decide_resize(state: State, command: ResizeTask, now_ns: int, settings: Sett
     builder.events.append(
         ResizeOrdered(task.framework_id, task.task_id, order.number, order.resources)
     )
-    send_resize(builder, task, order)
+    send_resize(builder, state, task, order)
     builder.mark_dirty(agent.id)
     taken = count_of(len(closed), "offer") if closed else "no offer"
     return builder.decision(

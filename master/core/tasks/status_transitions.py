@@ -6,8 +6,10 @@ from master.core.decision_builder import DecisionBuilder, put
 from master.core.events import ResizeSettled, TaskUpdated
 from master.core.records import Task
 from master.core.reservations.expiry import is_over
+from master.core.restore_offset import offset_of
 from master.core.state import State
 from master.core.tasks.agent_commands import acknowledgement_of, schedule_update_retry
+from master.core.tasks.kill_causes import describe_kill
 from master.core.timers import TimerKind
 from master.core.validation import estimate_text_bytes
 from protocol.messages.agent import Kill
@@ -102,7 +104,8 @@ class StatusRecorder:
         if is_new and rank > 0 and rank >= RANKS[progress.reported]:
             progress.agent_sequence = status.sequence
             progress.reported = status.state
-            message = status.message[:MESSAGE_CHARACTERS_MAX]
+            message = describe_kill(self._state, task, status, self._builder.now_ns)
+            message = message[:MESSAGE_CHARACTERS_MAX]
             if status.agent_id != agent_id or status.message != message:
                 status = replace(status, agent_id=agent_id, message=message)
             self._record(task, status, True)
@@ -126,9 +129,10 @@ class StatusRecorder:
     def _record_resize(self, task: Task, status: TaskStatus) -> None:
         """Record a resize result. Later statuses repeat it, and a terminal status supersedes it."""
         order = task.resize
-        if order is None or status.resize != order.number or status.state in TERMINAL:
+        if order is None or status.state in TERMINAL:
             return
-        if task.key not in self._settled:
+        is_result = status.resize == order.number + offset_of(self._state, task)
+        if is_result and task.key not in self._settled:
             self._settled[task.key] = None
             self._builder.events.append(
                 ResizeSettled(
@@ -145,7 +149,7 @@ class StatusRecorder:
         self._status_bytes += estimate_status_bytes(status)
         self._builder.events.append(TaskUpdated(status, is_from_agent))
         if task.framework_id in self._state.soft.framework_links:
-            numbered = number_status(status, progress.updates_made)
+            numbered = number_status(status, progress.updates_made + offset_of(self._state, task))
             put(self._builder.updates, task.framework_id, numbered)
             schedule_update_retry(self._builder, task.key)
         if status.state in TERMINAL:

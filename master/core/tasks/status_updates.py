@@ -7,6 +7,7 @@ from master.core.decision_builder import DecisionBuilder, Outcome
 from master.core.events import TaskUpdated, UpdateAcknowledged
 from master.core.reasons import Reason
 from master.core.records import Framework, Task
+from master.core.restore_offset import offset_of
 from master.core.roles.accounting import credit_task
 from master.core.settings import Settings
 from master.core.state import State, credit
@@ -75,9 +76,10 @@ def decide_acknowledge(
             continue
         before = acknowledged.get(task.key)
         known = before.sequence if before else task.pending[0].sequence - 1
-        if known < each.sequence <= task.updates_made:
+        sequence = each.sequence - offset_of(state, task)
+        if known < sequence <= task.updates_made:
             acknowledged[task.key] = UpdateAcknowledged(
-                command.framework_id, each.task_id, each.launch, each.sequence
+                command.framework_id, each.task_id, each.launch, sequence
             )
     return Decision(events=tuple(acknowledged.values()))
 

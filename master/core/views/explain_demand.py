@@ -6,6 +6,7 @@ from master.allocator.demand import Demand, Want
 from master.core.allocation.eligibility import FrameworkRole, obstacle_of
 from master.core.settings import Settings
 from master.core.state import State
+from master.core.views.explain_quota import find_quota_block
 from protocol.constraints import format_constraints
 from protocol.messages.operator import Finding
 from protocol.model.quantities import format_quantities
@@ -31,8 +32,12 @@ def explain_demand(
         offered = "all offered" if not left else f"{left} not offered yet"
         yield Finding(role, "DEMAND", f"requests {tasks} of {describe_want(want)}: {offered}")
     for want, _, left in pairs[:WANTS_NAMED_MAX]:
-        if left and (text := find_shortage(state, settings, claim, want)):
+        if not left:
+            continue
+        if text := find_shortage(state, settings, claim, want):
             yield Finding(role, "SHORTAGE", text)
+        if text := find_quota_block(state, role, want):
+            yield Finding(role, "QUOTA_BLOCKS", text)
 
 
 def find_shortage(state: State, settings: Settings, claim: FrameworkRole, want: Want) -> str:

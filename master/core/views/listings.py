@@ -17,6 +17,7 @@ from master.core.state import (
     charged_by_role,
     offered_of,
     shared_capacity,
+    wall_time_of,
     weight_of,
 )
 from protocol.messages.operator import (
@@ -261,7 +262,7 @@ def _view_agent(state: State, agent: Agent) -> AgentView:
         duty=eligibility_of(agent),
         by=drain.by if drain else "",
         drain_ns=drain.began_ns if drain else 0,
-        kill_ns=drain.kill_ns if drain else 0,
+        kill_ns=wall_time_of(state, drain.kill_ns) if drain else 0,
         marks_gone=drain.marks_gone if drain else False,
         asked=asked,
         accepted=accepted,

@@ -4,16 +4,19 @@ import json
 import sys
 from collections import deque
 from collections.abc import AsyncIterator, Iterator
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any
 
-from quorate.cli.client import connect, run
+from protocol.parsing.numbers import INTEGER_MAX, is_integer
+from quorate.cli.client import connect, identify, run
 from quorate.cli.commands.log.format import EventLine, describe_entry, lines_of, plain
 from quorate.cli.commands.log.log_types import LogType, log_type_of_contents
 from quorate.cli.commands.log.remote_reader import Bounds, Compacted, EntryReader
 from quorate.cli.commands.log.sources import read_snapshot
 from quorate.cli.output.durations import parse_time
-from quorate.cli.target import CommandError, MisuseError, Target
+from quorate.cli.target import CommandError, MisuseError, RefusedError, Target
+from rlog.kv.records import Space
 from rlog.messages import Entry
 from rlog.raft.membership import PAYLOAD, kind_of
 
@@ -44,9 +47,9 @@ def show_events(target: Target, query: EventQuery) -> None:
 async def _show(target: Target, query: EventQuery) -> None:
     client = await connect(target)
     try:
-        reader = EntryReader(client)
+        reader = EntryReader(client, hides_values=True)
         bounds = await reader.bounds()
-        printer = Printer(query, await _kind(reader, bounds))
+        printer = Printer(query, await _kind(reader, bounds), identify(target).principal)
         first, last = await _span(reader, bounds, query)
         begin = first if query.first else await _show_last(reader, bounds, last, printer)
         await _show_from(reader, begin, last, printer)
@@ -64,10 +67,11 @@ async def _show(target: Target, query: EventQuery) -> None:
 
 async def _kind(reader: EntryReader, bounds: Bounds) -> LogType:
     """Detect the log's type from its snapshot or its first payload."""
-    async for part in reader.snapshot():
-        if part.content:
-            return log_type_of_contents([part.content])
-        break
+    with suppress(RefusedError):  # Not every principal may read the snapshot.
+        async for part in reader.snapshot():
+            if part.content:
+                return log_type_of_contents([part.content])
+            break
     async for entry in reader.read(bounds.first, bounds.committed):
         if kind_of(entry.command) == PAYLOAD:
             return log_type_of_contents([entry.command[1:]])
@@ -80,11 +84,11 @@ async def _span(reader: EntryReader, bounds: Bounds, query: EventQuery) -> tuple
     Raises: Compacted, MisuseError.
     """
     first, last = bounds.first, bounds.committed
-    if query.first.isdecimal():
-        first = max(1, int(query.first))
+    if is_integer(query.first):
+        first = min(max(1, int(query.first)), INTEGER_MAX)
     elif query.first:
         first = await _first_since(reader, bounds, parse_time("--from", query.first))
-    if query.last.isdecimal():
+    if is_integer(query.last):
         last = min(last, int(query.last))
     elif query.last:
         last_ns = parse_time("--to", query.last, is_last=True)
@@ -162,8 +166,10 @@ async def _entries(
 class Printer:
     """Filters the events of log entries and formats them as lines."""
 
-    def __init__(self, query: EventQuery, kind: LogType) -> None:
+    def __init__(self, query: EventQuery, kind: LogType, principal: str = "") -> None:
+        """If `principal` is set, a snapshot shows only the contents of its own spaces."""
         self.query = query
+        self._principal = principal
         self._kind = kind
         self._is_json = query.form == "json"
         self.is_used = False
@@ -185,6 +191,9 @@ class Printer:
                 f"{index:>8}  earlier events were compacted into a snapshot; see `quorate replay`"
             )
         state = self._kind.machine.load(content)
+        for name, space in state.spaces.by_name.items():
+            if self._principal not in ("", space.owner):
+                state.spaces.by_name[name] = Space(space.owner, space.revision)
         held = {name: plain(getattr(state, name)) for name in self._kind.durable}
         return _json({"kind": "snapshot", "index": index, "state": held})
 

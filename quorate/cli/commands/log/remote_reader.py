@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import AsyncIterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from protocol.messages.operator import (
     EntriesPart,
@@ -24,7 +24,7 @@ RETRIES_MAX = 50
 STREAM_S = 0.02  # The minimum interval between requests, which limits the load from one reader.
 
 
-class Compacted(Exception):  # noqa: N818 - The reader restarts from the snapshot.
+class Compacted(Exception):
     """A snapshot has replaced the requested data."""
 
 
@@ -39,8 +39,10 @@ class Bounds:
 class EntryReader:
     """Reads the log through a client. Committed indexes stay valid when the leader changes."""
 
-    def __init__(self, client: OperatorClient) -> None:
+    def __init__(self, client: OperatorClient, *, hides_values: bool = False) -> None:
+        """With `hides_values`, the masters hide the values in other principals' spaces."""
         self._client = client
+        self._hides_values = hides_values
 
     async def bounds(self) -> Bounds:
         """Raises: CommandError, Unavailable."""
@@ -96,6 +98,7 @@ class EntryReader:
             yield part
 
     async def _ask(self, request: ReadEntries) -> EntriesPart:
+        request = replace(request, hides_values=self._hides_values)
         for _ in range(RETRIES_MAX):
             found = await self._client.ask(request, RESPONSE_TIMEOUT_S + WAIT_S)
             if isinstance(found, EntriesPart):
