@@ -7,7 +7,8 @@
   port                              the last listening port, reused after a restart
   cache/                            the fetcher cache
   images/                           the image store
-  roots/<launch>/                   writable layer of a container that uses an image
+  roots/<launch>/                   writable layer of an image, or a container's /tmp and /var/tmp
+  etc/                              the containers' copies of /etc/hosts and /etc/resolv.conf
   executors.key                     key from which executor tokens are derived
   volumes/<volume>.<number>/        persistent volumes; other disks have them in quorate/
   groups/<launch>/                  directory shared by a task group until its last task ends
@@ -70,7 +71,7 @@ class Paths:
         return self.groups / str(first)
 
     def root(self, launch: int) -> Path:
-        """Return the directory for the writable layer of a container that uses an image."""
+        """Return the directory for a container's writes outside its sandbox and volumes."""
         assert launch > 0
         return self.roots / str(launch)
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import os
 import signal
 from collections.abc import Callable
@@ -12,6 +11,12 @@ from dataclasses import replace
 from agent.cgroups.files import Files
 from agent.cgroups.hierarchy import MEMORY_BYTES_MIN, Hierarchy
 from agent.cgroups.stats import Meter
+from agent.containerizer.grace_period import (
+    STOPPING,
+    find_task_processes,
+    find_unsupervised,
+    signal_once,
+)
 from agent.containerizer.interface import Exited, Started
 from agent.containerizer.linux.processes import (
     find_session,
@@ -29,6 +34,10 @@ TICK_NS = 1_000_000_000 // os.sysconf("SC_CLK_TCK")
 PAGE_BYTES = os.sysconf("SC_PAGE_SIZE")
 EXIT_NOT_RUN = 127
 EXITS_OF_STEPS = {LOOKUP: 127, EXEC: 126}  # The exit codes that a shell uses.
+SIGSYS_HINT = (
+    "seccomp sends SIGSYS for system calls of an unsupported ABI, such as 32-bit ARM or x32; "
+    "use a 64-bit build or --no-seccomp"
+)
 
 
 def describe_start(record: PidRecord) -> Started:
@@ -40,7 +49,7 @@ def describe_exit(record: ExitRecord, usage: ContainerUsage = CONTAINER_USAGE_UN
     """Convert an exit record to an `Exited` with a readable message.
 
     A container counts as out of memory if the OOM killer killed one of its processes and the task
-    failed.
+    failed. The message reports both the OOM kills and the command's own exit status.
     """
     if record.failed_step in EXITS_OF_STEPS:
         return describe_unrunnable(record.failed_step, record.text)
@@ -48,14 +57,16 @@ def describe_exit(record: ExitRecord, usage: ContainerUsage = CONTAINER_USAGE_UN
         message = f"could not be started: {record.failed_step}: {record.text}"
         return Exited(EXIT_NOT_RUN, 0, 0, 0, False, message)
     is_out_of_memory = record.oom_kills > 0 and bool(record.signal or record.exit_code)
-    if is_out_of_memory:
-        message = f"out of memory at {record.memory_peak_bytes >> 20} MiB"
-        if record.memory_peak_bytes <= MEMORY_BYTES_MIN:
-            message += f"; a limit is never below {MEMORY_BYTES_MIN >> 20} MiB"
-    elif record.signal:
+    if record.signal:
         message = f"killed by {name_signal(record.signal)}"
     else:
         message = f"exited with code {record.exit_code}"
+    if record.oom_kills and record.signal == signal.SIGKILL:
+        message = _describe_peak(record.memory_peak_bytes)
+    elif record.oom_kills:
+        message += f"; {describe_oom_kills(record.oom_kills, record.memory_peak_bytes)}"
+    elif signal.SIGSYS in (record.signal, record.exit_code - 128):  # A shell adds 128.
+        message += f"; {SIGSYS_HINT}"
     return Exited(
         exit_code=record.exit_code,
         signal=record.signal,
@@ -65,6 +76,19 @@ def describe_exit(record: ExitRecord, usage: ContainerUsage = CONTAINER_USAGE_UN
         message=message,
         usage=replace(usage, cpu_ns=record.cpu_ns),
     )
+
+
+def describe_oom_kills(count: int, peak_bytes: int) -> str:
+    """Describe OOM kills that the task's main process survived."""
+    victims = "a child process" if count == 1 else f"{count} child processes"
+    return f"the kernel killed {victims}: {_describe_peak(peak_bytes)}"
+
+
+def _describe_peak(peak_bytes: int) -> str:
+    message = f"out of memory at {peak_bytes >> 20} MiB"
+    if peak_bytes <= MEMORY_BYTES_MIN:
+        message += f"; a limit is never below {MEMORY_BYTES_MIN >> 20} MiB"
+    return message
 
 
 def describe_unrunnable(step: str, text: str) -> Exited:
@@ -96,7 +120,7 @@ def measure_process(pid: int) -> ContainerUsage:
 
 SUPERVISOR_END_S = 2.0  # The time for a supervisor to kill its container before the agent does.
 RETRY_S = 1.0
-METERS_MAX = 1000  # Each meter keeps ten files open.
+METERS_MAX = 1000  # Each meter keeps about a dozen files open.
 
 
 class ContainerWatch:
@@ -161,16 +185,24 @@ class ContainerWatch:
         container: str,
         number: int,
     ) -> None:
-        """Signal the task's process group, and kill the container after the grace period."""
-        if grace_s <= 0:
+        """Signal every process of the task, and kill the container after the grace period."""
+        if grace_s <= 0 or number == signal.SIGKILL:
             self.kill_tree(hierarchy, container)
             return
-        if self._task is not None and send_signal(self._task, 0):
-            with contextlib.suppress(ProcessLookupError):
-                os.killpg(self.record.pid, number)  # The task leads its process group.
         due = self._loop.time() + grace_s
         if self._timer is None or self._timer_due_s > due:
             self._set_timer(grace_s, lambda: self.kill_tree(hierarchy, container))
+        if number:
+            self._signal_all(hierarchy, container, number)
+
+    def _signal_all(self, hierarchy: Hierarchy | None, container: str, number: int) -> None:
+        is_alive = self._task is not None and not has_ended(self._task)
+        leader = self.record.pid if is_alive else 0  # The task leads its process group.
+        if self._supervisor is not None and send_signal(self._supervisor, STOPPING):
+            pids = find_task_processes(self.record.supervisor, hierarchy, container)
+        else:
+            pids = find_unsupervised(leader, hierarchy, container) if leader else []
+        signal_once(pids, leader, number)
 
     def kill_tree(self, hierarchy: Hierarchy | None, container: str) -> None:
         """Kill every process of the container, through the supervisor if it is alive."""

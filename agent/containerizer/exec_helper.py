@@ -156,7 +156,7 @@ def _exec_in_container(
         streams = (follower, follower, follower)
     if account is not None or users >= 0:  # Lets the command reopen /dev/stderr.
         for stream in set(streams):
-            os.fchown(stream, find_owner(account, first_id)[0], -1)
+            os.fchown(stream, find_owner(account, first_id, spec.high_ids)[0], -1)
     for target, stream in enumerate(streams):
         os.dup2(stream, target)
     confine(spec, account, users)

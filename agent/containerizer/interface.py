@@ -41,7 +41,10 @@ class ContainerSpec:
     - `files`: pairs of a host file and its path in the container.
     - `layers`: the directories of the root file system, topmost first. Without layers the container
       gets a read-only view of the host's root.
-    - `changes`: the writable overlay directory. If it is empty, the layers are read-only.
+    - `high_ids`: the user and group ids above 65535 that the container's user namespace maps.
+    - `changes`: an existing directory for the overlay's writes or, without layers, for /tmp and
+      /var/tmp. If it is empty, the layers are read-only and /tmp is a tmpfs.
+    - `agent_host`: the IP address or name of the host. In the container, `hostname` resolves to it.
     - `huge_bytes`: huge-page memory, in addition to `memory_bytes`.
     - `output_bytes_max`: the number of newest bytes to keep of stdout and of stderr.
     - `working_directory`: created if it is missing. The default is the sandbox.
@@ -66,6 +69,7 @@ class ContainerSpec:
     ports: tuple[tuple[int, int], ...] = ()
     files: tuple[tuple[str, str], ...] = ()
     layers: tuple[str, ...] = ()
+    high_ids: tuple[int, ...] = ()
     changes: str = ""
     isolation: Isolation = DEFAULT_ISOLATION
     huge_bytes: int = 0
@@ -74,6 +78,7 @@ class ContainerSpec:
     working_directory: str = ""
     groups: tuple[int, ...] = ()  # Supplementary group ids.
     hidden: tuple[str, ...] = ()
+    agent_host: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -185,9 +190,9 @@ class Containerizer(Protocol):
         """Signal the task's main process. SIGKILL goes to every process of the container."""
 
     async def kill(self, container: str, grace_s: float, signal: int = 15) -> None:
-        """Send a signal to the task's process group, and kill the container after the grace period.
+        """Signal every process of the task, and kill the container after the grace period.
 
-        Returns immediately. `on_exit` reports the exit.
+        Returns immediately. `on_exit` reports the command's exit once all processes have ended.
         """
 
     async def resize(self, container: str, amounts: Amounts) -> str:

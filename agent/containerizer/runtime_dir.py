@@ -66,6 +66,7 @@ class LaunchSpec(NamedTuple):
     files: tuple[tuple[str, str], ...] = ()  # Host path, container path.
     ports: tuple[tuple[int, int], ...] = ()  # Ranges of host ports that the task may bind.
     layers: tuple[str, ...] = ()  # The image's layers, topmost first.
+    high_ids: tuple[int, ...] = ()  # Ids above 65535 that the user namespace maps.
     changes: str = ""
     groups: tuple[int, ...] = ()  # Supplementary group ids.
     working_directory: str = ""  # Empty for the sandbox.

@@ -31,6 +31,7 @@ def build_launch_spec(spec: ContainerSpec, chosen: Isolation, cpus: str) -> Laun
         ports=spec.ports if hierarchy and hierarchy.port_groups else (),
         has_network=spec.network >= 0,
         layers=spec.layers,
+        high_ids=spec.high_ids,
         changes=spec.changes,
         working_directory=spec.working_directory,
         is_filtered=chosen.is_filtered and not requested.is_unfiltered,

@@ -14,6 +14,8 @@ SYS_OPEN_TREE, SYS_MOVE_MOUNT, SYS_MOUNT_SETATTR = 428, 429, 442  # on all but M
 OPEN_TREE_CLONE, AT_RECURSIVE, AT_EMPTY_PATH, AT_FDCWD = 1, 0x8000, 0x1000, -100
 MOVE_MOUNT_F_EMPTY_PATH, MOVE_MOUNT_T_SYMLINKS, MOVE_MOUNT_T_EMPTY_PATH = 0x4, 0x10, 0x40
 READ_ONLY, NO_SETUID, NO_DEVICES, NO_EXEC, MAPPED = 1, 2, 4, 8, 0x100000  # MOUNT_ATTR_…
+NOSUID_NODEV = NO_SETUID | NO_DEVICES
+NOSUID_NODEV_NOEXEC = NOSUID_NODEV | NO_EXEC
 MS_REMOUNT, MS_BIND, MS_REC, MS_PRIVATE, MNT_DETACH = 32, 4096, 16384, 1 << 18, 2
 MOUNT_ATTR = struct.Struct("4Q")  # struct mount_attr: set, clear, propagation, user namespace
 
@@ -73,9 +75,9 @@ def restrict(tree: int, attributes: int, users: int = -1, *, is_recursive: bool 
     check(int(result), "mount_setattr")
 
 
-def move_mount(tree: int, target: str) -> None:
+def move_mount(tree: int, target: str, *, follow_symlinks: bool = True) -> None:
     """Attach a tree at a path in the current mount namespace."""
-    flags = MOVE_MOUNT_F_EMPTY_PATH | MOVE_MOUNT_T_SYMLINKS
+    flags = MOVE_MOUNT_F_EMPTY_PATH | (MOVE_MOUNT_T_SYMLINKS if follow_symlinks else 0)
     result = libc.syscall(SYS_MOVE_MOUNT, tree, b"", AT_FDCWD, target.encode(), flags)
     check(int(result), f"move_mount {target}")
 

@@ -12,12 +12,13 @@ ID_MAX = (1 << 32) - 2  # The kernel reserves the next value, (uid_t) -1.
 
 
 class Account(NamedTuple):
-    """The ids and the home directory of a user."""
+    """The ids of a user. For a user that an image lists, also its home directory and name."""
 
     uid: int
     gid: int
     groups: tuple[int, ...] = ()
     home: str = "/"
+    name: str = ""
 
 
 ROOT = Account(0, 0)
@@ -60,9 +61,8 @@ def find_image_account(user_spec: str, read: Callable[[str], bytes] = read_file)
     for fields in _entries(accounts):
         if name in (fields[0], fields[2]):
             home = fields[5] if len(fields) > 5 else ""
-            account = Account(
-                int(fields[2]), int(fields[3] or 0), _groups_of(groups, fields[0]), home or "/"
-            )
+            uid, gid = int(fields[2]), int(fields[3] or 0)
+            account = Account(uid, gid, _groups_of(groups, fields[0]), home or "/", fields[0])
             break
     else:
         if not name.isdecimal():

@@ -47,7 +47,8 @@ class PrebuiltRoot(NamedTuple):
     def take_if_suitable(self, spec: LaunchSpec) -> PrebuiltRoot | None:
         """Return this root if it is current and suits the spec. Otherwise close it."""
         others = (spec.layers, spec.devices, spec.is_root_writable, spec.has_network)
-        is_default = spec.has_namespaces and not spec.runtime and not any(others)
+        is_native = spec.has_namespaces and bool(spec.hierarchy) and not spec.runtime
+        is_default = is_native and not any(others)
         if is_default and (not poll_events({self.changes: CHANGED}, 0) or self.is_current):
             return self
         self.close()

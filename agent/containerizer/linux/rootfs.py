@@ -7,20 +7,21 @@ opened as detached mounts before the host's mount namespace is left, so they are
 
 from __future__ import annotations
 
+import contextlib
 import os
 import stat
 from typing import NamedTuple
 
-from agent.cgroups.mounts import OURS
-from agent.containerizer.cgroup_setup import CgroupPaths
 from agent.containerizer.linux.bind_mounts import mount_binds, open_binds
+from agent.containerizer.linux.cgroup_view import CgroupMount, detach_host_cgroups, mount_cgroups
 from agent.containerizer.linux.mounts import (
     MNT_DETACH,
     MS_BIND,
     MS_REMOUNT,
-    NO_DEVICES,
     NO_EXEC,
     NO_SETUID,
+    NOSUID_NODEV,
+    NOSUID_NODEV_NOEXEC,
     READ_ONLY,
     mount,
     move_mount,
@@ -37,15 +38,18 @@ from agent.containerizer.linux.template_namespaces import (
     fill_devices,
     make_node,
 )
+from agent.containerizer.linux.temporary_dirs import (
+    RUN_LOCK,
+    complete_image_dirs,
+    make_sticky_directory,
+    mount_temporary_tmpfs,
+    open_temporary_dirs,
+)
 from agent.containerizer.linux.userns import find_first_id
 from agent.containerizer.runtime_dir import LaunchSpec, StepError
 
-NOSUID_NODEV = NO_SETUID | NO_DEVICES
-NOSUID_NODEV_NOEXEC = NOSUID_NODEV | NO_EXEC
 MASKED_PROC_FILES = ("kcore", "keys", "kpagecount", "kpageflags", "sysrq-trigger", "timer_list")
 READ_ONLY_PROC_DIRS = ("sys", "irq", "bus", "fs")
-RESOLVER_FILES = ("/etc/resolv.conf", "/etc/hosts")  # Containers resolve names as the host does.
-CGROUP_ROOT = "/sys/fs/cgroup"
 KERNEL_MOUNT_POINTS = ("/proc", "/sys", "/dev")
 MOUNT_POINTS = (*KERNEL_MOUNT_POINTS, "/tmp", "/run", "/etc")  # noqa: S108
 TERMINALS_MAX = 64  # By default, the kernel allows 3,072 ptys for all containers together.
@@ -53,14 +57,16 @@ TERMINALS = f"newinstance,ptmxmode=0666,max={TERMINALS_MAX}"
 
 
 class RootMounts(NamedTuple):
-    """Detached mounts for a container. `binds` and `files` pair each with its target path."""
+    """Detached mounts for a container. The lists of pairs have each with its target path."""
 
     users: int  # The user namespace for idmapped mounts, or -1.
     tops: list[int]  # The host's root, or the image's layers.
     changes: int
     sandbox: int
     binds: list[tuple[int, str]]
-    files: list[tuple[int, str]]
+    temporary: list[tuple[int, str]]
+    files: list[tuple[int, str]]  # /etc/hosts and /etc/resolv.conf
+    paths: list[tuple[int, str]]
     devices: dict[str, os.stat_result]
 
 
@@ -71,25 +77,34 @@ def enter_new_root(spec: LaunchSpec, mounts: RootMounts, template: TemplateNames
     top = mount_overlay(mounts, find_first_id(mounts.users)) if spec.layers else mounts.tops[0]
     has_system = bool(spec.layers) or spec.has_network
     has_run = bool(spec.layers and spec.changes)  # Images rely on their own directories in /run.
-    make_root(top, devices, has_system=has_system, has_run=has_run)
+    hides_cgroups = bool(spec.hierarchy) and not spec.layers
+    make_root(top, devices, has_system=has_system, has_run=has_run, hides_cgroups=hides_cgroups)
 
 
 def populate_root(
-    spec: LaunchSpec, mounts: RootMounts, groups: list[tuple[int, str]], work_dir: str
+    spec: LaunchSpec, mounts: RootMounts, groups: list[CgroupMount], work_dir: str
 ) -> None:
-    """Mount the cgroups, files, sandbox and volumes in the root that the caller has entered.
+    """Mount the cgroups, /tmp, files, sandbox and volumes in the root that the caller has entered.
 
     The sandbox has the same path as on the host.
 
     Raises: StepError, OSError.
     """
     owner = find_first_id(mounts.users)
-    for path in ("/run", "/etc") if spec.layers else ("/run",):
+    for path in ("/run", "/etc", "/tmp") if spec.layers else ("/run",):  # noqa: S108
         if os.path.isdir(path) and os.stat(path).st_uid == 0:  # Created here, not by the image.
             os.chown(path, owner, owner)
-    if groups and not os.path.isdir(groups[0][1]):  # cgroup v1 under a new sysfs
-        mount("tmpfs", CGROUP_ROOT, "tmpfs", NOSUID_NODEV_NOEXEC, "mode=755,size=1m")
-    for tree, path in (*groups, *mounts.files):
+    if spec.layers:
+        complete_image_dirs(owner)
+    if not spec.changes:
+        mount_temporary_tmpfs()
+    for tree, path in mounts.temporary:
+        move_mount(tree, path)
+    mount_cgroups(groups)
+    for tree, path in mounts.files:
+        with contextlib.suppress(StepError):  # The host has just removed the file.
+            _mount_creating_target(tree, path, owner)
+    for tree, path in mounts.paths:
         _mount_creating_target(tree, path, owner)
     if not spec.layers and os.path.isdir(work_dir):
         mount("tmpfs", work_dir, "tmpfs", NOSUID_NODEV, "mode=755,size=1m")
@@ -131,22 +146,32 @@ def enter_template(template: TemplateNamespaces) -> None:
     unshare_namespaces(CLONE_NEWNS)
 
 
-def make_root(top: int, devices: int, *, has_system: bool = False, has_run: bool = False) -> None:
+def make_root(
+    top: int,
+    devices: int,
+    *,
+    has_system: bool = False,
+    has_run: bool = False,
+    hides_cgroups: bool = True,
+) -> None:
     """Make the tree `top` the root, and mount the container's private file systems in it.
 
     `has_system` mounts a new sysfs, which images and network namespaces need. `has_run` keeps the
-    root's own /run in place of a tmpfs.
+    root's own /run in place of a tmpfs. `hides_cgroups` detaches the host's cgroup mounts.
     """
     nothing = open_tree("/empty")
     move_mount(top, "/")
     os.fchdir(top)
     os.chroot(".")
+    if hides_cgroups:
+        detach_host_cgroups()
     if has_system:
         _make_mount_points()
         mount("sysfs", "/sys", "sysfs", READ_ONLY | NOSUID_NODEV_NOEXEC)
     _mount_private_filesystems(devices)
     if not has_run and os.path.isdir("/run"):
         mount("tmpfs", "/run", "tmpfs", NOSUID_NODEV, "mode=755")
+        make_sticky_directory(RUN_LOCK, 0)
     if os.path.isdir("/sys/firmware"):
         move_mount(nothing, "/sys/firmware")
 
@@ -190,35 +215,19 @@ def open_root_mounts(spec: LaunchSpec, users: int, *, has_top: bool = True) -> R
             restrict(layer, NO_SETUID | READ_ONLY, users)
         if spec.changes:
             changes = open_tree(spec.changes)
-        files = [(open_tree(os.path.realpath(path)), path) for path in RESOLVER_FILES]
     else:
         tops = [open_host_root(is_writable=spec.is_root_writable)] if has_top else []
-        paths = [os.path.realpath(path) for path in RESOLVER_FILES]  # They may link into /run.
-        files = [(open_tree(path), path) for path in paths if path.startswith("/run/")]
-    for tree, _ in files:
-        restrict(tree, NOSUID_NODEV | READ_ONLY)
+    files, paths = [], []
     for source, path in spec.files:
         files.append((open_tree(source), path))
         restrict(files[-1][0], NOSUID_NODEV | READ_ONLY)
     for source, path, is_read_only in spec.paths:
-        files.append((open_named_tree(source), path))
-        restrict(files[-1][0], NOSUID_NODEV | (READ_ONLY if is_read_only else 0), users)
+        paths.append((open_named_tree(source), path))
+        restrict(paths[-1][0], NOSUID_NODEV | (READ_ONLY if is_read_only else 0), users)
     devices = {path.removeprefix("/dev/"): os.stat(path) for path in spec.devices}
     binds = open_binds(spec.binds, users)
-    return RootMounts(users, tops, changes, sandbox, binds, files, devices)
-
-
-def open_cgroup_mounts(cgroups: CgroupPaths) -> list[tuple[int, str]]:
-    """Return read-only mounts of the container's cgroups, with the paths of the cgroup roots.
-
-    Programs that read their memory and CPU limits from /sys/fs/cgroup then find the container's.
-    """
-    found = [os.path.dirname(path) for path in cgroups.join_files]
-    found += filter(None, [cgroups.clone_target])
-    groups = [(open_tree(directory), directory.partition(f"/{OURS}/")[0]) for directory in found]
-    for tree, _ in groups:
-        restrict(tree, NOSUID_NODEV_NOEXEC | READ_ONLY)
-    return groups
+    temporary = open_temporary_dirs(spec, find_first_id(users))
+    return RootMounts(users, tops, changes, sandbox, binds, temporary, files, paths, devices)
 
 
 def open_devices(granted: dict[str, os.stat_result]) -> int:
@@ -254,7 +263,7 @@ def mount_overlay(mounts: RootMounts, owner: int) -> int:
 
 
 def _mount_private_filesystems(devices: int) -> None:
-    """Mount /dev, /proc, /dev/shm, /dev/pts and /tmp, and mask the sensitive parts of /proc."""
+    """Mount /dev, /proc, /dev/shm and /dev/pts, and mask the sensitive parts of /proc."""
     move_mount(devices, "/dev")
     mount("proc", "/proc", "proc", NOSUID_NODEV_NOEXEC)
     for name in MASKED_PROC_FILES:
@@ -267,9 +276,6 @@ def _mount_private_filesystems(devices: int) -> None:
             mount("none", path, "none", MS_BIND | MS_REMOUNT | READ_ONLY | NOSUID_NODEV_NOEXEC)
     mount("tmpfs", "/dev/shm", "tmpfs", NOSUID_NODEV_NOEXEC, "mode=1777")  # noqa: S108
     mount("devpts", "/dev/pts", "devpts", NO_SETUID | NO_EXEC, TERMINALS)
-    mount("tmpfs", "/tmp", "tmpfs", NOSUID_NODEV, "mode=1777")  # noqa: S108
-    if os.path.isdir("/var/tmp"):  # noqa: S108
-        mount("/tmp", "/var/tmp", "none", MS_BIND)  # noqa: S108
 
 
 def make_directories(path: str, owner: int) -> None:

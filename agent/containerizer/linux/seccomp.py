@@ -2,102 +2,124 @@
 
 The default filter denies administrative system calls, calls with a history of container escapes
 (keyrings, eBPF, io_uring) and all calls newer than NEWEST. A capability that a task was granted
-allows its calls again.
+allows its calls again. On x86_64 the same rules apply to 32-bit programs.
 """
 
 import ctypes
 import errno
 import os
 import struct
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 
 from agent.containerizer.linux.namespaces import check, libc
+
+Numbers = tuple[int, int, int]  # A system call's number in each ABI, or -1 if the ABI lacks it.
 
 PR_SET_SECCOMP, SECCOMP_MODE_FILTER = 22, 2
 ALLOW, KILL, ERRNO = 0x7FFF0000, 0x80000000, 0x00050000
 LOAD, AND, JUMP_EQUAL, JUMP_AT_LEAST, RETURN = 0x20, 0x54, 0x15, 0x35, 0x06  # BPF_LD | BPF_W | …
 NUMBER, ARCHITECTURE, FIRST, SECOND = 0, 4, 16, 24  # offsets in struct seccomp_data
-ARCHITECTURES = {"x86_64": (0, 0xC000003E), "aarch64": (1, 0xC00000B7)}  # column, AUDIT_ARCH_…
+# The column of each ABI in the tables below, and its AUDIT_ARCH_… value.
+ARCHITECTURES = {"x86_64": (0, 0xC000003E), "aarch64": (1, 0xC00000B7), "i386": (2, 0x40000003)}
+ABIS = {"x86_64": ("x86_64", "i386"), "aarch64": ("aarch64",)}  # by machine; others are killed
 NEWEST = 462  # mseal. Later system calls fail with ENOSYS.
 NAMESPACE_FLAGS = 0x7E020000  # All CLONE_NEW* flags that clone(2) accepts.
-CLONE, CLONE3, SOCKET, IOCTL = (56, 220), (435, 435), (41, 198), (16, 29)
+CLONE, CLONE3, SOCKET, IOCTL = (56, 220, 120), (435, 435, 435), (41, 198, 359), (16, 29, 54)
+# socketcall(2) has the arguments of its calls in memory, so the family of a socket is unreadable.
+SOCKETCALL, SYS_SOCKET = (-1, -1, 102), 1
 FAMILIES = (38, 40)  # AF_ALG (kernel crypto) and AF_VSOCK (reaches the hypervisor) are denied.
 # TIOCSTI and TIOCLINUX, which could type on the terminal of an attached user.
 TERMINAL_INJECTION_IOCTLS = (0x5412, 0x541C)
 # Capability numbers.
 DAC_READ_SEARCH, SYS_MODULE, SYS_RAWIO, SYS_PTRACE, SYS_PACCT, SYS_ADMIN = 2, 16, 17, 19, 20, 21
 SYS_BOOT, SYS_TIME, SYS_TTY_CONFIG, SYSLOG, NO_CAPABILITY = 22, 25, 26, 34, -1
-# The denied calls, by the capability that allows them. Each has its numbers on x86_64 and aarch64;
-# -1 means that the architecture lacks it.
-DENIED: dict[int, dict[str, tuple[int, int]]] = {
+# The denied calls, by the capability that allows them.
+DENIED: dict[int, dict[str, Numbers]] = {
     SYS_ADMIN: {
-        "mount": (165, 40),
-        "umount2": (166, 39),
-        "pivot_root": (155, 41),
-        "open_tree": (428, 428),
-        "move_mount": (429, 429),
-        "fsopen": (430, 430),
-        "fsconfig": (431, 431),
-        "fsmount": (432, 432),
-        "fspick": (433, 433),
-        "mount_setattr": (442, 442),
-        "unshare": (272, 97),
-        "setns": (308, 268),
-        "swapon": (167, 224),
-        "swapoff": (168, 225),
-        "quotactl": (179, 60),
-        "quotactl_fd": (443, 443),
-        "fanotify_init": (300, 262),
-        "perf_event_open": (298, 241),
-        "bpf": (321, 280),
-        "lookup_dcookie": (212, 18),
+        "mount": (165, 40, 21),
+        "umount": (-1, -1, 22),
+        "umount2": (166, 39, 52),
+        "pivot_root": (155, 41, 217),
+        "open_tree": (428, 428, 428),
+        "move_mount": (429, 429, 429),
+        "fsopen": (430, 430, 430),
+        "fsconfig": (431, 431, 431),
+        "fsmount": (432, 432, 432),
+        "fspick": (433, 433, 433),
+        "mount_setattr": (442, 442, 442),
+        "unshare": (272, 97, 310),
+        "setns": (308, 268, 346),
+        "swapon": (167, 224, 87),
+        "swapoff": (168, 225, 115),
+        "quotactl": (179, 60, 131),
+        "quotactl_fd": (443, 443, 443),
+        "fanotify_init": (300, 262, 338),
+        "perf_event_open": (298, 241, 336),
+        "bpf": (321, 280, 357),
+        "lookup_dcookie": (212, 18, 253),
     },
     SYS_MODULE: {
-        "create_module": (174, -1),
-        "init_module": (175, 105),
-        "delete_module": (176, 106),
-        "finit_module": (313, 273),
+        "create_module": (174, -1, 127),
+        "init_module": (175, 105, 128),
+        "delete_module": (176, 106, 129),
+        "finit_module": (313, 273, 350),
     },
-    SYS_BOOT: {"reboot": (169, 142), "kexec_load": (246, 104), "kexec_file_load": (320, 294)},
-    SYS_TIME: {"settimeofday": (164, 170), "clock_settime": (227, 112)},
-    SYS_RAWIO: {"iopl": (172, -1), "ioperm": (173, -1)},
-    SYS_PACCT: {"acct": (163, 89)},
-    SYSLOG: {"syslog": (103, 116)},
-    DAC_READ_SEARCH: {"name_to_handle_at": (303, 264), "open_by_handle_at": (304, 265)},
-    SYS_PTRACE: {"kcmp": (312, 272), "userfaultfd": (323, 282), "pidfd_getfd": (438, 438)},
-    SYS_TTY_CONFIG: {"vhangup": (153, 58)},
+    SYS_BOOT: {
+        "reboot": (169, 142, 88),
+        "kexec_load": (246, 104, 283),
+        "kexec_file_load": (320, 294, -1),
+    },
+    SYS_TIME: {
+        "stime": (-1, -1, 25),
+        "clock_settime64": (-1, -1, 404),
+        "settimeofday": (164, 170, 79),
+        "clock_settime": (227, 112, 264),
+    },
+    SYS_RAWIO: {"iopl": (172, -1, 110), "ioperm": (173, -1, 101)},
+    SYS_PACCT: {"acct": (163, 89, 51)},
+    SYSLOG: {"syslog": (103, 116, 103)},
+    DAC_READ_SEARCH: {"name_to_handle_at": (303, 264, 341), "open_by_handle_at": (304, 265, 342)},
+    SYS_PTRACE: {
+        "kcmp": (312, 272, 349),
+        "userfaultfd": (323, 282, 374),
+        "pidfd_getfd": (438, 438, 438),
+    },
+    SYS_TTY_CONFIG: {"vhangup": (153, 58, 111)},
     NO_CAPABILITY: {
-        "add_key": (248, 217),
-        "request_key": (249, 218),
-        "keyctl": (250, 219),
-        "io_uring_setup": (425, 425),
-        "io_uring_enter": (426, 426),
-        "io_uring_register": (427, 427),
-        "uselib": (134, -1),
-        "ustat": (136, -1),
-        "sysfs": (139, -1),
-        "_sysctl": (156, -1),
-        "get_kernel_syms": (177, -1),
-        "query_module": (178, -1),
-        "nfsservctl": (180, 42),
+        "add_key": (248, 217, 286),
+        "request_key": (249, 218, 287),
+        "keyctl": (250, 219, 288),
+        "io_uring_setup": (425, 425, 425),
+        "io_uring_enter": (426, 426, 426),
+        "io_uring_register": (427, 427, 427),
+        "uselib": (134, -1, 86),
+        "ustat": (136, -1, 62),
+        "sysfs": (139, -1, 135),
+        "_sysctl": (156, -1, 149),
+        "get_kernel_syms": (177, -1, 130),
+        "query_module": (178, -1, 167),
+        "vm86": (-1, -1, 166),
+        "vm86old": (-1, -1, 113),
+        "bdflush": (-1, -1, 134),
+        "nfsservctl": (180, 42, 169),
     },
 }
 
 # The calls that set a file mode, with the index of the mode argument. In the calls of OPENING, the
 # flags precede the mode.
-MODES: dict[str, tuple[tuple[int, int], int]] = {
-    "chmod": ((90, -1), 1),
-    "fchmod": ((91, 52), 1),
-    "fchmodat": ((268, 53), 2),
-    "fchmodat2": ((452, 452), 2),
-    "mkdir": ((83, -1), 1),
-    "mkdirat": ((258, 34), 2),
-    "mknod": ((133, -1), 1),
-    "mknodat": ((259, 33), 2),
-    "creat": ((85, -1), 1),
+MODES: dict[str, tuple[Numbers, int]] = {
+    "chmod": ((90, -1, 15), 1),
+    "fchmod": ((91, 52, 94), 1),
+    "fchmodat": ((268, 53, 306), 2),
+    "fchmodat2": ((452, 452, 452), 2),
+    "mkdir": ((83, -1, 39), 1),
+    "mkdirat": ((258, 34, 296), 2),
+    "mknod": ((133, -1, 14), 1),
+    "mknodat": ((259, 33, 297), 2),
+    "creat": ((85, -1, 8), 1),
 }
-OPENING: dict[str, tuple[tuple[int, int], int]] = {"open": ((2, -1), 2), "openat": ((257, 56), 3)}
-OPENAT2 = (437, 437)
+OPENING: dict[str, tuple[Numbers, int]] = {"open": ((2, -1, 5), 2), "openat": ((257, 56, 295), 3)}
+OPENAT2 = (437, 437, 437)
 SET_ID = 0o6000  # S_ISUID | S_ISGID
 MAKES_FILES = 0x400040  # __O_TMPFILE | O_CREAT. Without them the kernel ignores the mode.
 
@@ -108,11 +130,13 @@ ALLOWED: Block = ((RETURN, 0, 0, ALLOW),)
 
 def make_filter(machine: str, capabilities: Collection[int] = ()) -> bytes:
     """Return the default filter, or nothing if the architecture is not supported."""
-    if machine not in ARCHITECTURES:
-        return b""
-    column, architecture = ARCHITECTURES[machine]
+    return _assemble(machine, lambda column: _list_default_actions(column, capabilities))
+
+
+def _list_default_actions(column: int, capabilities: Collection[int]) -> dict[int, Block]:
     actions = {
         SOCKET[column]: _refuse_argument(FIRST, FAMILIES),
+        SOCKETCALL[column]: _refuse_argument(FIRST, (SYS_SOCKET, SYS_SOCKET)),
         IOCTL[column]: _refuse_argument(SECOND, TERMINAL_INJECTION_IOCTLS),
     }
     if SYS_ADMIN not in capabilities:
@@ -128,14 +152,15 @@ def make_filter(machine: str, capabilities: Collection[int] = ()) -> bytes:
     for capability, calls in DENIED.items():
         if capability not in capabilities:
             actions |= {numbers[column]: _refuse(errno.EPERM) for numbers in calls.values()}
-    return _assemble(actions, architecture)
+    return actions
 
 
 def make_mode_filter(machine: str) -> bytes:
     """Return a filter that denies setuid and setgid file modes. Empty as for `make_filter`."""
-    if machine not in ARCHITECTURES:
-        return b""
-    column, architecture = ARCHITECTURES[machine]
+    return _assemble(machine, _list_mode_actions)
+
+
+def _list_mode_actions(column: int) -> dict[int, Block]:
     actions = {OPENAT2[column]: _refuse(errno.ENOSYS)}  # BPF cannot read its mode.
     for numbers, index in MODES.values():
         actions[numbers[column]] = _refuse_set_id(index)
@@ -147,7 +172,7 @@ def make_mode_filter(machine: str) -> bytes:
             (JUMP_EQUAL, len(refusal) - 1, 0, 0),
             *refusal,
         )
-    return _assemble(actions, architecture)
+    return actions
 
 
 def _refuse_set_id(index: int) -> Block:
@@ -161,14 +186,16 @@ def _refuse_set_id(index: int) -> Block:
     )
 
 
-def _assemble(actions: Mapping[int, Block], architecture: int) -> bytes:
-    program = (
-        (LOAD, 0, 0, ARCHITECTURE),
-        (JUMP_EQUAL, 1, 0, architecture),
-        (RETURN, 0, 0, KILL),  # 32-bit system calls have other numbers.
-        (LOAD, 0, 0, NUMBER),
-        *_search(_find_ranges(actions)),
-    )
+def _assemble(machine: str, list_actions: Callable[[int], Mapping[int, Block]]) -> bytes:
+    """Return a program with the actions for each of the machine's ABIs, given by its column."""
+    if machine not in ABIS:
+        return b""
+    program: list[Instruction] = [(LOAD, 0, 0, ARCHITECTURE)]
+    for abi in ABIS[machine]:
+        column, architecture = ARCHITECTURES[abi]
+        rules = ((LOAD, 0, 0, NUMBER), *_search(_find_ranges(list_actions(column))))
+        program += ((JUMP_EQUAL, 0, len(rules), architecture), *rules)
+    program.append((RETURN, 0, 0, KILL))
     return b"".join(struct.pack("HBBI", *instruction) for instruction in program)
 
 

@@ -3,6 +3,8 @@
 The kernel has per-user limits, for example on processes and inotify watches. It charges them to the
 host uid, and also to the uid that created the namespace. Each container therefore gets both its own
 range and its own creator.
+
+An image may use ids above 65535. Each of them takes the place of one id from 61000 upwards.
 """
 
 import ctypes
@@ -10,17 +12,20 @@ import os
 
 from agent.containerizer.linux.namespaces import CLONE_NEWUSER, check, libc
 from agent.containerizer.linux.passwd import ROOT, Account
+from agent.containerizer.linux.processes import open_pidfd
 
 # No distribution assigns these ids. They stay below 2^31, which some programs read as negative.
 USERNS_OWNER_ID_BASE = 1_880_000_000  # Plus a pid, which is at most 2^22.
 FIRST_ID, IDS, RANGES = 1_900_000_000, 65_536, 3_774
+# Distributions and systemd leave these ids unused. The kernel limits an id map to one page.
+SPARE_ID, HIGH_IDS_MAX = 61_000, 128
 CLONE_VM, CLONE_VFORK = 0x100, 0x4000
 STACK_BYTES = 4096
 ANY_CHILD = 0x40000000  # __WALL, which also waits for children without an exit signal.
 PR_SET_SECUREBITS, NO_SETUID_FIXUP = 28, 4
 
 
-def create_userns(owner: int) -> int:
+def create_userns(owner: int, high_ids: tuple[int, ...] = ()) -> int:
     """Return a new user namespace. Its creator's uid is unique while the pid `owner` is alive.
 
     The caller must have no signal handlers that could run meanwhile.
@@ -35,16 +40,39 @@ def create_userns(owner: int) -> int:
         os.seteuid(0)
         libc.prctl(PR_SET_SECUREBITS, 0, 0, 0, 0)
     try:
-        users = os.open(f"/proc/{pid}/ns/user", os.O_RDONLY | os.O_CLOEXEC)
+        # Only a container's child passes `high_ids`, and it may be in a pid namespace.
+        directory = f"/proc/{_find_host_pid(pid) if high_ids else pid}"
+        users = os.open(f"{directory}/ns/user", os.O_RDONLY | os.O_CLOEXEC)
+        ranges = list_id_ranges(find_first_id(users), high_ids)
+        lines = "".join(f"{inside} {outside} {count}\n" for inside, outside, count in ranges)
         for name in ("uid_map", "gid_map"):
-            handle = os.open(f"/proc/{pid}/{name}", os.O_WRONLY | os.O_CLOEXEC)
+            handle = os.open(f"{directory}/{name}", os.O_WRONLY | os.O_CLOEXEC)
             try:
-                os.write(handle, f"0 {find_first_id(users)} {IDS}\n".encode())
+                os.write(handle, lines.encode())
             finally:
                 os.close(handle)
     finally:
         os.waitpid(pid, ANY_CHILD)
     return users
+
+
+def list_id_ranges(first_id: int, high_ids: tuple[int, ...]) -> list[tuple[int, int, int]]:
+    """Return a container's id map as triples of a container id, a host id and a count."""
+    if not high_ids:
+        return [(0, first_id, IDS)]
+    rest = SPARE_ID + len(high_ids)
+    moved = [(each, first_id + SPARE_ID + index, 1) for index, each in enumerate(high_ids)]
+    return [(0, first_id, SPARE_ID), (rest, first_id + rest, IDS - rest), *moved]
+
+
+def _find_host_pid(pid: int) -> int:
+    """Translate a pid of the caller's pid namespace to that of the mounted /proc."""
+    handle = open_pidfd(pid)
+    try:
+        with open(f"/proc/self/fdinfo/{handle}", "rb") as file:
+            return next(int(line.split()[1]) for line in file if line.startswith(b"Pid:"))
+    finally:
+        os.close(handle)
 
 
 def _clone_zombie(flags: int) -> int:
@@ -75,7 +103,11 @@ def read_first_id(pid: int) -> int:
         return int(file.read().split()[1])
 
 
-def find_owner(account: Account | None, first_id: int) -> tuple[int, int]:
+def find_owner(
+    account: Account | None, first_id: int, high_ids: tuple[int, ...]
+) -> tuple[int, int]:
     """Return the host uid and gid of an account in the range that starts at `first_id`."""
     account = account or ROOT
-    return first_id + account.uid, first_id + account.gid
+    offsets = {each: SPARE_ID + index for index, each in enumerate(high_ids) if first_id}
+    uid, gid = (first_id + offsets.get(each, each) for each in (account.uid, account.gid))
+    return uid, gid

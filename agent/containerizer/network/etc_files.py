@@ -6,6 +6,7 @@ from ipaddress import ip_address
 
 # The second file lists the upstream servers of systemd-resolved's stub resolver.
 RESOLVERS = ("/etc/resolv.conf", "/run/systemd/resolve/resolv.conf")
+LOCAL_HOSTS = "127.0.0.1 localhost\n::1 localhost ip6-localhost ip6-loopback\n"
 
 Bind = tuple[str, str]  # The host path and the container path.
 
@@ -19,14 +20,21 @@ def write_files(
 
     Raises: OSError.
     """
-    hosts = ["127.0.0.1 localhost", "::1 localhost ip6-localhost ip6-loopback"]
-    hosts += [f"{address} {name}" for address, name in names]
-    contents = {"hosts": "\n".join(hosts) + "\n", "resolv.conf": find_resolvers(nameservers)}
+    hosts = LOCAL_HOSTS + "".join(f"{address} {name}\n" for address, name in names)
+    contents = {"hosts": hosts, "resolv.conf": find_resolvers(nameservers)}
     for name, content in contents.items():
-        with open(f"{directory}/{name}", "w", encoding="utf-8") as file:
-            file.write(content)
-            os.fchmod(file.fileno(), 0o644)
+        rewrite(f"{directory}/{name}", content.encode())
     return tuple((f"{directory}/{name}", f"/etc/{name}") for name in contents)
+
+
+def rewrite(path: str, content: bytes) -> None:
+    """Write a world-readable file in place, so that its mounts follow. Raises: OSError."""
+    with open(os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o644), "r+b") as file:
+        os.fchmod(file.fileno(), 0o644)
+        if file.read() != content:
+            file.seek(0)
+            file.write(content)
+            file.truncate()
 
 
 def find_resolvers(nameservers: Sequence[str], paths: Sequence[str] = RESOLVERS) -> str:

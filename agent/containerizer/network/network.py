@@ -28,7 +28,7 @@ from agent.containerizer.network.endpoints import (
     choose_address,
     gateway_of,
 )
-from agent.containerizer.network.etc_files import Bind, write_files
+from agent.containerizer.network.etc_files import Bind, find_resolvers, rewrite, write_files
 
 if TYPE_CHECKING:
     from agent.containerizer.network.kernel import KernelNetwork
@@ -119,7 +119,7 @@ class Network:
             await self._run(self._leave, container)
 
     async def repair_periodically(self) -> None:
-        """Periodically restore the rules if another program has flushed them."""
+        """Periodically restore rules that another program has flushed, and update resolv.conf."""
         while True:
             await asyncio.sleep(REPAIR_INTERVAL_S)
             if self._kernel is not None:
@@ -164,6 +164,9 @@ class Network:
         if self._kernel is not None and not self._kernel.check_rules():
             self._kernel.match(self._endpoints.values(), {})
             log.warning("restored the container network's nftables rules, which were removed")
+        resolvers = find_resolvers(self._nameservers).encode()
+        for container in self._endpoints:
+            rewrite(f"{self._directory}/{container}/resolv.conf", resolvers)
 
     def _rebuild(self, pids: Mapping[str, int]) -> None:
         namespaces: dict[str, int] = {}

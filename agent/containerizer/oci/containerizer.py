@@ -1,6 +1,5 @@
 """A containerizer that delegates container creation to an OCI runtime. The rest is native."""
 
-import json
 import os
 import shutil
 import tempfile
@@ -12,6 +11,7 @@ from agent.containerizer.launcher import CONTAINERS
 from agent.containerizer.linux.template_namespaces import MissingFeatures
 from agent.containerizer.native import NativeContainerizer
 from protocol.errors import Broken
+from protocol.parsing.text_files import FileError, read_json
 
 TRIAL = "trial"
 TRIAL_BYTES = 64 << 20
@@ -32,11 +32,10 @@ def find_runtime(name: str, changes: str = "") -> Runtime:
         raise RuntimeUnusable(text)
     if not changes:
         return Runtime(os.path.abspath(program))
-    with open(changes, "rb") as file:
-        try:
-            patch = json.load(file)
-        except ValueError as error:
-            raise RuntimeUnusable(f"oci_changes: {changes}: {error}") from None
+    try:
+        patch = read_json(changes)
+    except FileError as error:
+        raise RuntimeUnusable(f"oci_changes: {error}") from None
     if not isinstance(patch, dict):
         raise RuntimeUnusable(f"oci_changes: {changes} does not contain a JSON object")
     return Runtime(os.path.abspath(program), patch)
@@ -87,6 +86,7 @@ class OciContainerizer(NativeContainerizer):
                 pids_max=0,
                 user="",
                 hostname=TRIAL,
+                agent_host=TRIAL,  # This keeps the name out of /etc/hosts.
             )
             try:
                 outcome = await self.launch(spec)

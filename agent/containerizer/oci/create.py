@@ -86,7 +86,7 @@ def _write_configuration(spec: LaunchSpec, directory: str, staged: StagedContain
 def _open_output(spec: LaunchSpec, staged: StagedContainer) -> None:
     """Open the log files as the container's user, so that the task can open them again."""
     sandbox = next(each.source for each in staged.mounts if each.path == spec.sandbox)
-    uid, gid = find_owner(staged.account, find_first_id(staged.users))
+    uid, gid = find_owner(staged.account, find_first_id(staged.users), spec.high_ids)
     os.chown(sandbox, uid, gid)
     os.chdir(sandbox)
     os.setegid(gid)

@@ -9,10 +9,11 @@ from agent.containerizer.linux.seccomp import (
     FAMILIES,
     NAMESPACE_FLAGS,
     SYS_ADMIN,
+    SYS_SOCKET,
     TERMINAL_INJECTION_IOCTLS,
 )
 
-ARCHITECTURES = {"x86_64": "SCMP_ARCH_X86_64", "aarch64": "SCMP_ARCH_AARCH64"}
+ARCHITECTURES = {"x86_64": ["SCMP_ARCH_X86_64", "SCMP_ARCH_X86"], "aarch64": ["SCMP_ARCH_AARCH64"]}
 WORD = 0xFFFFFFFF  # The kernel ignores the upper 32 bits of these arguments.
 
 Rule = dict[str, object]
@@ -26,6 +27,7 @@ def describe_filter(capabilities: Collection[int]) -> Rule:
     """
     rules = [
         *(_refuse(["socket"], argument=(0, WORD, family)) for family in FAMILIES),
+        _refuse(["socketcall"], argument=(0, WORD, SYS_SOCKET)),
         *(_refuse(["ioctl"], argument=(1, WORD, request)) for request in TERMINAL_INJECTION_IOCTLS),
     ]
     if SYS_ADMIN not in capabilities:
@@ -37,7 +39,7 @@ def describe_filter(capabilities: Collection[int]) -> Rule:
             rules.append(_refuse(list(calls)))
     return {
         "defaultAction": "SCMP_ACT_ALLOW",
-        "architectures": [ARCHITECTURES[os.uname().machine]],
+        "architectures": ARCHITECTURES[os.uname().machine],
         "syscalls": rules,
     }
 

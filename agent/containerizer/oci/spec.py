@@ -10,7 +10,7 @@ from agent.containerizer.linux.rootfs import (
     TERMINALS_MAX,
     find_hidden,
 )
-from agent.containerizer.linux.userns import IDS, find_first_id
+from agent.containerizer.linux.userns import find_first_id, list_id_ranges
 from agent.containerizer.oci.seccomp import describe_filter
 from agent.containerizer.runtime_dir import LaunchSpec
 from agent.containerizer.supervisor.child_exec import PATH_DEFAULT
@@ -63,7 +63,8 @@ def configure(spec: LaunchSpec, staged: StagedContainer, groups: str, oom: int) 
         "readonlyPaths": [f"/proc/{name}" for name in READ_ONLY_PROC_DIRS],
     }
     if staged.users >= 0:
-        ids = [{"containerID": 0, "hostID": find_first_id(staged.users), "size": IDS}]
+        ranges = list_id_ranges(find_first_id(staged.users), spec.high_ids)
+        ids = [dict(zip(("containerID", "hostID", "size"), each, strict=True)) for each in ranges]
         linux |= {"uidMappings": ids, "gidMappings": ids}
     if spec.is_filtered:
         linux["seccomp"] = describe_filter(spec.capabilities)

@@ -19,6 +19,7 @@ from agent.containerizer.cgroup_setup import (
     open_cgroups,
 )
 from agent.containerizer.linux.bind_mounts import link_binds, make_mount_points
+from agent.containerizer.linux.cgroup_view import open_cgroup_mounts
 from agent.containerizer.linux.namespaces import (
     CLONE_NEWCGROUP,
     CLONE_NEWNET,
@@ -41,12 +42,11 @@ from agent.containerizer.linux.processes import read_start_ticks
 from agent.containerizer.linux.rootfs import (
     RootMounts,
     enter_new_root,
-    open_cgroup_mounts,
     open_root_mounts,
     populate_root,
 )
 from agent.containerizer.linux.template_namespaces import TemplateNamespaces
-from agent.containerizer.linux.userns import find_first_id, find_owner
+from agent.containerizer.linux.userns import create_userns, find_first_id, find_owner
 from agent.containerizer.runtime_dir import (
     LaunchSpec,
     PidRecord,
@@ -120,12 +120,14 @@ class _ChildSetup:
             set_hostname(spec.hostname)
         if spec.is_revocable:
             write_oom_score(REVOCABLE_OOM_SCORE)
+        if spec.high_ids and self._context.template.users >= 0:
+            self._replace_userns(spec.high_ids)
         if spec.runtime:
             self._call_runtime(spec, directory, network)
         account, mounts = self._open_host_resources(spec, is_prebuilt=prebuilt is not None)
         cgroups = decode_cgroup_paths(self._receive().removeprefix(CGROUPS).decode())
         deferred_cgroups = self._enter_cgroups(cgroups)
-        cgroup_mounts = open_cgroup_mounts(cgroups) if mounts else []
+        cgroup_mounts = open_cgroup_mounts(spec, cgroups) if mounts else []
         self._receive()  # GO: the limits are in force.
         self._record_start(directory)
         self.step = "network"
@@ -172,6 +174,15 @@ class _ChildSetup:
         if not message:
             raise AbandonedError
         return message.decode(), descriptors[0] if descriptors else -1
+
+    def _replace_userns(self, high_ids: tuple[int, ...]) -> None:
+        """Use a user namespace that maps `high_ids`. The prepared one has a fixed id map."""
+        self.step = "user"
+        template = self._context.template
+        users = create_userns(int(os.readlink("/proc/self")), high_ids)
+        set_die_with_parent(is_bound=True)  # A change of the effective uid resets it.
+        os.close(template.users)
+        self._context = self._context._replace(template=template._replace(users=users))
 
     def _call_runtime(self, spec: LaunchSpec, directory: str, network: int) -> NoReturn:
         """Have an OCI runtime create and start the container."""
@@ -248,7 +259,7 @@ class _ChildSetup:
             account = find_image_account(spec.user)
         self.step = "sandbox"
         if account is not None:
-            uid, gid = find_owner(account, find_first_id(userns))
+            uid, gid = find_owner(account, find_first_id(userns), spec.high_ids)
             os.chown(spec.sandbox, uid, gid, follow_symlinks=False)
         if userns < 0:
             open_output(spec.sandbox, account)

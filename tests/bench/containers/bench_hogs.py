@@ -23,7 +23,7 @@ HOGS = {
     "256 threads": f'{PYTHON} -c "{SPINS}"',
     "a fork bomb": "while :; do (sleep 1000 &) ; done",
     "memory": "while :; do head -c 1000000000 /dev/zero | tail; done",
-    "files in /tmp": "while :; do dd if=/dev/zero of=/tmp/big bs=1M count=1000; done",
+    "files in a tmpfs": "while :; do dd if=/dev/zero of=/dev/shm/big bs=1M count=1000; done",
     "a file, written again": "while :; do dd if=/dev/zero of=big bs=1M count=64; done",
     "1 GB/s of output": "cat /dev/zero",
 }

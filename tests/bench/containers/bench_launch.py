@@ -8,6 +8,7 @@ import os
 import sys
 import time
 from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import replace
 from pathlib import Path
 
 from tests.bench.containers.runtimes import WALLS, find_program, prepare_bundle, run
@@ -69,6 +70,14 @@ async def find_other_runtimes(directory: Path) -> list[Contestant]:
     return found
 
 
+async def launch_true(containers: Containers, name: str) -> None:
+    """Launch `true` as an agent does, with /tmp on disk and a hostname that needs an entry."""
+    changes = f"{containers.work_dir}/roots/{name}"
+    os.makedirs(changes)
+    spec = replace(containers.spec(name, TRUE), changes=changes, hostname="bench")
+    await containers.launch_spec(spec)
+
+
 async def measure(count: int, gap_s: float) -> None:
     """Print the table. The runtimes alternate, so that all see the same load."""
     with bench_directory() as work_dir:
@@ -81,7 +90,7 @@ async def measure(count: int, gap_s: float) -> None:
 
             async def start(number: int) -> None:
                 begin = time.perf_counter()
-                await containers.launch(f"c{number}", TRUE)
+                await launch_true(containers, f"c{number}")
                 started.samples_s.append(time.perf_counter() - begin)
                 await containers.end_of(f"c{number}")
 
@@ -108,7 +117,7 @@ async def measure_throughput(containers: Containers) -> float:
 
     async def take(name: str) -> None:
         async with gate:
-            await containers.launch(name, TRUE)
+            await launch_true(containers, name)
             await containers.end_of(name)
             await containers.containerizer.destroy(name)
 

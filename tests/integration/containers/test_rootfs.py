@@ -44,9 +44,9 @@ def test_root_of_the_machine_cannot_be_changed(tmp_path: Path) -> None:
         done
         touch /tmp/mine /var/tmp/other /dev/shm/mine mine && ls /tmp/mine /tmp/other
         touch /run/mine.pid && rm /run/mine.pid || echo no place for sockets
-        ls /run | grep -v systemd | wc -l
+        ls /run | grep -v systemd
     """
-    assert run_script(tmp_path, script) == "/tmp/mine\n/tmp/other\n0\n"
+    assert run_script(tmp_path, script) == "/tmp/mine\n/tmp/other\nlock\n"
     assert not os.path.exists("/tmp/mine")
 
 

@@ -148,3 +148,8 @@ print(sorted(names - {{"__main__", "agent"}}), "asyncio" in sys.modules)
 """
     command = [sys.executable, "-I", "-S", "-E", "-c", code]
     assert subprocess.check_output(command, text=True).strip() == "[] False"
+
+
+@pytest.mark.parametrize("record", [ExitRecord(signal=31), ExitRecord(exit_code=128 + 31)])
+def test_sigsys_names_the_unsupported_abi(record: ExitRecord) -> None:
+    assert "32-bit" in describe_exit(record).message

@@ -2,7 +2,9 @@
 
 import errno
 import os
+import re
 import struct
+from pathlib import Path
 
 import pytest
 
@@ -21,6 +23,9 @@ from agent.containerizer.linux.seccomp import (
 EPERM, ENOSYS = ERRNO | errno.EPERM, ERRNO | errno.ENOSYS
 STEPS_MAX = 16
 NEW_PROCESSES = 0x20000000  # CLONE_NEWPID
+each_abi = pytest.mark.parametrize(
+    ("machine", "abi"), [("x86_64", "x86_64"), ("x86_64", "i386"), ("aarch64", "aarch64")]
+)
 
 
 def run(program: bytes, number: int, *arguments: int, architecture: int = 0) -> tuple[int, int]:
@@ -42,12 +47,12 @@ def run(program: bytes, number: int, *arguments: int, architecture: int = 0) -> 
             place += if_true if is_true else if_false
 
 
-@pytest.mark.parametrize("machine", ["x86_64", "aarch64"])
+@each_abi
 @pytest.mark.parametrize("capabilities", [(), (SYS_ADMIN,), tuple(DENIED)])
 def test_each_call_is_answered_as_the_table_has_it(
-    machine: str, capabilities: tuple[int, ...]
+    machine: str, abi: str, capabilities: tuple[int, ...]
 ) -> None:
-    column, architecture = seccomp.ARCHITECTURES[machine]
+    column, architecture = seccomp.ARCHITECTURES[abi]
     program = make_filter(machine, capabilities)
     denied = {
         numbers[column]
@@ -65,8 +70,9 @@ def test_each_call_is_answered_as_the_table_has_it(
     assert run(program, 0, architecture=1)[0] == KILL
 
 
-def test_some_calls_are_refused_by_what_they_ask_for() -> None:
-    column, architecture = seccomp.ARCHITECTURES["x86_64"]
+@each_abi
+def test_some_calls_are_refused_by_their_arguments(machine: str, abi: str) -> None:
+    column, architecture = seccomp.ARCHITECTURES[abi]
     refused = {
         (seccomp.SOCKET[column], 38): EPERM,
         (seccomp.SOCKET[column], 40): EPERM,
@@ -77,14 +83,17 @@ def test_some_calls_are_refused_by_what_they_ask_for() -> None:
         (seccomp.CLONE[column], NEW_PROCESSES | 17): EPERM,
         (seccomp.CLONE[column], 17): ALLOW,
     }
-    program = make_filter("x86_64")
+    if abi == "i386":
+        refused[seccomp.SOCKETCALL[column], seccomp.SYS_SOCKET] = EPERM
+        refused[seccomp.SOCKETCALL[column], seccomp.SYS_SOCKET + 1] = ALLOW
+    program = make_filter(machine)
     for call, expected in refused.items():
         assert run(program, *call, architecture=architecture)[0] == expected, call
 
 
-@pytest.mark.parametrize("machine", ["x86_64", "aarch64"])
-def test_no_call_makes_a_file_set_uid_or_set_gid(machine: str) -> None:
-    column, architecture = seccomp.ARCHITECTURES[machine]
+@each_abi
+def test_no_call_makes_a_file_set_uid_or_set_gid(machine: str, abi: str) -> None:
+    column, architecture = seccomp.ARCHITECTURES[abi]
     program = make_mode_filter(machine)
     calls = {numbers[column]: place for numbers, place in seccomp.MODES.values()}
     opening = {numbers[column]: place for numbers, place in seccomp.OPENING.values()}
@@ -104,3 +113,20 @@ def test_no_call_makes_a_file_set_uid_or_set_gid(machine: str) -> None:
     assert run(program, seccomp.OPENAT2[column], architecture=architecture)[0] == ENOSYS
     assert run(program, NEWEST + 1, architecture=architecture)[0] == ENOSYS
     assert run(program, 0, architecture=1)[0] == KILL
+
+
+@pytest.mark.parametrize(("abi", "bits"), [("x86_64", 64), ("i386", 32)])
+def test_numbers_match_the_kernel_headers(abi: str, bits: int) -> None:
+    header = Path(f"/usr/include/x86_64-linux-gnu/asm/unistd_{bits}.h")
+    if not header.exists():
+        pytest.skip(f"needs {header}")
+    known = {name: int(n) for name, n in re.findall(r"__NR_(\w+) (\d+)", header.read_text())}
+    known.setdefault("fchmodat2", 452)  # Linux 6.6
+    table = {name: numbers for calls in DENIED.values() for name, numbers in calls.items()}
+    table |= {name: each[0] for name, each in (seccomp.MODES | seccomp.OPENING).items()}
+    for name in ("clone", "clone3", "socket", "socketcall", "ioctl", "openat2"):
+        table[name] = getattr(seccomp, name.upper())
+    column = seccomp.ARCHITECTURES[abi][0]
+    assert {name: numbers[column] for name, numbers in table.items()} == {
+        name: known.get(name, -1) for name in table
+    }
