@@ -111,6 +111,7 @@ class Agent:
         self.address = ""  # host:port of the agent's own server, set by `start`
         self.follows_address = False
         self.on_broken: Callable[[Broken], None] = lambda error: None
+        self.watches_ports = False  # Whether to look for ports that other programs hold.
         self.paths = Paths(config.work_dir, config.disk_directories)
         self._config = config
         self._containerizer = containerizer
@@ -189,6 +190,7 @@ class Agent:
         statistics.on_sweep = self._oversubscription.update
         self.address = await self._listen(agent_id, statistics.series)
         self._connect_handlers(session)
+        await self._watch_ports(session)
         collector = GarbageCollector(
             config, self.paths, self._starter.provisioner, self._starter.disk, self._clock_ns
         )
@@ -205,10 +207,21 @@ class Agent:
 
     def _connect_handlers(self, session: Session) -> None:
         handlers = Handlers(self._loop, session, self._build_registration())
+        self._starter.find_host = lambda: split_address(self.address)[0]
         handlers.on_framework_message = self._starter.executor_server.forward_message
         self._starter.executor_server.on_framework_message = session.send_framework_message
         if self.follows_address:
             self._follow_address(session, handlers)
+
+    async def _watch_ports(self, session: Session) -> None:
+        """Report the ports that other programs hold, starting with the first registration."""
+        if not self.watches_ports:
+            return
+        ports = self._starter.busy_ports
+        ports.on_change = session.report_busy_ports
+        offered = parse_resources(self._config.resources).ranges.get("ports", ())
+        await ports.open(offered, self._loop.state)
+        self._background_tasks.append(asyncio.create_task(ports.watch(lambda: self._loop.state)))
 
     def _follow_address(self, session: Session, handlers: Handlers) -> None:
         assert self._server is not None

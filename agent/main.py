@@ -37,6 +37,7 @@ from agent.host_resources import (
     save_port,
 )
 from agent.paths import Paths
+from agent.resource_settings import find_missing
 from observability.logs import configure
 from observability.metrics.agent import AgentMetrics
 from observability.metrics.exporter import Exporter, serve
@@ -276,6 +277,9 @@ def detect(config: AgentConfig, paths: Paths) -> AgentConfig:
         work_dir=str(paths.work_dir),
         masters=",".join(config.masters),
     )
+    if missing := find_missing(resources):
+        remedy = "add them to `resources`, because a task runs only on an agent that offers them"
+        log.warning("required resources are not offered", missing=",".join(missing), remedy=remedy)
     offered = parse_resources(resources).ranges.get("ports", ())
     if overlap := find_ephemeral_ports(offered):
         remedy = "add them to net.ipv4.ip_local_reserved_ports, or offer other ports"
@@ -299,6 +303,7 @@ async def serve_until_stopped(config: AgentConfig, *, follows_address: bool = Fa
     registry = CollectorRegistry()
     agent = assemble(config, AgentMetrics(registry))
     agent.follows_address = follows_address
+    agent.watches_ports = True
     agent.on_broken = reasons.put_nowait
     exporter = await _export(config, registry)
     try:

@@ -233,7 +233,8 @@ struct TaskDescription {
   limits @11 :Resources;
   # The maximum run time, after which the agent kills the task. 0: no limit.
   completionNs @12 :Int64;
-  # The signal that asks the task to stop; SIGKILL follows after the grace period. 0: SIGTERM.
+  # The signal that asks the task to stop; SIGKILL follows after the grace period. 0: the image's
+  # StopSignal, or else SIGTERM.
   killSignal @13 :UInt16;
   # Among preemptible tasks, those with a lower priority are preempted first.
   priority @14 :Int32;

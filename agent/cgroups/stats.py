@@ -149,6 +149,10 @@ def _io_v2(content: bytes, found: Found) -> None:
     found["io_write_bytes"] = _sum_of(content, b" wbytes=")
 
 
+def _oom_kills(content: bytes, found: Found) -> None:
+    found["oom_kills"] = number_after(content, b"\noom_kill ")
+
+
 def _cpu_pressure(content: bytes, found: Found) -> None:
     found["cpu_stalled_ns"] = number_after(content, b"total=") * 1000
 
@@ -169,6 +173,7 @@ GAUGES_V1: Mapping[str, tuple[tuple[str, Parse], ...]] = {
         ("memory.usage_in_bytes", _memory),
         ("memory.max_usage_in_bytes", _memory_peak),
         ("memory.stat", _memory_split_v1),
+        ("memory.oom_control", _oom_kills),
     ),
     "pids": (("pids.current", _pids), ("cgroup.procs", _processes)),
     "blkio": (("blkio.throttle.io_service_bytes_recursive", _io_v1),),
@@ -183,6 +188,7 @@ GAUGES_V2: tuple[tuple[str, Parse], ...] = (
     ("memory.current", _memory),
     ("memory.peak", _memory_peak),
     ("memory.stat", _memory_split_v2),
+    ("memory.events", _oom_kills),
     ("pids.current", _pids),
     ("cgroup.procs", _processes),
     ("io.stat", _io_v2),

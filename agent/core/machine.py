@@ -39,13 +39,14 @@ from agent.core.resizes import AcceptResize, ContainerResized
 from agent.core.state import State
 from agent.core.status_updates import (
     AcknowledgeStatus,
+    ChildOutOfMemory,
     GetInventory,
     Outcome,
     RetryPlanned,
     TakeOver,
     TaskThrottled,
     Tick,
-    decide_throttled,
+    decide_notice,
 )
 from agent.core.tasks import (
     AcceptLaunch,
@@ -79,6 +80,7 @@ Command = (
     | AcceptResize
     | ContainerResized
     | TaskThrottled
+    | ChildOutOfMemory
     | LaunchProgressed
     | CheckCompleted
     | ContainerStarted
@@ -105,8 +107,8 @@ def decide(state: State, command: Command, now_ns: int) -> Outcome:
             return tasks.decide_launch(state, command, now_ns)
         case AcceptKill():
             return kills.decide_kill(state, command, now_ns)
-        case TaskThrottled():
-            return decide_throttled(state, command, now_ns)
+        case TaskThrottled() | ChildOutOfMemory():
+            return decide_notice(state, command, now_ns)
         case AcceptResize():
             return resizes.decide_resize(state, command)
         case ContainerResized():

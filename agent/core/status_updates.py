@@ -215,7 +215,7 @@ def apply_retry_planned(state: State, event: RetryPlanned) -> None:
     state.retry_ns = event.at_ns
 
 
-PENDING_MAX = 8  # With this many unacknowledged updates of a launch, throttling is not reported.
+PENDING_MAX = 8  # With this many unacknowledged updates of a launch, notices are not reported.
 
 
 @dataclass(frozen=True, slots=True)
@@ -226,14 +226,23 @@ class TaskThrottled:
     text: str
 
 
-def decide_throttled(state: State, command: TaskThrottled, now_ns: int) -> Outcome:
-    """Report throttling in a status update, unless too many updates are unacknowledged."""
+@dataclass(frozen=True, slots=True)
+class ChildOutOfMemory:
+    """The kernel killed a process of a task that keeps running."""
+
+    launch: int
+    text: str
+
+
+def decide_notice(state: State, command: TaskThrottled | ChildOutOfMemory, now_ns: int) -> Outcome:
+    """Report throttling or an OOM kill in a status update, unless too many are unacknowledged."""
     record = state.tasks.get(command.launch)
     if record is None or record.is_ended or not record.is_started:
         return Decision()
     if record.kill or len(record.pending) >= PENDING_MAX:
         return Decision()
-    status = next_status(record, record.newest.state, TaskReason.THROTTLED, command.text, now_ns)
+    reason = TaskReason.THROTTLED if isinstance(command, TaskThrottled) else TaskReason.MEMORY_LIMIT
+    status = next_status(record, record.newest.state, reason, command.text, now_ns)
     return Decision(
         events=(StateChanged(status, record.start_ticks),),
         effects=(SendStatuses((status,)),),

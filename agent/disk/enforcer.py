@@ -7,6 +7,7 @@ from pathlib import Path
 
 import structlog
 
+from agent.containerizer.linux.temporary_dirs import TMP, VAR_TMP
 from agent.core.kills import NO_GRACE_NS
 from agent.core.state import State, TaskRecord
 from agent.disk.fs_quota import DirectoryQuota, choose_quota
@@ -152,14 +153,17 @@ class DiskEnforcer:
         return Excess(largest.launch, text)
 
     def _measure(self, record: TaskRecord, unlinked: UnlinkedFiles) -> DiskUsage:
-        """Return the usage of a task's sandbox and writable layer."""
+        """Return the usage of a task's sandbox, and of its writable layer or its /tmp."""
         sandbox, root = self._sandbox_of(record), str(self._paths.root(record.launch))
         pid = record.newest.pid
+        has_root, has_image = os.path.isdir(root), bool(record.description.container.image.name)
         volumes = tuple(f"{sandbox}/{mount.path}" for mount in record.description.volumes)
-        usage = unlinked.below(pid, _names_of(sandbox), volumes).plus(measure(sandbox))
-        if os.path.isdir(root):
-            usage = usage.plus(measure(root)).plus(unlinked.on_root(pid))
-        return usage
+        temporary = (TMP, VAR_TMP) if has_root and not has_image else ()
+        usage = unlinked.below(pid, (*_names_of(sandbox), *temporary), volumes)
+        usage = usage.plus(measure(sandbox))
+        if has_root:
+            usage = usage.plus(measure(root))
+        return usage.plus(unlinked.on_root(pid)) if has_root and has_image else usage
 
     def _explain_sandbox(self, record: TaskRecord, unlinked: UnlinkedFiles) -> str:
         limit_bytes = disk_of(record)

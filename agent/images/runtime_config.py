@@ -12,6 +12,7 @@ from agent.containerizer.interface import ContainerSpec
 from agent.containerizer.linux.passwd import FILE_BYTES_MAX, Account, find_image_account
 from agent.containerizer.runtime_dir import StepError
 from agent.fetcher.extract.archive import Owner
+from agent.images.high_ids import find_high_ids
 from agent.images.layers import LayerTree
 from agent.images.manifests import Runtime
 from agent.images.merged import MergedLayers
@@ -34,6 +35,7 @@ class PreparedImage:
     runtime: Runtime
     user: str
     account: Account
+    high_ids: tuple[int, ...]
 
 
 def prepare_image(
@@ -51,7 +53,9 @@ def prepare_image(
         account = find_image_account(user, lambda path: read_in(layers, path))
     except StepError as error:
         raise ValueError(error.text) from None
-    return PreparedImage(layers, str(directory), image.runtime, user, account)
+    databases = b"\n".join(read_in(layers, path) for path in ("/etc/passwd", "/etc/group"))
+    high_ids = find_high_ids(account, databases, layers)
+    return PreparedImage(layers, str(directory), image.runtime, user, account, high_ids)
 
 
 def apply_image(
@@ -79,6 +83,7 @@ def apply_image(
         environment=tuple(sorted(variables.items())),
         user=image.user,
         layers=image.layers,
+        high_ids=image.high_ids,
         changes=image.changes,
         working_directory=directory and os.path.join("/", directory),
     )

@@ -3,6 +3,7 @@
 import asyncio
 import errno
 import os
+from collections.abc import Callable
 from dataclasses import replace
 from typing import TypeAlias
 
@@ -17,7 +18,7 @@ from agent.containerizer.network.endpoints import PortMapping
 from agent.containerizer.network.network import Network, NetworkConfig
 from agent.containerizer.supervisor.console import INPUT, TERMINAL
 from agent.containerizer.supervisor.log_trim import HOLE_BYTES
-from agent.core.state import State
+from agent.core.state import State, TaskRecord
 from agent.core.tasks import ContainerEnded, ContainerStarted, LaunchFailed
 from agent.disk.enforcer import DiskEnforcer
 from agent.executors.server import ExecutorServer
@@ -25,16 +26,19 @@ from agent.fetcher.fetcher import FetchFailed
 from agent.images.runtime_config import apply_image
 from agent.metrics_hooks import AgentHooks
 from agent.paths import Paths, Sandbox
+from agent.tasks.busy_ports import BusyPorts, PortInUse
 from agent.tasks.environment import TOKEN, environment_of
 from agent.tasks.group_barrier import GroupBarrier
 from agent.tasks.mounts import Mounts
 from agent.tasks.provisioner import PendingLaunch, Provisioner
+from agent.tasks.refused_bind import explain_refused_bind
 from agent.tasks.sandbox import (
     Account,
     NoSuchUser,
     account_of,
     image_account_of,
     list_permissions,
+    make_changes_dir,
     make_sandbox,
 )
 from protocol.errors import Unavailable
@@ -66,6 +70,8 @@ class TaskStarter:
         network: Network,
         hooks: AgentHooks,
     ) -> None:
+        self.find_host: Callable[[], str] = lambda: config.advertise  # The advertised host.
+        self.busy_ports = BusyPorts()
         self._config = config
         self._allowed = list_permissions(config.allow, config.user)
         self._network = network
@@ -130,7 +136,10 @@ class TaskStarter:
         except ValueError as error:
             return self._failed(start, "refused", str(error))
         try:
+            await self.busy_ports.check(description)
             spec = await self._connect(start, state, spec)
+        except PortInUse as error:
+            return self._failed(start, "network", str(error))
         except OSError as error:
             text = f"cannot create the container's network: {error.strerror or error}"
             return self._failed(start, "network", text)
@@ -161,10 +170,18 @@ class TaskStarter:
         account = image_account_of(*users, self._allowed) if is_in_image else account_of(*users)
         owner = account.owner
         disk_bytes = description.resources.scalars.get("disk", 0)
-        await loop.run_in_executor(None, make_sandbox, sandbox, owner, self.disk, disk_bytes)
-        spec = self._spec_of(start, state.agent_id, sandbox, account)
+        has_mounts = any("mnt" in each for each in self._containerizer.isolation)
+        changes = self._paths.root(launch.launch) if has_mounts and not is_in_image else None
+
+        def make_directories() -> None:
+            make_sandbox(sandbox, owner, self.disk, disk_bytes)
+            if changes is not None:
+                make_changes_dir(changes, launch.launch, self.disk, disk_bytes)
+
+        await loop.run_in_executor(None, make_directories)
+        spec = self._spec_of(start, state.agent_id, sandbox, account, str(changes or ""))
         if is_in_image:
-            if not any("mnt" in each for each in self._containerizer.isolation):
+            if not has_mounts:
                 raise ValueError("images need an agent that runs as root and has mount namespaces")
             image = await self.provisioner.pull(start, account)
             spec = apply_image(spec, image, description)
@@ -221,14 +238,14 @@ class TaskStarter:
                 await asyncio.sleep(LAUNCHER_RETRY_S)
 
     def _spec_of(
-        self, start: PendingLaunch, agent_id: str, sandbox: Sandbox, account: Account
+        self, start: PendingLaunch, agent_id: str, sandbox: Sandbox, account: Account, changes: str
     ) -> ContainerSpec:
-        launch = start.launch
+        launch, host = start.launch, self.find_host()
         amounts = amounts_of(launch.description.resources, launch.description.limits)
         return ContainerSpec(
             container=str(launch.launch),
             argv=launch.description.command,
-            environment=environment_of(launch, agent_id, str(sandbox.path)),
+            environment=environment_of(launch, agent_id, str(sandbox.path), account.name, host),
             sandbox=str(sandbox.path),
             directory=str(self._paths.container(launch.launch)),
             cpus_milli=amounts.cpus_milli,
@@ -245,7 +262,19 @@ class TaskStarter:
             isolation=launch.description.container.isolation,
             huge_bytes=huge_bytes_of(launch.description.resources),
             hidden=self._config.secrets,
+            changes=changes,
+            agent_host=host,
         )
+
+    def explain_failure(self, record: TaskRecord) -> str:
+        """Return the causes that the agent can see for a failed command, or ""."""
+        description = record.description
+        causes = [self.disk.explain_end(record), self.busy_ports.explain(description)]
+        is_restricted = "ports" in self._containerizer.isolation
+        if is_restricted and self.ports_of(description, description.resources) != EVERY_PORT:
+            sandbox = self._paths.sandbox(record.framework_id, description.task_id, record.launch)
+            causes.append(explain_refused_bind(description, sandbox))
+        return "; ".join(filter(None, causes))
 
     def ports_of(self, description: TaskDescription, resources: Resources) -> Ranges:
         """Return the host ports that a task may listen on.

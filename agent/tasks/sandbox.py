@@ -39,6 +39,11 @@ class Account:
     is_untrusted: bool = False
 
     @property
+    def name(self) -> str:
+        """The login name, also of the agent's own account."""
+        return self.user or _name_of(os.geteuid())
+
+    @property
     def reader(self) -> Owner:
         """The user that must have access to local files fetched for the task; None for the agent.
 
@@ -115,6 +120,16 @@ def make_sandbox(sandbox: Sandbox, owner: Owner, disk: DiskEnforcer, disk_bytes:
     disk.limit_sandbox(str(sandbox.path), sandbox.launch, disk_bytes)
     if owner is not None:
         os.chown(sandbox.path, *owner)
+
+
+def make_changes_dir(directory: Path, launch: int, disk: DiskEnforcer, disk_bytes: int) -> None:
+    """Create the empty directory for /tmp and /var/tmp, which shares the sandbox's disk limit.
+
+    Raises: OSError.
+    """
+    remove_tree(directory)
+    disk.make_directory(str(directory))
+    disk.limit_sandbox(str(directory), launch, disk_bytes)
 
 
 def restrict_sandboxes(paths: Paths, live: Iterable[int], *, has_mounts: bool) -> int:

@@ -8,8 +8,10 @@ from itertools import islice
 import structlog
 
 from agent.checkpoint import CheckpointLoop
+from agent.containerizer.container import describe_oom_kills
 from agent.containerizer.interface import Containerizer
 from agent.core.state import State
+from agent.core.status_updates import ChildOutOfMemory
 from agent.disk.usage import measure
 from agent.metrics_hooks import AgentHooks
 from agent.paths import Paths
@@ -98,6 +100,7 @@ class Statistics:
         for number, record in enumerate(running, start=1):
             usage = self.containerizer.usage(str(record.launch))
             if usage is not None and record.launch not in self.ended:
+                self._report_oom_kills(record.launch, usage)
                 last[record.launch] = self.series.add(record.launch, usage)
                 owners[record.launch] = (record.framework_id, record.role)
             if number % SAMPLES_PER_ITERATION == 0:
@@ -112,6 +115,12 @@ class Statistics:
         known = self.on_sweep(Sweep(last, self.series))
         is_sent = self.session.send_usage(replace(known, frameworks=frameworks))
         self._reported = dict(self.ended_usages) if is_sent else {}
+
+    def _report_oom_kills(self, launch: int, usage: ContainerUsage) -> None:
+        """Send a status update if the kernel has killed a process since the previous sample."""
+        if usage.oom_kills > sum(each.oom_kills for each in self.series.samples_of(launch)[-1:]):
+            text = describe_oom_kills(usage.oom_kills, usage.memory_peak_bytes)
+            self.loop.submit(ChildOutOfMemory(launch, text), lambda reply: None)
 
     async def _measure_sandboxes(self) -> None:
         """Measure the next few sandboxes in round-robin order, because walking them is slow."""

@@ -59,7 +59,7 @@ def exit_status_of(status: TaskStatus) -> int:
     """Return a shell-style status: the exit code, 128 plus the signal, or 1 for a lost task."""
     if status.state == TaskState.FINISHED or status.reason == TaskReason.GROUP_ENDED:
         return 0  # The task that ended the group determines the group's status.
-    if status.reason == TaskReason.MEMORY_LIMIT:
+    if status.reason == TaskReason.MEMORY_LIMIT and not status.exit_code:
         return 128 + SIGKILL
     if status.signal:
         return 128 + status.signal

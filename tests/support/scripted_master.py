@@ -62,11 +62,19 @@ class ScriptedMaster:
         assert self.peer is not None
         self.peer.send(encode_agent_message(message), self.epoch)
 
-    def launch(self, number: int, task: str, script: str, *uris: Uri, user: str = "") -> None:
+    def launch(
+        self,
+        number: int,
+        task: str,
+        script: str,
+        *uris: Uri,
+        user: str = "",
+        resources: str = "cpus:0.1;mem:64MiB;ports:[31000-31001]",
+    ) -> None:
         description = TaskDescription(
             task_id=task,
             command=("/bin/sh", "-c", script),
-            resources=parse_resources("cpus:0.1;mem:64MiB;ports:[31000-31001]"),
+            resources=parse_resources(resources),
             uris=uris,
             user=user,
         )

@@ -170,7 +170,7 @@ def progress_of(view: TaskView) -> str:
 def exit_of(view: TaskView) -> str:
     """Return a task's exit code or signal, or else a one-word reason for its end."""
     status = view.status
-    if status.reason == TaskReason.MEMORY_LIMIT:
+    if status.reason == TaskReason.MEMORY_LIMIT and status.state in TERMINAL:
         return "memory"
     if status.reason in REASONS_BEFORE_EXIT_CODE:
         return REASONS[status.reason]

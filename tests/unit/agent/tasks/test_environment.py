@@ -10,13 +10,17 @@ def environment(*variables: Variable, resources: str = "cpus:1") -> dict[str, st
     description = TaskDescription(
         task_id="t1", environment=variables, resources=parse_resources(resources)
     )
-    return dict(environment_of(Launch(1, "f1", "web", description), "a1", "/s"))
+    return dict(environment_of(Launch(1, "f1", "web", description), "a1", "/s", "ann", "192.0.2.7"))
 
 
 def test_environment_names_task_framework_agent_and_sandbox() -> None:
     assert environment() == {
         "PATH": PATH,
         "HOME": "/s",
+        "LANG": "C.UTF-8",
+        "USER": "ann",
+        "LOGNAME": "ann",
+        "QUORATE_AGENT_HOST": "192.0.2.7",
         "QUORATE_TASK_ID": "t1",
         "QUORATE_FRAMEWORK_ID": "f1",
         "QUORATE_AGENT_ID": "a1",
