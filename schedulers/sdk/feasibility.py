@@ -30,19 +30,11 @@ def explain_obstacle(
     missing = count - len(placed)
     if missing <= 0:
         return ""
-    freed = {host.agent_id: host for host in hosts}
-    for _, its, launch in outdated:
-        if host := freed.get(launch.agent_id):
-            # The list of agents may be older than the launch, and then shows its ports as free.
-            ports = port_resources(list(launch.ports.values()))
-            held = sum_resources(task.resources for task in its.tasks) + (
-                ports - (ports & host.free)
-            )
-            freed[host.agent_id] = replace(host, free=host.free + held)
+    freed = hosts_without(hosts, [(each, its) for each, its, _ in outdated])
     # Existing volumes need no further disk space.
     is_housed = sum(instance.home is not None for instance, _ in members) >= count
     checked = structs.replace(spec, volumes=()) if is_housed else spec
-    fitting, reason = count_fitting(checked, missing, list(freed.values()), placed)
+    fitting, reason = count_fitting(checked, missing, freed, placed)
     if fitting < missing:
         return f"only {len(placed) + fitting} of {count} instances fit: {reason}"
     fewest, _ = policy.bounds(count, has_volumes=bool(spec.volumes))
@@ -57,3 +49,19 @@ def explain_obstacle(
                 f"available; lower the minimum available fraction to {fraction}"
             )
     return ""
+
+
+def hosts_without(
+    hosts: Sequence[Host], members: Sequence[tuple[Instance, InstanceSpec]]
+) -> list[Host]:
+    """Return the hosts as they will be once these instances have stopped."""
+    freed = {host.agent_id: host for host in hosts}
+    for instance, its in members:
+        if (launch := instance.launch) and (host := freed.get(launch.agent_id)):
+            # The list of agents may be older than the launch, and then shows its ports as free.
+            ports = port_resources(list(launch.ports.values()))
+            held = sum_resources(task.resources for task in its.tasks) + (
+                ports - (ports & host.free)
+            )
+            freed[host.agent_id] = replace(host, free=host.free + held)
+    return list(freed.values())

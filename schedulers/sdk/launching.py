@@ -67,14 +67,24 @@ def _describe(
     container, discovery = task.container, task.discovery
     if container.network.is_own and own:
         published = tuple(
-            PublishedPort(port.container_port or number, number, port.protocol)
+            PublishedPort(port.container_port or number, number, protocol)
             for port, number in own
+            for protocol in port.protocol.split(",")
         )
         network = dataclasses.replace(container.network, published=published)
         container = dataclasses.replace(container, network=network)
     if discovery.name:
-        ports = tuple(ServicePort(number, port.name, port.protocol) for port, number in own)
+        ports = tuple(
+            ServicePort(number, port.name, protocol)
+            for port, number in own
+            for protocol in port.protocol.split(",")
+        )
         discovery = dataclasses.replace(discovery, ports=ports)
+    checks = list(task.checks)
+    for port, number in own:
+        inside = (port.container_port if container.network.is_own else 0) or number
+        for each in port.checks:
+            checks[each] = dataclasses.replace(checks[each], port=inside)
     environment = _environment(launch) | {each.name: each.value for each in task.environment}
     return dataclasses.replace(
         task,
@@ -84,6 +94,7 @@ def _describe(
         volumes=task.volumes + mounts,
         container=container,
         discovery=discovery,
+        checks=tuple(checks),
     )
 
 

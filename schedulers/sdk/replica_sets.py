@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from schedulers.sdk.context import Term
 from schedulers.sdk.drains import Drains
-from schedulers.sdk.feasibility import explain_obstacle
+from schedulers.sdk.feasibility import explain_obstacle, hosts_without
 from schedulers.sdk.instance import Instance
 from schedulers.sdk.instances import Instances, is_failure
 from schedulers.sdk.specs import InstanceSpec, Record
@@ -104,17 +104,30 @@ class ReplicaSets(Mapping[str, ReplicaSet]):
         self._put(replace(new, stops_oldest=stops_oldest))
 
     def obstacle(
-        self, name: str, spec: InstanceSpec, count: int, policy: UpdatePolicy | None = None
+        self,
+        name: str,
+        spec: InstanceSpec,
+        count: int,
+        policy: UpdatePolicy | None = None,
+        leaving: Iterable[str] = (),
     ) -> str:
         """Return why `apply` with these arguments could not finish, or "" if it seems possible.
 
-        This uses the cached list of agents, so await `agents.refresh()` first.
+        This uses the cached list of agents, so await `agents.refresh()` first. The resources of the
+        sets in `leaving` count as free.
         """
         hosts = self._term.agents.hosts
+        gone = [each for other in leaving for each in self._instances.in_group(other)]
+        if hosts is not None and gone:
+            hosts = hosts_without(hosts, [(e, self._instances.spec_of(e.spec_id)) for e in gone])
         running = [each for each in self._instances.in_group(name) if each.goal != "remove"]
         members = [(each, self._instances.spec_of(each.spec_id)) for each in running]
         policy = policy or UpdatePolicy()
         return "" if hosts is None else explain_obstacle(spec, count, policy, members, hosts)
+
+    def spec_of(self, name: str) -> InstanceSpec:
+        """Return the spec of a set's target."""
+        return self._spec(self._sets[name])
 
     def promote(self, name: str) -> None:
         """Continue an update past its canaries, or resume a paused one.

@@ -22,8 +22,9 @@ class PortSpec(Record, frozen=True):
     name: str
     number: int = 0  # A fixed host port. 0: any free port.
     container_port: int = 0  # With a bridge network: the port inside. 0: the same as the host's.
-    protocol: Literal["tcp", "udp"] = "tcp"
+    protocol: Literal["tcp", "udp", "udp,tcp"] = "tcp"
     task: int = 0  # The index of the task that listens on it.
+    checks: tuple[int, ...] = ()  # The indexes of that task's checks that probe this port.
 
 
 class VolumeSpec(Record, frozen=True):

@@ -1,0 +1,1 @@
+"""The services scheduler: long-running apps and pods behind Marathon's REST API."""

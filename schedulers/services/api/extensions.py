@@ -1,0 +1,157 @@
+"""The handlers below `/v2/quorate/`, which treat apps and pods alike and report outcomes."""
+
+from schedulers.sdk.http import Request, Response
+from schedulers.services.api import status_json
+from schedulers.services.api.app_json import definition_json
+from schedulers.services.api.requests import (
+    body,
+    deploy,
+    deploy_now,
+    deployed,
+    find_service,
+    flag,
+    path_id,
+)
+from schedulers.services.change import Change, define, delete_group, restart, scaled
+from schedulers.services.definitions.common import Count, Part
+from schedulers.services.definitions.decoding import Json, convert_part
+from schedulers.services.definitions.documents import read_documents
+from schedulers.services.errors import Conflict, Missing
+from schedulers.services.feasibility import find_obstacles
+from schedulers.services.records import Deployment, timestamp
+from schedulers.services.scheduler import ServicesScheduler
+from schedulers.services.versions import find_version, versions_of
+
+
+class Scale(Part, frozen=True):
+    instances: Count
+
+
+async def apply(scheduler: ServicesScheduler, request: Request) -> Response | Json:
+    """Deploy whole definitions, or with `dryRun` only report the steps and the obstacles."""
+    tree, is_dry = read_documents(body(request)), flag(request, "dryRun")
+    await scheduler.refresh_agents()
+    change = define(scheduler.catalog, tree)
+    plan = scheduler.plan(change)
+    report: Json = {"steps": status_json.plan_steps(scheduler, plan), "warnings": plan.warnings}
+    if is_dry:
+        obstacles = [
+            {"id": each.service_id or None, "reason": each.reason}
+            for each in find_obstacles(scheduler, plan)
+        ]
+        return report | {
+            "obstacles": obstacles,
+            "conflicts": scheduler.deployments.conflicts(plan.services),
+        }
+    deployment = scheduler.deploy(change, is_forced=flag(request, "force"), plan=plan)
+    return deployed(
+        deployment, 200, report | {"deploymentId": deployment.id, "version": deployment.version}
+    )
+
+
+def list_deployments(scheduler: ServicesScheduler, request: Request) -> Json:
+    """List the running and the recently ended deployments, newest first."""
+    deployments = [*scheduler.deployments.running.values(), *scheduler.deployments.ended.values()]
+    deployments.sort(key=lambda each: each.version, reverse=True)
+    return {
+        "deployments": [status_json.deployment_summary(scheduler, each) for each in deployments]
+    }
+
+
+def get_deployment(scheduler: ServicesScheduler, request: Request) -> Json:
+    """Return the progress or the outcome of a deployment."""
+    return status_json.deployment_status(scheduler, _find_deployment(scheduler, request))
+
+
+def promote_deployment(scheduler: ServicesScheduler, request: Request) -> Response:
+    """Continue a deployment past the canaries of its running step."""
+    deployment = _find_deployment(scheduler, request)
+    scheduler.deployments.promote(deployment)
+    return deployed(deployment)
+
+
+def list_services(scheduler: ServicesScheduler, request: Request) -> Json:
+    """List all apps and pods with their states."""
+    services = sorted(scheduler.catalog.services.items())
+    return {"services": [status_json.service_summary(scheduler, each) for _, each in services]}
+
+
+def get_service(scheduler: ServicesScheduler, request: Request) -> Json:
+    """Return an app or a pod with its definition, versions, instances and last failure."""
+    service = find_service(scheduler, path_id(request))
+    instances, failure = (
+        scheduler.instances.in_group(service.id),
+        scheduler.failures.get(service.id),
+    )
+    return status_json.service_summary(scheduler, service) | {
+        "frameworkId": scheduler.framework_id,
+        "definition": definition_json(service),
+        "versions": [each.version for each in versions_of(scheduler.catalog, service.id)],
+        "members": [status_json.instance_status(scheduler, service, each) for each in instances],
+        "lastFailure": failure
+        and {"taskId": failure.task_id, "message": failure.message, "at": timestamp(failure.at)},
+    }
+
+
+def delete_service(scheduler: ServicesScheduler, request: Request) -> Response:
+    """Delete an app, a pod, or a group other than the root."""
+    member = path_id(request)
+    if member in scheduler.catalog.groups and member != "/":
+        return deployed(deploy_now(scheduler, request, delete_group(scheduler.catalog, member)))
+    return deployed(
+        deploy_now(scheduler, request, Change({find_service(scheduler, member).id: None}))
+    )
+
+
+async def scale_service(scheduler: ServicesScheduler, request: Request) -> Response:
+    """Set the number of instances."""
+    count = convert_part(body(request), Scale).instances
+
+    def make_change() -> Change:
+        service = find_service(scheduler, path_id(request))
+        return Change({service.id: scaled(service.definition, count)})
+
+    return deployed(await deploy(scheduler, request, make_change))
+
+
+async def restart_service(scheduler: ServicesScheduler, request: Request) -> Response:
+    """Replace all instances in a rolling update."""
+    return deployed(
+        await deploy(scheduler, request, lambda: restart(find_service(scheduler, path_id(request))))
+    )
+
+
+async def roll_back_service(scheduler: ServicesScheduler, request: Request) -> Response:
+    """Deploy `version`; or reverse the running deployment; or deploy the previous configuration."""
+    service_id, version = path_id(request), request.query_params.get("version")
+    if not version and (running := scheduler.deployments.of_service(service_id)):
+        return deployed(scheduler.deployments.roll_back(running))
+
+    def make_change() -> Change:
+        current = find_service(scheduler, service_id).definition
+        if version:
+            return Change(
+                {service_id: find_version(scheduler.catalog, service_id, version).definition}
+            )
+        for each in versions_of(scheduler.catalog, service_id):
+            if (earlier := scaled(each.definition, current.instances)) != current:
+                return Change({service_id: earlier})
+        raise Conflict(f"{service_id} has no earlier configuration to roll back to")
+
+    return deployed(await deploy(scheduler, request, make_change))
+
+
+def promote_service(scheduler: ServicesScheduler, request: Request) -> Response:
+    """Continue the update of one service past its canaries."""
+    service = find_service(scheduler, path_id(request))
+    if (deployment := scheduler.deployments.of_service(service.id)) is None:
+        raise Conflict(f"{service.id} is not being deployed, so it has no canaries to promote")
+    scheduler.deployments.promote(deployment, service.id)
+    return deployed(deployment)
+
+
+def _find_deployment(scheduler: ServicesScheduler, request: Request) -> Deployment:
+    deployments, wanted = scheduler.deployments, request.path_params["deployment"]
+    if (found := deployments.running.get(wanted) or deployments.ended.get(wanted)) is None:
+        raise Missing(f"the deployment {wanted} does not exist, or ended too long ago")
+    return found

@@ -1,0 +1,80 @@
+"""Read the parts of a request that the handlers share, and start deployments for them."""
+
+from collections.abc import Callable
+from typing import Any, Literal
+
+from schedulers.sdk.http import HttpError, Request, Response, json_response, read_json
+from schedulers.services.change import Change
+from schedulers.services.definitions import ids
+from schedulers.services.definitions.decoding import Json, fields_of
+from schedulers.services.errors import Invalid, Missing
+from schedulers.services.records import Deployment, Service
+from schedulers.services.scheduler import ServicesScheduler
+
+DEPLOYMENT_HEADER = "Marathon-Deployment-Id"
+
+
+def flag(request: Request, name: str, *, default: bool = False) -> bool:
+    """Return a boolean query parameter. Raises: HttpError."""
+    text = request.query_params.get(name, str(default)).lower()
+    if text not in ("true", "false"):
+        raise HttpError(400, f"the parameter {name} must be true or false, not {text[:40]!r}")
+    return text == "true"
+
+
+def body(request: Request) -> Any:
+    """Return the request's parsed JSON. Raises: HttpError."""
+    return read_json(request)
+
+
+def path_id(request: Request) -> str:
+    """Return the canonical form of the id in the request's path."""
+    return ids.absolute(request.path_params.get("id", ""))
+
+
+def find_service(
+    scheduler: ServicesScheduler, service_id: str, kind: Literal["app", "pod", ""] = ""
+) -> Service:
+    """Return an app or a pod, or either if `kind` is empty. Raises: Missing."""
+    service = scheduler.catalog.services.get(service_id)
+    if service is None or (kind and getattr(service, kind) is None):
+        raise Missing(f"{kind.capitalize() or 'Service'} '{service_id}' does not exist")
+    return service
+
+
+def with_id(document: object, service_id: str) -> Json:
+    """Return a definition with the id from the request's path. Raises: Invalid."""
+    fields = fields_of(document)
+    given = fields.get("id", service_id)
+    bases = (ids.ROOT, ids.parent(service_id))
+    if not isinstance(given, str) or all(ids.absolute(given, base) != service_id for base in bases):
+        raise Invalid("/id", f"it differs from the id {service_id} in the request's path")
+    return fields | {"id": service_id}
+
+
+def requested_version(fields: Json) -> str | None:
+    """Return the version to roll back to, if the request holds nothing else but an id."""
+    return str(fields["version"]) if fields.keys() - {"id"} == {"version"} else None
+
+
+async def deploy(
+    scheduler: ServicesScheduler, request: Request, make_change: Callable[[], Change]
+) -> Deployment:
+    """Deploy a change. It is built after the only wait, so that no other request comes between."""
+    if not flag(request, "force"):
+        await scheduler.refresh_agents()
+    return deploy_now(scheduler, request, make_change())
+
+
+def deploy_now(scheduler: ServicesScheduler, request: Request, change: Change) -> Deployment:
+    """Deploy a change without updating the list of agents first."""
+    if flag(request, "dryRun"):
+        raise HttpError(400, "this route has no dryRun; use POST /v2/quorate/apply?dryRun=true")
+    return scheduler.deploy(change, is_forced=flag(request, "force"))
+
+
+def deployed(deployment: Deployment, status: int = 200, content: Any = None) -> Response:
+    """Return the response to a change: `content`, or else the deployment's id and version."""
+    if content is None:
+        content = {"deploymentId": deployment.id, "version": deployment.version}
+    return json_response(content, status, {DEPLOYMENT_HEADER: deployment.id})

@@ -1,0 +1,1 @@
+"""Marathon's JSON definitions of apps, pods and groups: schemas, decoding and defaults."""

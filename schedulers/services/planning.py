@@ -1,0 +1,183 @@
+"""Validate a change and turn it into the steps of a deployment. Nothing here changes any state."""
+
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass, field
+
+from msgspec.structs import replace
+
+from schedulers.services.catalog import Catalog
+from schedulers.services.change import Change, scaled
+from schedulers.services.definitions import ids
+from schedulers.services.definitions.app import App
+from schedulers.services.definitions.pod import Pod
+from schedulers.services.dependencies import DependencyGraph
+from schedulers.services.errors import Conflict, Invalid, located
+from schedulers.services.records import Action, ActionKind, Group, Service
+from schedulers.services.service_ports import ServicePorts
+from schedulers.services.translation.app import translate_app
+from schedulers.services.translation.blueprint import Blueprint
+from schedulers.services.translation.labels import read_extensions
+from schedulers.services.translation.pod import translate_pod
+
+TOTAL_INSTANCES_MAX = 25_000  # The state of this many fits in the scheduler's space in the log.
+
+
+@dataclass(slots=True)
+class Plan:
+    """The records to store, and the order in which their services are deployed."""
+
+    version: str
+    services: dict[str, Service | None] = field(default_factory=dict)  # only those that change
+    groups: dict[str, Group | None] = field(default_factory=dict)
+    steps: tuple[tuple[Action, ...], ...] = ()
+    warnings: list[str] = field(default_factory=list)
+
+    @property
+    def rolls_back(self) -> bool:
+        """Whether all services allow a rollback after a failure."""
+        present = filter(None, self.services.values())
+        return all(read_extensions(each.definition.labels).rollback for each in present)
+
+
+def translate(definition: App | Pod, roles: Sequence[str]) -> Blueprint:
+    """Return the blueprint of an app or a pod. Raises: Invalid."""
+    if isinstance(definition, App):
+        return translate_app(definition, roles)
+    return translate_pod(definition, roles)
+
+
+class Planner:
+    """Plans against the catalog. `is_interrupted` says if a service's last update was given up."""
+
+    def __init__(
+        self, catalog: Catalog, roles: Sequence[str], is_interrupted: Callable[[str], bool]
+    ) -> None:
+        self._catalog, self._roles, self._is_interrupted = catalog, roles, is_interrupted
+
+    def plan(self, change: Change, version: str) -> Plan:
+        """Return the plan for a requested change. Raises: Invalid, Conflict."""
+        plan, graph = Plan(version), DependencyGraph(self._catalog, change)
+        _check_ids(change, graph)
+        ports = ServicePorts(self._catalog, change)
+        for service_id, given in change.services.items():
+            old = self._catalog.services.get(service_id)
+            if given is None:
+                if old is not None:
+                    plan.services[service_id] = None
+                continue
+            with located(change.paths.get(service_id, ""), service_id):
+                definition = ports.assign(given) if isinstance(given, App) else given
+                is_restart = service_id in change.restarts
+                is_same = old is not None and old.definition == definition
+                if is_restart or not is_same or self._is_interrupted(service_id):
+                    new = self._next(old, definition, version, is_restart=is_restart)
+                    plan.services[service_id] = new
+        for group_id, dependencies in change.groups.items():
+            stored = self._catalog.groups.get(group_id)
+            if dependencies != (stored.dependencies if stored else None):
+                plan.groups[group_id] = (
+                    None if dependencies is None else Group(version, dependencies)
+                )
+        self._check_total(plan)
+        plan.steps = self._steps(plan, graph.layers(_deployed(plan)))
+        plan.warnings = graph.warnings()
+        return plan
+
+    def plan_return(
+        self, services: dict[str, Service | None], groups: dict[str, Group | None], version: str
+    ) -> Plan:
+        """Return the plan that restores earlier records. Their surviving instances keep running."""
+        restored = {
+            service_id: service and replace(service, version=version, configured=version)
+            for service_id, service in services.items()
+            if service is not None or service_id in self._catalog.services
+        }
+        plan = Plan(version, restored, groups)
+        change = Change(
+            {each: service.definition if service else None for each, service in restored.items()},
+            {each: group.dependencies if group else None for each, group in groups.items()},
+        )
+        try:
+            layers = DependencyGraph(self._catalog, change).layers(_deployed(plan))
+        except Invalid:  # Changes since then made a cycle, which must not prevent a rollback.
+            layers = [sorted(_deployed(plan))]
+        plan.steps = self._steps(plan, layers)
+        return plan
+
+    def _next(
+        self, old: Service | None, definition: App | Pod, version: str, *, is_restart: bool
+    ) -> Service:
+        blueprint = translate(definition, self._roles)
+        app, pod = (definition, None) if isinstance(definition, App) else (None, definition)
+        if old is None:
+            return Service(version, version, version, version, version, app, pod)
+        if (old.app is None) != (app is None):
+            kind = "an app" if old.app else "a pod"
+            raise Conflict(f"{old.id} is {kind}; delete it first, or choose another id")
+        if translate(old.definition, self._roles).spec.volumes != blueprint.spec.volumes:
+            reason = "persistent volumes cannot change; delete the service, or choose another id"
+            raise Invalid("/container/volumes" if app else "/volumes", reason)
+        is_scaling = not is_restart and scaled(old.definition, definition.instances) == definition
+        same = (each for each in self._recent(old) if self._runs(each, blueprint))
+        revision = version if is_restart else next((each.revision for each in same), version)
+        configured = old.configured if is_scaling else version
+        return Service(version, revision, old.created, version, configured, app, pod)
+
+    def _recent(self, service: Service) -> Iterable[Service]:
+        """Yield the service, and then its previous revision, whose instances may still run."""
+        yield service
+        history = self._catalog.history
+        for version in reversed(history.versions(service.id)):
+            earlier = history.get(service.id, version)
+            if earlier is None or earlier.revision != service.revision:
+                yield from filter(None, [earlier])
+                return
+
+    def _runs(self, service: Service, blueprint: Blueprint) -> bool:
+        return translate(service.definition, self._roles).runs_same_tasks(blueprint)
+
+    def _check_total(self, plan: Plan) -> None:
+        growth = sum(
+            _instances(new) - _instances(self._catalog.services.get(service_id))
+            for service_id, new in plan.services.items()
+        )
+        if growth > 0 and self._catalog.instance_count + growth > TOTAL_INSTANCES_MAX:
+            reason = f"one scheduler runs at most {TOTAL_INSTANCES_MAX} instances; start another"
+            raise Invalid("/instances", f"{reason} one under its own --name")
+
+    def _steps(self, plan: Plan, layers: list[list[str]]) -> tuple[tuple[Action, ...], ...]:
+        """Stop first, to free resources; but delete volumes last, when no rollback can follow."""
+        stopped = [self._catalog.services[each] for each, new in plan.services.items() if not new]
+        first = [each.id for each in stopped if not each.definition.has_volumes]
+        last = [each.id for each in stopped if each.definition.has_volumes]
+        steps = filter(None, (sorted(first), *layers, sorted(last)))
+        return tuple(
+            tuple(self._action(each, plan.services[each]) for each in step) for step in steps
+        )
+
+    def _action(self, service_id: str, new: Service | None) -> Action:
+        old = self._catalog.services.get(service_id)
+        kind: ActionKind
+        if new is None or old is None:
+            kind = "start" if new else "stop"
+        elif new.revision != old.revision or self._is_interrupted(service_id):
+            kind = "restart"
+        else:
+            kind = "update" if _instances(new) == _instances(old) else "scale"
+        return Action(kind, service_id, any(each.pod for each in (new, old) if each))
+
+
+def _check_ids(change: Change, graph: DependencyGraph) -> None:
+    for member, value in (*change.services.items(), *change.groups.items()):
+        for each in (member, *ids.ancestors(member)) if value is not None else ():
+            if graph.is_service(each) and graph.is_group(each):
+                reason = f"{each} cannot be both a service and a group; delete one or rename it"
+                raise Invalid(f"{change.paths.get(member, '')}/id", reason)
+
+
+def _deployed(plan: Plan) -> set[str]:
+    return {service_id for service_id, service in plan.services.items() if service is not None}
+
+
+def _instances(service: Service | None) -> int:
+    return service.definition.instances if service else 0

@@ -1,0 +1,191 @@
+"""Build a task's command, environment and container from secrets, volumes and an image.
+
+The agent provides secrets as files and mounts volumes inside the sandbox. Where a definition wants
+a secret in a variable, or a file at another path, a short shell script arranges that and then runs
+the command.
+"""
+
+import posixpath
+import re
+import shlex
+from collections.abc import Mapping, Sequence
+
+from protocol.messages import values
+from protocol.model.container_validation import (
+    SECRETS,
+    validate_container,
+    validate_mount_paths,
+)
+from protocol.model.ids import check_id
+from protocol.model.task_permissions import validate_isolation
+from schedulers.sdk import VolumeSpec
+from schedulers.services.definitions.common import Environment, Persistent, Secret
+from schedulers.services.errors import Invalid
+from schedulers.services.translation.task_parts import MIB, refuse
+
+SHELL = ("/bin/sh", "-c")
+SANDBOX = '"$QUORATE_SANDBOX"'
+ITEMS_MAX = 512  # of variables or arguments; the masters allow 1024, including the generated ones
+VOLUMES_MAX = 16
+_SHELL_NAME = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
+
+
+class Process:
+    """Collects the settings of one task. Each method takes its field's path and raises Invalid."""
+
+    def __init__(self, secrets: Mapping[str, Secret], image: str) -> None:
+        self._secrets, self._image = secrets, image
+        self._variables: dict[str, str] = {}
+        self._exports: dict[str, str] = {}  # shell commands by the variable that they set
+        self._links: list[str] = []  # shell commands
+        self._script_path = ""  # the first field that needs the script
+        self._sources: dict[str, None] = {}
+        self._host_paths: list[values.HostPath] = []
+
+    @property
+    def environment(self) -> tuple[values.Variable, ...]:
+        """The variables, sorted so that their order in the definition does not matter."""
+        return tuple(values.Variable(*each) for each in sorted(self._variables.items()))
+
+    def add_environment(self, environment: Environment, path: str) -> None:
+        """Add variables, which replace earlier ones of the same name."""
+        for name, value in environment.items():
+            place = f"{path}/{name[:80]}"
+            self._exports.pop(name, None)
+            if isinstance(value, dict) and set(value) == {"secret"} and _SHELL_NAME.fullmatch(name):
+                file = self._secret_file(value["secret"], place)
+                self._exports[name] = f'{name}="$(cat {SANDBOX}/{file})" || exit; export {name}'
+                self._script_path = self._script_path or place
+            elif not isinstance(value, str):
+                raise Invalid(place, 'expected a string in quotes, or {"secret": NAME}')
+            elif not name or "=" in name or "\0" in name + value:
+                raise Invalid(place, "a name cannot be empty or contain =, and NUL is not allowed")
+            else:
+                self._variables[name] = value
+        if len(self._variables) > ITEMS_MAX:
+            raise Invalid(path, f"at most {ITEMS_MAX} variables are allowed")
+
+    def mount_secret(self, name: str, target: str, path: str) -> None:
+        """Make a secret appear as the file `target` in the sandbox."""
+        self.link(self._secret_file(name, path), target, path)
+
+    def mount_host_path(self, source: str, target: str, path: str, *, is_read_only: bool) -> None:
+        """Mount a path of the agent, which the agent must permit."""
+        if not source.startswith("/"):
+            reason = "a host path must be absolute; reach a volume through $QUORATE_SANDBOX instead"
+            raise Invalid(path, reason)
+        source, place = posixpath.normpath(source), posixpath.normpath(target)
+        if not target.startswith("/"):
+            self.link(source, target, path)
+            place = source
+        self._host_paths.append(values.HostPath(source, place, is_read_only))
+        if error := validate_isolation(values.Isolation(host_paths=tuple(self._host_paths))):
+            raise Invalid(path, error)
+
+    def link(self, source: str, target: str, path: str, *, creates_source: bool = False) -> None:
+        """Make `source` appear at `target`. Relative paths are in the sandbox."""
+        check_sandbox_path(target, path)
+        if source == target:
+            return
+        origin = shlex.quote(source) if source.startswith("/") else f"{SANDBOX}/{source}"
+        directories = f"{SANDBOX}/{posixpath.dirname(target)}" + f" {origin}" * creates_source
+        self._links.append(f"mkdir -p {directories} && ln -s {origin} {SANDBOX}/{target} || exit")
+        self._script_path = self._script_path or path
+
+    def shell_command(self, text: str, path: str, *, is_check: bool = False) -> tuple[str, ...]:
+        """Return the arguments that run a shell command."""
+        if not text.strip() or "\0" in text:
+            raise Invalid(path, "the command is empty or contains NUL")
+        lines = self._script(is_check=is_check)
+        if "MESOS_SANDBOX" in text:
+            lines.insert(0, f"export MESOS_SANDBOX={SANDBOX}")
+        return (*SHELL, "\n".join([*lines, text]))
+
+    def plain_command(
+        self,
+        arguments: Sequence[str],
+        path: str,
+        *,
+        uses_entrypoint: bool = False,
+        is_check: bool = False,
+    ) -> tuple[str, ...]:
+        """Return the arguments that run a program, or that follow the image's entry point."""
+        if len(arguments) > ITEMS_MAX or any("\0" in each for each in arguments):
+            raise Invalid(path, f"at most {ITEMS_MAX} arguments without NUL are allowed")
+        if not uses_entrypoint and not any(arguments[:1]):
+            raise Invalid(path, "a command or an image is required")
+        lines = self._script(is_check=is_check)
+        if lines and uses_entrypoint:
+            reason = (
+                "this needs a shell command, since the image's entry point cannot be wrapped; "
+                f"set one, or read secrets from $QUORATE_SANDBOX/{SECRETS}/SOURCE"
+            )
+            raise Invalid(self._script_path, reason)
+        return (
+            (*SHELL, "\n".join([*lines, 'exec "$@"']), "sh", *arguments)
+            if lines
+            else tuple(arguments)
+        )
+
+    def container(
+        self, image_path: str, *, uses_entrypoint: bool, is_bridged: bool, has_terminal: bool
+    ) -> values.Container:
+        """Return the task's container."""
+        image = values.Image(self._image, bool(self._image) and not uses_entrypoint)
+        secrets = tuple(sorted(self._sources))
+        for path, part in (
+            (image_path, values.Container(image=image)),
+            ("/secrets", values.Container(secrets=secrets)),
+        ):
+            if error := validate_container(part):
+                raise Invalid(path, error)
+        return values.Container(
+            network=values.Network(is_own=is_bridged),
+            image=image,
+            isolation=values.Isolation(host_paths=tuple(self._host_paths)),
+            secrets=secrets,
+            console=values.Console(has_terminal=has_terminal),
+        )
+
+    def _script(self, *, is_check: bool) -> list[str]:
+        return [*sorted(self._exports.values()), *(() if is_check else self._links)]
+
+    def _secret_file(self, name: object, path: str) -> str:
+        if not isinstance(name, str) or name not in self._secrets:
+            raise Invalid(path, f"the secret {str(name)[:80]!r} is not defined in secrets")
+        source = self._secrets[name].source.removeprefix("/")
+        if error := check_id(source):
+            reason = f"expected the name of a file in the agents' secrets_dir: {error}"
+            raise Invalid(f"/secrets/{name[:80]}/source", reason)
+        self._sources[source] = None
+        return f"{SECRETS}/{source}"
+
+
+def check_sandbox_path(target: str, path: str) -> None:
+    """Refuse a path that leaves the sandbox or would need quoting. Raises: Invalid."""
+    if target.startswith("/"):
+        raise Invalid(path, "the path must be relative; tasks find it below $QUORATE_SANDBOX")
+    if error := next(filter(None, map(check_id, target.split("/"))), None):
+        raise Invalid(path, f"invalid path {target[:80]!r}: {error}")
+
+
+def add_persistent(
+    volumes: list[VolumeSpec], persistent: Persistent, target: str, path: str
+) -> None:
+    """Append the persistent volume at `path`, which is mounted at `target`. Raises: Invalid."""
+    remedy = "volumes are created on the agent's main disk"
+    refuse(persistent.type != "root", f"{path}/persistent/type", remedy)
+    refuse(persistent.max_size, f"{path}/persistent/maxSize", remedy)
+    refuse(persistent.profile_name, f"{path}/persistent/profileName", remedy)
+    refuse(persistent.constraints, f"{path}/persistent/constraints", remedy)
+    volumes.append(VolumeSpec(target, persistent.size * MIB))
+    if len(volumes) > VOLUMES_MAX:
+        raise Invalid(path, f"at most {VOLUMES_MAX} persistent volumes are allowed")
+    # The sample has a group and a secret, so that the directories of both are reserved.
+    sample = values.TaskDescription(
+        volumes=tuple(values.Mount(each.path, each.path) for each in volumes),
+        group=values.Group(size=1),
+        container=values.Container(secrets=("any",)),
+    )
+    if error := validate_mount_paths(sample):
+        raise Invalid(path, error)
