@@ -4,7 +4,12 @@ import typer
 
 from quorate.cli.commands.frameworks.options import ServeOptions, serve_options
 
-app = typer.Typer(help="Run and update long-running services.", no_args_is_help=True)
+app = typer.Typer(no_args_is_help=True)
+
+
+@app.callback()
+def describe() -> None:
+    """Run and update long-running services."""
 
 
 @app.command("serve")
