@@ -15,9 +15,16 @@ import struct
 import tarfile
 from typing import IO
 
+from agent.containerizer.linux.userns import HIGH_IDS_MAX, IDS
 from agent.fetcher.disk_budget import Bounds
 from agent.fetcher.extract.archive import RATIO_FREE_BYTES, RATIO_MAX
-from agent.fetcher.extract.tar import CHUNK_BYTES, BadArchive, open_tar, refuse_unreadable
+from agent.fetcher.extract.tar import (
+    CHUNK_BYTES,
+    BadArchive,
+    open_tar,
+    refuse_unreadable,
+    verify_trailer,
+)
 
 MEMBERS_MAX = 1_000_000
 SYS_OPENAT2 = 437  # The same on every architecture.
@@ -28,6 +35,7 @@ OPAQUE_MARK = "trusted.overlay.opaque"
 IMPLICIT_MARK = "trusted.quorate.implicit"  # On a directory that the archive does not list.
 LINK_MARK = "trusted.quorate.link"  # On an empty file: the hard link's target in a lower layer.
 INCOMPLETE_MARK = "trusted.quorate.incomplete"  # On the root, if the layer has one of these marks.
+OWNERS_MARK = "trusted.quorate.owners"  # On the root: the owners above 65535, separated by spaces.
 AT_EMPTY_PATH = 0x1000
 DIRECTORY = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
 NEW_FILE = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os.O_CLOEXEC
@@ -127,6 +135,7 @@ def unpack_layer(archive: io.BufferedReader, directory: str, bounds: Bounds) -> 
     """
     tree = LayerTree(directory)
     unpacked = 0
+    owners: set[int] = set()
     writer = _LayerWriter(archive.seek(0, os.SEEK_END), bounds)
     archive.seek(0)
     try:
@@ -139,6 +148,11 @@ def unpack_layer(archive: io.BufferedReader, directory: str, bounds: Bounds) -> 
                     raise BadArchive(f"the layer unpacks to more than {bounds.bytes_max} bytes")
                 bounds.check()
                 _extract_member(tree, tar, member, writer)
+                if len(owners) < HIGH_IDS_MAX:
+                    owners.update(each for each in (member.uid, member.gid) if each >= IDS)
+            verify_trailer(tar)
+        if owners:
+            os.setxattr(directory, OWNERS_MARK, " ".join(map(str, sorted(owners))).encode())
     finally:
         tree.close()
 

@@ -23,7 +23,7 @@ class MergedLayers:
         """Return the layer that provides a path, or "" if none does. No symlink is followed."""
         layers = self._layers
         for depth in range(1, len(parts) + 1):
-            merged = []
+            merged: list[str] = []
             for layer in layers:
                 path = os.path.join(layer, *parts[:depth])
                 try:

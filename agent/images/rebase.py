@@ -13,7 +13,14 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 
-from agent.images.layers import IMPLICIT_MARK, INCOMPLETE_MARK, LINK_MARK, OPAQUE_MARK, has_mark
+from agent.images.layers import (
+    IMPLICIT_MARK,
+    INCOMPLETE_MARK,
+    LINK_MARK,
+    OPAQUE_MARK,
+    OWNERS_MARK,
+    has_mark,
+)
 from agent.images.merged import MergedLayers, Parts
 
 Check = Callable[[], None]
@@ -47,6 +54,8 @@ def rebase(layer: str, lower: MergedLayers, directory: str, check: Check) -> Non
     Raises: ValueError, OSError, and any exception of `check`.
     """
     _copy_attributes(layer, directory)
+    if has_mark(layer, OWNERS_MARK):
+        os.setxattr(directory, OWNERS_MARK, os.getxattr(layer, OWNERS_MARK))
     for entry in _list_entries(layer, lower, check):
         path = os.path.join(directory, *entry.parts)
         _make_parents(directory, entry.parts, lower)

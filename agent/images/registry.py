@@ -44,7 +44,8 @@ class Sessions:
     def find(self, location: str) -> Session:
         """Return the session of a repository, which is created if necessary."""
         with self._lock:
-            session = self._sessions[location] = self._sessions.pop(location, None) or Session()
+            session = self._sessions.pop(location, Session())
+            self._sessions[location] = session
             if len(self._sessions) > SESSIONS_MAX:
                 del self._sessions[next(iter(self._sessions))]
             return session

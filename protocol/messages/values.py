@@ -495,7 +495,7 @@ class TaskDescription:
       not listed is limited to its allocation.
     - `completion_ns`: The maximum run time, after which the agent kills the task. 0: no limit.
     - `kill_signal`: The signal that asks the task to stop; SIGKILL follows after the grace period.
-      0: SIGTERM.
+      0: the image's StopSignal, or else SIGTERM.
     - `priority`: Among preemptible tasks, those with a lower priority are preempted first.
     - `is_preemptible`: The task may be preempted in favor of a role that is below its fair share.
     - `is_revocable`: Set by the master: the task runs on revocable resources and is killed when

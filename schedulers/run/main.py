@@ -168,7 +168,11 @@ def run(
     ] = 0,
     kill_signal: Annotated[
         str,
-        typer.Option(metavar="NAME", show_default="TERM", help="Signal that asks a task to stop."),
+        typer.Option(
+            metavar="NAME",
+            show_default="the image's StopSignal, or TERM",
+            help="Signal that asks a task to stop.",
+        ),
     ] = "",
     cpus: Annotated[
         str,

@@ -65,7 +65,7 @@ def redirecting(target: str) -> type[QuietHandler]:
 
 @contextlib.contextmanager
 def refusing_port() -> Iterator[int]:
-    """Yield a loopback port that refuses connections, because the test binds it and never listens."""
+    """Yield a loopback port that refuses connections, because it is bound but not listening."""
     with socket.socket() as bound:
         bound.bind(("127.0.0.1", 0))
         yield bound.getsockname()[1]

@@ -125,15 +125,15 @@ class _Padded:
 
     def __init__(self, content: IO[bytes]) -> None:
         self._content = content
-        self._read_bytes = 0
+        self.read_bytes = 0
         self._padding: io.BytesIO | None = None
 
     def read(self, size: int) -> bytes:
         if self._padding is None:
             if chunk := self._content.read(size):
-                self._read_bytes += len(chunk)
+                self.read_bytes += len(chunk)
                 return chunk
-            missing = -self._read_bytes % tarfile.BLOCKSIZE
+            missing = -self.read_bytes % tarfile.BLOCKSIZE
             self._padding = io.BytesIO(bytes(missing + tarfile.BLOCKSIZE))
         return self._padding.read(size)
 
@@ -151,8 +151,7 @@ def refuse_unreadable() -> Iterator[None]:
 def open_tar(packed: io.BufferedReader, *, is_layer: bool = False) -> tarfile.TarFile:
     """Open a tar file with bounded memory usage. Call this within `refuse_unreadable`.
 
-    A layer may be empty or lack the final padding, as some image builders write it. Its digest
-    shows that it is complete.
+    A layer may be empty or lack the final padding, as some image builders write it.
     """
     begin = packed.peek(len(XZ_MAGIC))
     if not begin and not is_layer:
@@ -189,6 +188,15 @@ def verify_trailer(archive: tarfile.TarFile) -> None:
     except gzip.BadGzipFile as error:
         if not str(error).startswith("Not a gzipped file"):  # gzip ignores trailing garbage.
             raise BadArchive(f"the archive cannot be read: {error}") from None
+    content = getattr(archive.fileobj, "fileobj", None)
+    if isinstance(content, _Padded):  # The padding must not stand in for a file's content.
+        for last in archive.getmembers()[-1:]:
+            if (
+                last.isreg()
+                and not last.issparse()
+                and last.offset_data + last.size > content.read_bytes
+            ):
+                raise BadArchive(f"the archive cannot be read: {last.name!r} is truncated")
 
 
 def _new_unpacker() -> lzma.LZMADecompressor:

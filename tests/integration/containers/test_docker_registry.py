@@ -1,4 +1,4 @@
-"""Images of umoci and skopeo are pulled from Debian's docker-registry: plain, TLS and with a login."""
+"""Images of umoci and skopeo are pulled from docker-registry: plain, TLS and with a login."""
 
 import json
 import os

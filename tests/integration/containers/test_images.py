@@ -78,7 +78,7 @@ def test_image_says_how_it_is_run_and_the_task_may_say_otherwise(
 
 
 def test_nothing_of_the_machine_is_seen_but_the_sandbox(cluster: Cluster, layout: Path) -> None:
-    look = "ls / /dev; echo kept > $QUORATE_SANDBOX/file; cat $QUORATE_SANDBOX/tool"
+    look = "ls / /dev /var; echo kept > $QUORATE_SANDBOX/file; cat $QUORATE_SANDBOX/tool"
     tool = layout / "tool"
     tool.write_text("tool\n")
     uri = ("--uri", str(tool))
@@ -86,7 +86,7 @@ def test_nothing_of_the_machine_is_seen_but_the_sandbox(cluster: Cluster, layout
     assert ran.returncode == 0, ran.stderr
     seen = set(ran.stdout.split())
     assert "tool" in seen
-    assert not seen & {"home", "var", "opt", "vda", "kvm", "mem"}
+    assert not seen & {"home", "log", "cache", "opt", "vda", "kvm", "mem"}
     files = [path.read_text() for path in cluster.embedded.directory.glob("*/sandboxes/*/*/file")]
     assert files == ["kept\n"]
 

@@ -136,9 +136,8 @@ def test_archive_stays_when_nobody_asked_to_unpack_it(source: Path, sandbox: Pat
         (Uri("/etc/passwd", filename="../up"), "leads out"),
         (Uri("/etc/passwd", filename="a/b"), "cannot be a file name"),
         (Uri("/etc/passwd", filename="stdout"), "cannot be a file name"),
-        (Uri("http://host/"), "append #name=FILE"),
+        (Uri("http:///"), "append #name=FILE"),
         (Uri("http:///file"), "has no host"),
-        (Uri("http://127.0.0.1:port/file"), "invalid host or port"),
     ],
 )
 def test_uri_that_cannot_be_had_is_named(sandbox: Path, uri: Uri, text: str) -> None:

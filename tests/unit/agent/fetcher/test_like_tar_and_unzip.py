@@ -1,4 +1,4 @@
-"""Archives unpack to the same files as with GNU tar and unzip, which the tests run for comparison."""
+"""Archives unpack to the same files as with GNU tar and unzip, which the tests also run."""
 
 import os
 import shutil

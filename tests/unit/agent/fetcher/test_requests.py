@@ -58,6 +58,9 @@ def test_path_is_encoded_as_a_browser_encodes_it(tmp_path, written, sent):
 def test_host_is_normalized():
     assert split_url("https://Bücher.example:443/").origin == "https://xn--bcher-kva.example"
     assert split_url("http://u:p@[::1]:81").origin == "http://[::1]:81"
+    for text in ("http://host:port/", "http://host:99999/", "http://a b/"):
+        with pytest.raises(ValueError, match="invalid host or port"):
+            split_url(text)
 
 
 @pytest.mark.parametrize("status", [301, 302, 303, 307, 308])

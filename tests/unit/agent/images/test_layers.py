@@ -86,6 +86,12 @@ def test_layer_may_be_empty_or_lack_its_padding(root, compress, kept_bytes):
     assert [each.read_bytes() for each in root.iterdir()] == ([b"x"] if kept_bytes else [])
 
 
+def test_padding_does_not_hide_a_truncated_file(root):
+    content = gzip.decompress(pack({"a": b"content"}))[:515]
+    with pytest.raises(BadArchive, match="'a' is truncated"):
+        unpack_layer(io.BufferedReader(io.BytesIO(content)), str(root), Transfer(MIB))
+
+
 def test_modes_and_owners_are_kept_but_for_set_uid(root: Path) -> None:
     tool, device = member("tool", mode=0o6755), member("null", tarfile.CHRTYPE)
     tool.uid, tool.gid = 12, 34
@@ -179,9 +185,9 @@ def test_users_are_those_of_the_image(tmp_path: Path) -> None:
     def find(user: str) -> Account:
         return find_image_account(user, lambda path: read_in((str(high), str(low)), path))
 
-    assert find("") == Account(0, 0, (), "/root")
-    assert find("web") == find("33") == Account(33, 44, (55,), "/srv")
-    assert find("web:other") == Account(33, 66, (), "/srv")
+    assert find("") == Account(0, 0, (), "/root", "root")
+    assert find("web") == find("33") == Account(33, 44, (55,), "/srv", "web")
+    assert find("web:other") == Account(33, 66, (), "/srv", "web")
     assert find("1000:7") == Account(1000, 7)
     for user in (f"{1 << 32}", f"web:{(1 << 32) - 1}"):
         with pytest.raises(StepError, match="user or group id out of range in"):
