@@ -11,7 +11,7 @@ import psutil
 
 from agent.paths import Paths
 from protocol.model.ranges import Ranges, intersect_ranges, merge_ranges, remove_ranges
-from protocol.resources import DISKS, Resources, is_indivisible, parse_resources
+from protocol.resources import DISKS, Resources, format_resources, is_indivisible, parse_resources
 from protocol.support.settings import ConfigError
 from protocol.transport.sockets import bind_listener
 
@@ -67,7 +67,8 @@ def add_disks(resources: str, paths: Paths) -> str:
 
     Raises: ConfigError if a directory is missing, or if a mount disk is not a mount point.
     """
-    known, found = parse_resources(resources).scalars, [resources]
+    listed = parse_resources(resources)
+    known, found = listed.scalars, [format_resources(listed)]
     for name, directory in paths.disks.items():
         path = directory.parent
         if not path.is_dir() or (is_indivisible(name) and not path.is_mount()):

@@ -19,7 +19,7 @@ def parse_attribute_list(text: str) -> dict[str, str]:
     """
     found: dict[str, str] = {}
     for part in split_outside_groups(text, r"[;\n]"):
-        items = split_outside_groups(part, rf",\s?(?={_NEXT})")
+        items = split_outside_groups(part, rf",\s{{0,8}}(?={_NEXT})")
         for position, item in enumerate(items, 1):
             name, value = _parse_item(item, part, is_before_comma=position < len(items))
             if name in found:

@@ -90,7 +90,13 @@ def _parse_values(text: str, values: str) -> tuple[str, ...]:
     parts = split_outside_groups(values, ",")
     literals = [part for part in parts if unquote(part) == part]
     is_list = any("," in part for part in literals)  # As in `rack=[r1,r2]`.
-    if not parts or is_list or any(_INVALID_VALUE.search(part[:256]) for part in literals):
+    is_mixed = len({":" in part for part in literals}) > 1  # As in `rack=r1,zone:a`.
+    if (
+        not parts
+        or is_list
+        or is_mixed
+        or any(_INVALID_VALUE.search(part[:256]) for part in literals)
+    ):
         raise ValueError(
             f"constraint {show(text)} is not of the form {FORMS}; put a value with special "
             "characters in double quotes"

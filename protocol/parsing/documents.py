@@ -25,7 +25,7 @@ def parse_toml(text: str, parse_float: Callable[[str], Any] = float) -> dict[str
     """Parse a TOML document. Raises: ValueError, which names the line where it is known."""
     import tomllib  # Imported here because most commands read no file.
 
-    _check_depth(text)
+    check_depth(text)
     try:
         return tomllib.loads(text, parse_float=parse_float)
     except tomllib.TOMLDecodeError as error:
@@ -38,7 +38,7 @@ def parse_json(text: str, parse_float: Callable[[str], Any] = float) -> Any:
     """Parse a JSON document, and refuse repeated keys, NaN and Infinity. Raises: ValueError."""
     import json
 
-    _check_depth(text)
+    check_depth(text)
     try:
         return json.loads(
             text,
@@ -53,7 +53,8 @@ def parse_json(text: str, parse_float: Callable[[str], Any] = float) -> Any:
         raise ValueError(f"invalid JSON: {_TOO_MANY_DIGITS}") from None
 
 
-def _check_depth(text: str) -> None:
+def check_depth(text: str, depth_max: int = DEPTH_MAX) -> None:
+    """Refuse TOML or JSON text that is nested too deeply to parse. Raises: ValueError."""
     brackets = dots = 0
     for found in _TOKEN.finditer(text):
         sign = found[0][0]
@@ -62,9 +63,9 @@ def _check_depth(text: str) -> None:
         elif sign not in "\"'":
             dots = 0
             brackets = max(0, brackets + (sign in "[{") - (sign in "]}"))
-        if brackets > DEPTH_MAX or dots >= DEPTH_MAX:
+        if brackets > depth_max or dots >= depth_max:
             line = text.count("\n", 0, found.start()) + 1
-            raise ValueError(f"line {line} is nested more than {DEPTH_MAX} levels deep")
+            raise ValueError(f"line {line} is nested more than {depth_max} levels deep")
 
 
 def _hint(text: str) -> str:

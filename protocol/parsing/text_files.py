@@ -58,7 +58,9 @@ def read_stream(file: BinaryIO, source: str, bytes_max: int = FILE_BYTES_MAX) ->
     """
     content = file.read(bytes_max + 1)
     if len(content) > bytes_max:
-        raise FileError(f"{source} is over the limit of {bytes_max} bytes; shorten or split it")
+        raise FileError(
+            f"{source}: the content is over the limit of {bytes_max} bytes; shorten or split it"
+        )
     encoding = _detect_encoding(content)
     try:
         text = _normalize(content.decode(encoding))

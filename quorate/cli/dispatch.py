@@ -27,7 +27,14 @@ def starts_daemon(name: str, arguments: list[str]) -> bool:
 
 def exec_daemon(name: str, arguments: list[str]) -> NoReturn:
     """Execute the daemon in place of this process, so that signals reach it directly."""
-    command = [sys.executable, "-P", "-m", name, *arguments]
+    command = [
+        sys.executable,
+        "-P",
+        *(["-Xutf8"] if sys.flags.utf8_mode else []),
+        "-m",
+        name,
+        *arguments,
+    ]
     os.execve(sys.executable, command, os.environ)  # noqa: S606 - The name is one of DAEMONS.
 
 

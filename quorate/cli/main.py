@@ -9,6 +9,8 @@ import os
 import sys
 from typing import TypeGuard
 
+from quorate.cli.encoding import tolerate_locale
+
 # Start-up allocates many objects that all stay alive. Collecting less often than the default of 700
 # allocations, and not at exit, saves a fifth of a short command's time.
 GC_THRESHOLD = 100_000
@@ -32,6 +34,7 @@ def open_closed_streams() -> None:
 def main() -> None:
     """Run the command line. An error prints one line and exits with 1, or with 2 for misuse."""
     open_closed_streams()
+    tolerate_locale()
     gc.set_threshold(GC_THRESHOLD)
     atexit.register(gc.freeze)  # The interpreter's final collection would only delay the exit.
     try:

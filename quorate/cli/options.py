@@ -60,6 +60,7 @@ Tail = Annotated[
         "--tail",
         metavar="N",
         min=-1,
+        max=1_000_000_000,
         help="Start at the last N lines of each task's output. -1 selects all lines.",
         show_default="all",
     ),

@@ -6,6 +6,10 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
+from protocol.parsing.addresses import parse_address, split_addresses
+from protocol.parsing.text_files import read_json
+from protocol.support.private_files import open_private
+
 DEFAULT_MASTERS = "127.0.0.1:7000"
 # Relative to the home directory. The file exists while `quorate dev` runs.
 DEV_FILE = ".quorate/dev.json"
@@ -39,12 +43,18 @@ class Target:
 def find_target(masters: str, credentials: str, is_insecure: bool) -> Target:
     """Return the named cluster, or else the running dev cluster, or else the local master.
 
-    Raises: MisuseError if there are no credentials and `is_insecure` is false.
+    Raises: MisuseError for an invalid address, or if there are no credentials and `is_insecure`
+    is false.
     """
     dev = read_dev_file()
     if not masters and dev is not None:
         return Target(dev.masters, credentials or dev.credentials, is_insecure)
-    addresses = tuple(part.strip() for part in (masters or DEFAULT_MASTERS).split(","))
+    addresses = split_addresses(masters or DEFAULT_MASTERS) or (masters,)
+    try:
+        for address in addresses:
+            parse_address(address)
+    except ValueError as error:
+        raise MisuseError(f"--masters: {error}") from None
     if not credentials and not is_insecure and dev is not None and addresses[0] in dev.masters:
         credentials = dev.credentials
     if not credentials and not is_insecure:
@@ -63,10 +73,12 @@ def dev_file() -> Path:
 def read_dev_file() -> Target | None:
     """Return the running dev cluster, or None if there is none or its process has exited."""
     try:
-        found = json.loads(dev_file().read_text())
-        os.kill(int(found["pid"]), 0)
+        found = read_json(str(dev_file()))
+        if found["pid"] <= 0 or not isinstance(found["masters"], list):
+            return None
+        os.kill(found["pid"], 0)
         return Target(tuple(found["masters"]), str(found["credentials"]))
-    except (OSError, ValueError, KeyError, TypeError):
+    except (OSError, ValueError, KeyError, TypeError, OverflowError):
         return None
 
 
@@ -74,11 +86,12 @@ def write_dev_file(target: Target, pid: int) -> None:
     path = dev_file()
     path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     content = {"pid": pid, "masters": target.masters, "credentials": target.credentials}
-    path.write_text(json.dumps(content) + "\n")
+    with open(path, "w", encoding="utf-8", opener=open_private) as file:
+        file.write(json.dumps(content) + "\n")
 
 
 def remove_dev_file(pid: int) -> None:
     """Remove the dev file, unless it belongs to another process."""
     with suppress(OSError, ValueError, KeyError, TypeError):
-        if json.loads(dev_file().read_text())["pid"] == pid:
+        if read_json(str(dev_file()))["pid"] == pid:
             dev_file().unlink()

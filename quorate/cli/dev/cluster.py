@@ -18,6 +18,7 @@ from protocol.messages.operator import (
     RemoveFramework,
     TaskView,
 )
+from protocol.support.private_files import open_private
 from quorate.cli.client import ask, fetch_list, query_all_masters
 from quorate.cli.dev.processes import (
     Child,
@@ -200,5 +201,5 @@ def _write_credentials(path: Path) -> None:
         f"{principal} {secrets.token_urlsafe(24)} {role}\n"
         for principal, role in (each.split() for each in PRINCIPALS)
     ]
-    with open(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "w") as file:
+    with open(path, "w", encoding="utf-8", opener=open_private) as file:
         file.writelines(lines)

@@ -85,6 +85,15 @@ def test_quota_is_set_listed_and_removed(cluster: Cluster, tmp_path: Path) -> No
     assert cluster.ask("quota") == []
 
 
+def test_quota_warns_of_a_removed_guarantee_and_an_unknown_resource(cluster: Cluster) -> None:
+    assert cluster.quorate("quota", "set", "web", "--guarantee", "cpu:100m").stderr == ""
+    ran = cluster.quorate("quota", "set", "web", "--limit", "memory:512", "--limit", "cpsu:1")
+    assert "the guarantee of web (cpus:0.1) was removed" in ran.stderr
+    assert "no agent offers a resource named cpsu; did you mean cpus?" in ran.stderr
+    assert [quota["limit"]["mem_bytes"] for quota in cluster.ask("quota")] == [512 << 20]
+    assert cluster.quorate("quota", "remove", "web").stderr == ""
+
+
 def test_resources_are_reserved_used_and_given_back(cluster: Cluster) -> None:
     (agent,) = cluster.ask("agents")
     name = agent["agent_id"]

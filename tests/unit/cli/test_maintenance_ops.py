@@ -30,10 +30,16 @@ def test_time_that_is_none_is_refused_with_an_example(text: str) -> None:
 
 
 def test_duration_that_is_none_names_its_flag() -> None:
-    with pytest.raises(MisuseError, match="--for: '2 weeks' is not a valid duration"):
+    with pytest.raises(MisuseError, match="--for: '2 months' is not a valid duration"):
         parse_duration("--for", "2 months")
 
 
 def test_when_is_before_or_after_now() -> None:
     assert format_when(7200 * SECOND_NS) == "in 2h"
     assert format_when(-90 * SECOND_NS) == "90s ago"
+
+
+@pytest.mark.parametrize("text", ["9999-01-01T00:00Z", "1970-01-01T00:00Z"])
+def test_start_that_does_not_fit_a_timestamp_is_refused(text: str) -> None:
+    with pytest.raises(MisuseError, match="out of range"):
+        parse_start("--start", text, NOW_NS)

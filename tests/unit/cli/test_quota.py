@@ -21,7 +21,7 @@ def test_role_has_what_its_table_says(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("content", "fault"),
     [
-        ("[eng", "is not valid TOML"),
+        ("[eng", "invalid TOML"),
         ("", "has no roles"),
         ("eng = 4", "eng: expected only guarantee"),
         ('[eng]\nlimits = "cpus:4"', "eng: expected only guarantee"),

@@ -1,6 +1,5 @@
 """Load a definition file in JSON, YAML or TOML as plain JSON values."""
 
-import codecs
 import datetime
 import json
 import math
@@ -9,17 +8,14 @@ import sys
 import tomllib
 from typing import Any
 
+from protocol.parsing.documents import check_depth
+from protocol.parsing.text_files import FileError, read_stream
 from quorate.cli.target import CommandError
 
 FILE_BYTES_MAX = 4 << 20  # the limit of a request body
 DEPTH_MAX = 64  # the limit of a request body
 TOO_DEEP = f"the content is nested more than {DEPTH_MAX} levels deep"
 FORMATS = {".json": "json", ".yaml": "yaml", ".yml": "yaml", ".toml": "toml"}
-# The UTF-32 marks come first, because one of them starts with a UTF-16 mark.
-ENCODINGS = {
-    (codecs.BOM_UTF32_LE, codecs.BOM_UTF32_BE): "utf-32",
-    (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE): "utf-16",
-}
 
 
 class DefinitionError(CommandError):
@@ -52,19 +48,13 @@ def load_definition(path: str) -> Any:
 
 
 def _read(path: str, source: str) -> str:
-    if path == "-":
-        content = sys.stdin.buffer.read(FILE_BYTES_MAX + 1)
-    else:
-        with open(path, "rb") as file:
-            content = file.read(FILE_BYTES_MAX + 1)
-    if len(content) > FILE_BYTES_MAX:
-        raise DefinitionError(source, f"it exceeds {FILE_BYTES_MAX} bytes; split it")
-    marked = (name for marks, name in ENCODINGS.items() if content.startswith(marks))
     try:
-        return content.decode(next(marked, "utf-8-sig"))
-    except UnicodeDecodeError as error:
-        line = content.count(b"\n", 0, error.start) + 1
-        raise DefinitionError(source, "the text is not valid; save it as UTF-8", line) from None
+        if path == "-":
+            return read_stream(sys.stdin.buffer, source, FILE_BYTES_MAX)
+        with open(path, "rb") as file:
+            return read_stream(file, source, FILE_BYTES_MAX)
+    except FileError as error:
+        raise DefinitionError(source, str(error).removeprefix(source).lstrip(": ")) from None
 
 
 def _guess_format(text: str) -> str:
@@ -81,6 +71,7 @@ def _parse(text: str, form: str, source: str) -> Any:
     if form == "json":
         return json.loads(text, object_pairs_hook=_without_duplicates)
     if form == "toml":
+        check_depth(text, DEPTH_MAX)
         return tomllib.loads(text)
     from quorate.cli.commands.frameworks.yaml_documents import YamlError, load_yaml
 

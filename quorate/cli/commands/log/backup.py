@@ -7,8 +7,8 @@ from collections.abc import AsyncIterator
 
 from protocol.errors import Malformed
 from protocol.messages.operator import MasterView, SnapshotPart
+from protocol.parsing.addresses import parse_address, split_addresses
 from protocol.transport.operator_client import OperatorClient
-from protocol.transport.reconnecting_client import parse_address
 from quorate.cli.client import identify, now_ns, query_all_masters, run
 from quorate.cli.commands.log.remote_reader import Compacted, EntryReader
 from quorate.cli.commands.log.replay import open_masters_log
@@ -59,7 +59,7 @@ def restore(path: str, directory: str, name: str, voters: str) -> None:
 
     Raises: CommandError, OSError.
     """
-    addresses = tuple(part.strip() for part in voters.split(",")) if voters else (name,)
+    addresses = split_addresses(voters) if voters else (name,)
     for address in (name, *addresses):
         try:
             parse_address(address)

@@ -7,6 +7,7 @@ from itertools import islice
 from typing import IO, Any
 
 from protocol.errors import NewerLog, QuorateError
+from protocol.support.private_files import open_private
 from quorate.cli.commands.log.format import lines_of, plain
 from quorate.cli.commands.log.log_types import log_type_of_archive
 from quorate.cli.commands.log.replay import Replay, open_masters_log
@@ -105,7 +106,9 @@ def export(directory: str, first: int, last: int, output: str, *, is_with_state:
     with open_masters_log(directory) as archive:
         outline, kind = archive.summary, log_type_of_archive(archive)
         first, last = max(first, outline.first), min(last or outline.last, outline.last)
-        sink = sys.stdout if output == "-" else open(output, "w", encoding="utf-8")  # noqa: SIM115
+        sink = sys.stdout
+        if output != "-":
+            sink = open(output, "w", encoding="utf-8", opener=open_private)  # noqa: SIM115
         try:
             write_line(sink, _plain_snapshot(archive, is_with_state=is_with_state))
             with progress("entries", first, last) as advance:

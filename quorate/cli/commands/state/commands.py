@@ -10,6 +10,8 @@ from typing import Annotated, Literal
 import typer
 
 from protocol.errors import QuorateError
+from protocol.parsing.numbers import INTEGER_MAX, is_integer
+from protocol.support.flag_values import duration_flag
 from protocol.support.flags import Yes, confirm
 from protocol.support.stdout import run_until_stdout_closes
 from quorate.cli.commands.state.connect import ConnectionOptions, on_log, read_content, run_work
@@ -42,6 +44,7 @@ Version = Annotated[
     typer.Option(
         "--if-version",
         min=0,
+        max=INTEGER_MAX,
         help="Fail unless the key has this version. 0 requires that the key does not exist.",
     ),
 ]
@@ -50,7 +53,7 @@ Version = Annotated[
 def parse_held(word: str) -> HeldLease:
     """Parse a lease given as `NAME:TOKEN`. Its expiry time is unknown."""
     name, _, token = word.rpartition(":")
-    if not name or not token.isdecimal():
+    if not name or not is_integer(token) or int(token) > INTEGER_MAX:
         raise typer.BadParameter(f"{word!r} must be the lease's name and token, as in leader:17")
     return HeldLease(name, int(token), 0.0)
 
@@ -195,9 +198,8 @@ def acquire(
         float,
         typer.Option(
             "--ttl",
-            min=0.1,
-            max=86_400,
-            metavar="SECONDS",
+            parser=duration_flag(minimum_s=0.1, maximum_s=86_400),
+            metavar="DURATION",
             help="Time after which the lease expires unless it is renewed.",
         ),
     ] = 30.0,
@@ -268,6 +270,7 @@ def watch(
         typer.Option(
             metavar="REVISION",
             min=0,
+            max=INTEGER_MAX,
             help="Print the changes after this revision.",
             show_default="the current revision",
         ),

@@ -6,6 +6,7 @@ from typing import Annotated, Literal
 import typer
 
 from protocol.errors import QuorateError
+from protocol.parsing.numbers import INTEGER_MAX
 from quorate.cli.commands.state.commands import Fences, Form, Output, Space, caller_name
 from quorate.cli.commands.state.connect import ConnectionOptions, on_log, read_content, run_work
 from quorate.cli.commands.state.output import (
@@ -26,7 +27,10 @@ app = typer.Typer(
 
 Name = Annotated[str, typer.Argument(metavar="JOURNAL", help="Name of the journal.")]
 Epoch = Annotated[
-    int, typer.Option(metavar="EPOCH", min=1, help="Writer epoch that `claim` printed.")
+    int,
+    typer.Option(
+        metavar="EPOCH", min=1, max=INTEGER_MAX, help="Writer epoch that `claim` printed."
+    ),
 ]
 Lines = Annotated[Literal["text", "json"], typer.Option("-o", "--output", help="Output format.")]
 From = Annotated[
@@ -35,6 +39,7 @@ From = Annotated[
         "--from",
         metavar="POSITION",
         min=0,
+        max=INTEGER_MAX,
         help="Position of the first record to print.",
         show_default="the oldest record",
     ),
@@ -143,7 +148,10 @@ def truncate(
     space: Space,
     name: Name,
     first: Annotated[
-        int, typer.Argument(metavar="POSITION", min=1, help="Position of the first record to keep.")
+        int,
+        typer.Argument(
+            metavar="POSITION", min=1, max=INTEGER_MAX, help="Position of the first record to keep."
+        ),
     ],
     *,
     epoch: Epoch,

@@ -4,6 +4,8 @@ from typing import Annotated, BinaryIO
 
 import msgspec
 
+from protocol.parsing.documents import parse_json
+from protocol.parsing.text_files import read_stream
 from rlog.kv.messages import Change, Condition
 
 BYTES_MAX = 4 << 20  # Enough for the encoding of the largest transaction.
@@ -30,17 +32,16 @@ class Line(msgspec.Struct, forbid_unknown_fields=True):
 
 def read_transaction(file: BinaryIO) -> tuple[list[Change], list[Condition]]:
     """Return the changes and their preconditions. Raises: ValueError."""
-    content = file.read(BYTES_MAX + 1)
-    if len(content) > BYTES_MAX:
-        raise ValueError(f"the transaction exceeds {BYTES_MAX} bytes; split it")
+    content = read_stream(file, "the transaction", BYTES_MAX)
     changes: list[Change] = []
     conditions: list[Condition] = []
-    for number, text in enumerate(content.splitlines(), 1):
+    for number, text in enumerate(content.split("\n"), 1):
         if not text.strip():
             continue
         try:
             line = msgspec.json.decode(text, type=Line)
-        except msgspec.DecodeError as error:
+            parse_json(text)  # Refuses a repeated key, of which msgspec keeps the last value.
+        except ValueError as error:
             raise ValueError(f"line {number}: {error}") from None
         if line.version is not msgspec.UNSET:
             conditions.append(Condition(line.key, line.version))

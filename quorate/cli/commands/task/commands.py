@@ -9,7 +9,7 @@ from quorate.cli.completion import complete_ids
 from quorate.cli.nouns import noun_of
 from quorate.cli.options import Follow, Output, Plan, Stderr, Tail, Task, on_cluster
 from quorate.cli.target import Target
-from quorate.cli.user_command import CommandInTask
+from quorate.cli.user_command import CommandAfterName
 
 app = noun_of("tasks", "List, inspect, enter, resize and kill tasks.")
 
@@ -28,7 +28,7 @@ def read_logs(
     print_log(target, task, LogOptions("stderr" if stderr else "stdout", follow, tail))
 
 
-@app.command("exec", cls=CommandInTask)
+@app.command("exec", cls=CommandAfterName)
 @on_cluster
 def run_in_task(
     target: Target,

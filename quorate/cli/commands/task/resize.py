@@ -7,7 +7,7 @@ from time import monotonic
 
 from protocol.messages.operator import Done, ResizeTaskByOperator
 from protocol.model.task import TERMINAL
-from protocol.resources import Resources, format_resources, parse_resources
+from protocol.resources import Resources, format_resources, parse_amount_flags
 from protocol.transport.operator_client import OperatorClient
 from quorate.cli.client import connect, run, send_over
 from quorate.cli.commands.actions import describe_plan, find_task
@@ -38,7 +38,7 @@ def parse_change(options: ResizeOptions) -> Resources:
     """Return the resources to change. Raises: MisuseError."""
     named = {"cpus": options.cpus, "mem": options.mem}
     try:
-        change = parse_resources(";".join(f"{name}:{text}" for name, text in named.items() if text))
+        change = parse_amount_flags(named)
     except ValueError as error:
         raise MisuseError(str(error)) from None
     if not change:

@@ -99,6 +99,14 @@ def test_export_names_every_event_and_field(
     assert launched["stamp"].endswith("Z")
 
 
+def test_export_makes_an_existing_file_private(sound: Path, tmp_path: Path) -> None:
+    output = tmp_path / "export.jsonl"
+    output.touch()
+    output.chmod(0o644)
+    export(str(sound), 1, 0, str(output), is_with_state=True)
+    assert (output.stat().st_mode & 0o777, output.stat().st_size > 0) == (0o600, True)
+
+
 def test_export_keeps_to_the_entries_asked_for(
     sound: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -53,6 +53,13 @@ def check(content: bytes) -> Header:
     return check_backup(read_backup(io.BytesIO(content)))
 
 
+def test_backup_is_private_and_does_not_reuse_a_leftover_file(tmp_path: Path) -> None:
+    (tmp_path / "other").write_text("kept")
+    (tmp_path / "b.part").symlink_to(tmp_path / "other")
+    assert write_backup(tmp_path / "b").stat().st_mode & 0o777 == 0o600
+    assert (tmp_path / "other").read_text() == "kept"
+
+
 def test_backup_holds_what_was_written(tmp_path: Path) -> None:
     with write_backup(tmp_path / "b").open("rb") as file:
         header, *blocks, _ = read_backup(file)

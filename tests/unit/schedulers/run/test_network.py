@@ -38,7 +38,7 @@ def test_machines_network_is_what_nobody_asks_for() -> None:
         ({"network": "host", "publish": ("80",)}, "--send-max need --network bridge"),
         ({"publish": ("0",)}, "--publish '0' is not of the form 80, 53/udp or 31000:80"),
         ({"publish": ("80/sctp",)}, "--publish '80/sctp' is not of the form 80, 53/udp or"),
-        ({"send_max": "fast"}, "--send-max 'fast' is not of the form 500k, 10M or 1.5G"),
+        ({"send_max": "fast"}, "--send-max 'fast': expected a rate such as 500k, 10M or 1.5G"),
     ],
 )
 def test_wrong_words_are_named(options: dict[str, object], text: str) -> None:
