@@ -16,7 +16,7 @@ SUDO := $(shell [ "$$(id -u)" = 0 ] || { command -v sudo >/dev/null && echo sudo
 demo: $(VENV)/installed
 	@$(BIN)/quorate demo $(ARGS)
 
-test: $(VENV)/installed-dev $(VENV)/debian/usr/bin/promtool $(VENV)/debian/usr/bin/linux.uml $(addprefix $(VENV)/debian/usr/,sbin/runc bin/crun bin/docker-registry bin/skopeo bin/umoci) $(addprefix $(VENV)/debian/sbin/mkfs.,btrfs xfs) check
+test: $(VENV)/installed-dev $(VENV)/debian/usr/bin/promtool $(VENV)/debian/usr/bin/linux.uml $(addprefix $(VENV)/debian/usr/,sbin/runc bin/crun bin/docker-registry bin/skopeo bin/umoci sbin/nginx sbin/haproxy bin/memcached sbin/mariadbd) $(addprefix $(VENV)/debian/sbin/mkfs.,btrfs xfs) check
 	$(BIN)/python -m pytest $(PARALLEL) $(ARGS)
 
 # The same tests with many more seeds and longer faults. It takes more than an hour.
@@ -75,10 +75,14 @@ $(VENV)/debian/usr/bin/crun: PACKAGE := crun libyajl2
 $(VENV)/debian/usr/bin/docker-registry: PACKAGE := docker-registry
 $(VENV)/debian/usr/bin/skopeo: PACKAGE := skopeo libgpgme11 libassuan0 libdevmapper1.02.1
 $(VENV)/debian/usr/bin/umoci: PACKAGE := umoci
+$(VENV)/debian/usr/sbin/nginx: PACKAGE := nginx
+$(VENV)/debian/usr/sbin/haproxy: PACKAGE := haproxy liblua5.3-0 libopentracing1 libopentracing-c-wrapper0
+$(VENV)/debian/usr/bin/memcached: PACKAGE := memcached libevent-2.1-7 libsasl2-2
+$(VENV)/debian/usr/sbin/mariadbd: PACKAGE := mariadb-server-core mariadb-server mariadb-client-core mariadb-client libmariadb3 libaio1 liburing2 libnuma1 libpmem1 libndctl6 libdaxctl1 libkmod2 libedit2
 $(VENV)/debian/usr/bin/bwrap: PACKAGE := bubblewrap
 $(VENV)/debian/usr/lib/go-1.19/bin/go: PACKAGE := golang-1.19-go golang-1.19-src $(patsubst %,golang-%-dev,etcd-server google-grpc google-genproto google-protobuf github-gogo-protobuf \
   github-golang-protobuf-1-5 github-google-uuid github-coreos-go-semver github-coreos-go-systemd github-coreos-pkg go.uber-zap go.uber-atomic go.uber-multierr golang-x-net golang-x-sys golang-x-text)
-$(addprefix $(VENV)/debian/,sbin/mkfs.btrfs sbin/mkfs.xfs usr/bin/promtool usr/bin/linux.uml usr/bin/etcd usr/sbin/runc usr/bin/crun usr/bin/docker-registry usr/bin/skopeo usr/bin/umoci usr/bin/bwrap usr/lib/go-1.19/bin/go): | $(VENV)/bin/python
+$(addprefix $(VENV)/debian/,sbin/mkfs.btrfs sbin/mkfs.xfs usr/bin/promtool usr/bin/linux.uml usr/bin/etcd usr/sbin/runc usr/bin/crun usr/bin/docker-registry usr/bin/skopeo usr/bin/umoci usr/sbin/nginx usr/sbin/haproxy usr/bin/memcached usr/sbin/mariadbd usr/bin/bwrap usr/lib/go-1.19/bin/go): | $(VENV)/bin/python
 	@mkdir -p $(VENV)/debian
 	@cd $(VENV)/debian && { apt-get -qq download $(PACKAGE) 2>/dev/null || { \
 	  $(SUDO) apt-get -qq update && apt-get -qq download $(PACKAGE); }; } 2>/dev/null \

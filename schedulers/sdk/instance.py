@@ -23,7 +23,7 @@ class Launch(Record, frozen=True):
     started_at: float = 0  # When a task was first seen running.
     available_at: float = 0  # Since when it is running, healthy and ready. 0: it is not.
     unreachable_at: float = 0
-    kill_at: float = 0  # When the kill signal is due. 0: the launch is not being stopped.
+    kill_at: float = 0  # The earliest time of the kill signal. 0: it is not being stopped.
 
     @property
     def status(self) -> TaskStatus | None:

@@ -122,6 +122,11 @@ class Instances(Mapping[str, Instance]):
         for spec_id in [each for each in self._specs if each not in used]:
             del self._specs[spec_id]
 
+    def stop_delay_s(self, instance: Instance) -> float:
+        """Internal: return the delay before the kill. An unavailable launch has no clients."""
+        is_published = instance.launch is not None and instance.launch.available_at > 0
+        return self._specs[instance.spec_id].stop_delay_s if is_published else 0
+
     def begin_launch(self, name: str, launch: Launch, home: Home | None) -> None:
         """Internal: record a launch before it is sent."""
         self._put(replace(self._instances[name], launch=launch, home=home))
@@ -188,8 +193,7 @@ class Instances(Mapping[str, Instance]):
         launch = instance.launch
         if launch is None or launch.kill_at:
             return launch
-        delay_s = self._specs[instance.spec_id].stop_delay_s if launch.available_at else 0
-        return replace(launch, kill_at=self._term.now() + delay_s)
+        return replace(launch, kill_at=self._term.now() + self.stop_delay_s(instance))
 
     def _end(self, instance: Instance, launch: Launch) -> None:
         spec, now = self._specs[instance.spec_id], self._term.now()

@@ -34,18 +34,23 @@ class Killer:
         self._term.store.after_commit(partial(self._queue, task_ids))
 
     def schedule(self, instance: Instance) -> None:
-        """Kill the instance's launch at its `kill_at`, if it has one."""
+        """Kill the instance's launch after its stop delay, if it is being stopped."""
         launch = instance.launch
         # A kill that overtook its launch would be answered with UNKNOWN and then forgotten.
         if launch is not None and launch.kill_at and not self._launcher.is_in_flight(instance):
-            kill = partial(self.kill, launch.task_ids)
-            self._term.timers.set(("kill", instance.name), launch.kill_at, kill)
+            delay_s = self._instances.stop_delay_s(instance)
+            self._term.store.after_commit(partial(self._start_delay, launch.task_ids, delay_s))
+
+    def _start_delay(self, task_ids: tuple[str, ...], delay_s: float) -> None:
+        """Start the delay when clients can see the decision: at its commit or after a failover."""
+        queue = partial(self._queue, task_ids)
+        self._term.timers.ensure(("kill", task_ids[0]), self._term.now() + delay_s, queue)
 
     def _instance_changed(self, before: Instance | None, after: Instance | None) -> None:
         if before is None or after is None or before.launch is None:
             return
         if after.launch is None:
-            self._term.timers.cancel(("kill", after.name))
+            self._term.timers.cancel(("kill", before.launch.task_ids[0]))
             if before.launch.unreachable_at and after.last and not after.last.has_ended:
                 self.kill(before.launch.task_ids)
         elif not before.is_stopping:

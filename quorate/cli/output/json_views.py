@@ -105,6 +105,7 @@ def plain_framework(view: FrameworkView) -> Plain:
         "borrowed": plain_resources(view.borrowed),
         "subscribed_ns": view.subscribed_ns,
         "failover_timeout_ns": view.failover_timeout_ns,
+        "labels": {each.name: each.value for each in view.labels},
     }
 
 

@@ -17,6 +17,7 @@ from schedulers.services.api import (
     server,
     tasks,
 )
+from schedulers.services.discovery.listing import list_endpoints
 from schedulers.services.errors import Conflict, Invalid, Missing
 from schedulers.services.scheduler import ServicesScheduler
 
@@ -85,6 +86,7 @@ HANDLERS: tuple[tuple[str, str, Handler], ...] = (
     ("GET", "/v2/quorate/deployments", extensions.list_deployments),
     ("GET", "/v2/quorate/deployments/{deployment}", extensions.get_deployment),
     ("POST", "/v2/quorate/deployments/{deployment}/promote", extensions.promote_deployment),
+    ("GET", "/v2/quorate/discovery", list_endpoints),
     ("GET", "/v2/quorate/services", extensions.list_services),
     ("POST", "/v2/quorate/services/{id:path}/scale", extensions.scale_service),
     ("POST", "/v2/quorate/services/{id:path}/restart", extensions.restart_service),

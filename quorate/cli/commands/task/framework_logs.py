@@ -36,13 +36,7 @@ def print_framework_logs(target: Target, name: str, options: LogOptions) -> None
 async def copy_framework_logs(target: Target, name: str, options: LogOptions) -> None:
     """Do the work of `print_framework_logs` on the running event loop."""
     framework = await find_object("frameworks", target, name)
-    reader = FrameworkReader(target, await connect(target), framework.framework_id)
-    try:
-        await (reader.follow(options) if options.is_followed else reader.copy_all(options))
-    finally:
-        await reader.close()
-    if reader.failures:
-        raise CommandError(f"the output of {reader.failures} of the tasks could not be read")
+    await FrameworkReader(target, await connect(target), framework.framework_id).copy(options)
 
 
 class LinePrefixer:
@@ -74,6 +68,15 @@ class FrameworkReader:
         self._agents: dict[str, asyncio.Task[OperatorClient]] = {}
         self._followers: dict[tuple[str, str], asyncio.Task[None]] = {}  # By task and agent.
         self._reads = asyncio.Semaphore(READS_MAX)
+
+    async def copy(self, options: LogOptions) -> None:
+        """Print or follow the output, and close the reader. Raises: CommandError."""
+        try:
+            await (self.follow(options) if options.is_followed else self.copy_all(options))
+        finally:
+            await self.close()
+        if self.failures:
+            raise CommandError(f"the output of {self.failures} of the tasks could not be read")
 
     async def copy_all(self, options: LogOptions) -> None:
         """Print the output so far, one task after another in launch order."""

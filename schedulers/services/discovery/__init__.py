@@ -1,0 +1,1 @@
+"""Service discovery: the endpoints as JSON, as DNS records and as an HAProxy configuration."""
