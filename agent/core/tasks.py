@@ -26,6 +26,7 @@ from protocol.messages.values import TaskReason, TaskState, TaskStatus
 from protocol.model.container_validation import validate_container, validate_mount_paths
 from protocol.model.ids import check_id, task_key
 from protocol.model.port_mappings import validate_network
+from protocol.model.start_deadline import explain_late_start
 from protocol.support.decision import Decision, Refused
 
 SIGNAL_MAX = 64
@@ -93,6 +94,7 @@ def decide_launch(state: State, command: AcceptLaunch, now_ns: int) -> Outcome:
         groups.validate_launch(state, launch)
         or executor_tasks.validate_launch(state, launch)
         or validate_volume_mounts(state, launch)
+        or explain_late_start(launch.description, now_ns)
     ):
         return _reject(state, launch, TaskState.DROPPED, error)
     accepted = TaskAccepted(

@@ -23,6 +23,7 @@ from protocol.messages.values import (
     Volume,
     VolumeState,
 )
+from protocol.model.start_deadline import explain_late_start
 from protocol.model.task import is_ended
 from protocol.resources import Resources
 from protocol.security.handshake import LinkIdentity
@@ -181,7 +182,8 @@ class SimulatedAgent:
             case wire.LaunchTasks(launches):
                 new = [each for each in launches if each.launch not in self._launched]
                 for task in [self._start(each) for each in new]:
-                    self._on_launch(task)
+                    if task.is_running:
+                        self._on_launch(task)
             case wire.KillTasks(kills):
                 for kill in kills:
                     self._kill(kill)
@@ -201,6 +203,8 @@ class SimulatedAgent:
     def _start(self, launch: wire.Launch) -> SimulatedTask:
         self._launched.add(launch.launch)
         task = self._tasks[launch.launch] = SimulatedTask(self, launch)
+        if late := explain_late_start(launch.description, int(self.now() * 1e9)):
+            task.end(TaskState.DROPPED, TaskReason.LAUNCH_FAILED, message=late)
         task.report(state=TaskState.RUNNING)
         if limit_ns := launch.description.completion_ns:
             end = partial(task.end, TaskState.KILLED, TaskReason.COMPLETION_TIME)
