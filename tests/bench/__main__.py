@@ -12,6 +12,7 @@ from tests.bench.measure import ROOT, describe_place
 # What each takes in a hurry; the others are short anyhow.
 QUICK = {
     "allocator": ("--quick",),
+    "cron": ("--jobs", "500"),
     "crowd": ("--quick",),
     "etcd": ("--quick",),
     "failover": ("--quick",),
@@ -21,6 +22,7 @@ QUICK = {
     "link": ("--count", "5000"),
     "log": ("--quick",),
     "restart": ("--quick",),
+    "services": ("--quick",),
     "sharing": ("--quick",),
     "snapshot": ("--quick",),
     "spaces": ("--quick",),

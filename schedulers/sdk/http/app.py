@@ -129,11 +129,10 @@ class _App:
         while (scheduler := self._replica.scheduler) is None:
             if FORWARDED_HEADER in request.headers:
                 raise unavailable("this replica is not the leader")
-            address = await forwarder.find_leader()
-            if address and await _unless_deposed(
-                forwarder.forward(address, request, reply), forwarder.wait_until_replaced(address)
-            ):
-                return
+            if address := await forwarder.find_leader():
+                forwarding = forwarder.forward(address, request, reply)
+                if await _unless_deposed(forwarding, forwarder.wait_until_replaced(address)):
+                    return
             if loop.time() > deadline:
                 raise unavailable(
                     "the scheduler has no leader; check that a majority of the masters is running"

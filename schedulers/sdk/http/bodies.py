@@ -60,7 +60,8 @@ def read_json(request: Request, kind: type[T] | Any = Any, *, status: int = 400)
         ]
     if level:
         raise too_deep
-    return convert(value, kind, status=status)
+    converted: T = convert(value, kind, status=status)
+    return converted
 
 
 def convert(value: Any, kind: type[T] | Any, *, status: int = 400, field: str = "") -> T:

@@ -1,0 +1,60 @@
+"""The `quorate cron` commands that change jobs or start runs."""
+
+import time
+
+import typer
+
+from protocol.support.text import escape
+from quorate.cli.commands.frameworks.client import ApiError, SchedulerClient
+from quorate.cli.commands.frameworks.definitions import load_definition
+from quorate.cli.commands.frameworks.options import SchedulerTarget
+from quorate.cli.target import CommandError
+
+API = "/v1/scheduler"
+POLL_S = 0.3
+
+
+def apply(scheduler: SchedulerTarget, file: str) -> None:
+    """Apply a definition file and print the effect on each job. Raises: CommandError."""
+    jobs = load_definition(file)
+    try:
+        changes = SchedulerClient(scheduler).request(
+            "POST", f"{API}/jobs", jobs, is_idempotent=True
+        )
+    except ApiError as error:
+        if error.status != 400:
+            raise
+        raise CommandError(f"{'stdin' if file == '-' else file}: {escape(str(error))}") from None
+    for name, change in changes.items():
+        typer.echo(f"{name} {change}")
+
+
+def run(scheduler: SchedulerTarget, job: str, arguments: list[str] | None, *, waits: bool) -> None:
+    """Start a run, and print its progress if `waits`. Raises: CommandError."""
+    client, path = SchedulerClient(scheduler), f"{API}/runs/{job}"
+    number = client.request("POST", path, {"arguments": arguments})["number"]
+    typer.echo(f"{job} run {number} created")
+    shown = ""
+    while waits:
+        found = next((each for each in client.get(path) if each["number"] == number), None)
+        if found is None:
+            raise CommandError(f"run {number} of {job} is no longer in the job's history")
+        line = escape(f"{job} run {number} {found['state']}: {found['message']}").rstrip(": ")
+        if found["ended"] and found["state"] != "succeeded":
+            task = found["taskId"]
+            raise CommandError(line + (f"; see `quorate logs {task} --stderr`" if task else ""))
+        if line != shown:
+            typer.echo(shown := line)
+        if found["ended"]:
+            return
+        time.sleep(POLL_S)
+
+
+def remove(scheduler: SchedulerTarget, job: str, children: str | None) -> None:
+    """Remove a job. Raises: CommandError."""
+    query = {"children": children} if children else None
+    try:
+        SchedulerClient(scheduler).request("DELETE", f"{API}/job/{job}", query=query)
+    except ApiError as error:
+        raise CommandError(str(error).replace("set children", "set --children")) from None
+    typer.echo(f"{job} removed")

@@ -1,0 +1,165 @@
+"""The handlers of requests that change jobs or runs. Each validates before it changes anything."""
+
+import asyncio
+import shlex
+from typing import Annotated, Any
+
+import msgspec
+from msgspec.structs import replace
+
+from schedulers.cron import validation
+from schedulers.cron.api.queries import find_job
+from schedulers.cron.job import Definition, Job
+from schedulers.cron.runner import ACTIVE_MAX
+from schedulers.cron.scheduler import Change, CronScheduler
+from schedulers.cron.validation import InvalidJob
+from schedulers.sdk.http import HttpError, Request, Response, convert, json_response, read_json
+
+JOBS_MAX = 20_000
+BATCH_MAX = 1000  # jobs in one request; they are stored without a pause for the lease's renewal
+YIELD_EVERY = 50  # jobs that are validated before other work gets a turn
+CHILDREN_NAMED_MAX = 10
+
+
+class RunRequest(Definition, frozen=True):
+    """The body of a request for a manual run."""
+
+    arguments: tuple[str, ...] | None = None
+
+
+class Progress(Definition, frozen=True):
+    """The body of a task's progress report."""
+
+    num_additional_elements_processed: Annotated[int, msgspec.Meta(ge=0, le=1 << 53)]
+
+
+def put_scheduled_job(scheduler: CronScheduler, request: Request) -> None:
+    """Create or replace a job with a schedule."""
+    job = _parse(scheduler, read_json(request), "")
+    if not job.schedule:
+        raise HttpError(400, "post a job with parents to /dependency", field="schedule")
+    _store(scheduler, [job], {job.name: ""})
+
+
+def put_dependent_job(scheduler: CronScheduler, request: Request) -> None:
+    """Create or replace a job with parents."""
+    job = _parse(scheduler, read_json(request), "")
+    if not job.parents:
+        raise HttpError(400, "post a job with a schedule to /iso8601", field="parents")
+    _store(scheduler, [job], {job.name: ""})
+
+
+async def apply_jobs(scheduler: CronScheduler, request: Request) -> dict[str, Change]:
+    """Create or replace a job, a list of jobs or `{"jobs": [...]}`, all or none."""
+    body: Any = read_json(request)
+    if isinstance(body, dict) and list(body) == ["jobs"]:
+        body = body["jobs"]
+    is_list = isinstance(body, list)
+    if is_list and len(body) > BATCH_MAX:
+        raise HttpError(400, f"a request holds at most {BATCH_MAX} jobs; split it", field="jobs")
+    jobs, paths = [], {}
+    for index, value in enumerate(body if is_list else [body]):
+        path = f"jobs[{index}]." if is_list else ""
+        job = _parse(scheduler, value, path)
+        if job.name in paths:
+            raise HttpError(400, f"the job {job.name} is defined twice", field=f"{path}name")
+        jobs.append(job)
+        paths[job.name] = path
+        if len(jobs) % YIELD_EVERY == 0:
+            await asyncio.sleep(0)
+    return _store(scheduler, jobs, paths)
+
+
+def run_job(scheduler: CronScheduler, request: Request) -> None:
+    """Run a job now. The query's `arguments` are split as a shell splits words."""
+    try:
+        arguments = tuple(shlex.split(request.query_params.get("arguments", "")))
+    except ValueError as error:
+        raise HttpError(400, str(error).lower(), field="arguments") from None
+    _start(scheduler, find_job(scheduler, request), arguments or None)
+
+
+def create_run(scheduler: CronScheduler, request: Request) -> Response:
+    """Run a job now, and return the run's number."""
+    body = read_json(request, RunRequest) if request.state.body else RunRequest()
+    number = _start(scheduler, find_job(scheduler, request), body.arguments)
+    return json_response({"number": number}, 201)
+
+
+def mark_succeeded(scheduler: CronScheduler, request: Request) -> None:
+    """Record a success without running the job."""
+    scheduler.mark_succeeded(find_job(scheduler, request).name)
+
+
+def report_progress(scheduler: CronScheduler, request: Request) -> None:
+    """Add to the number of elements that a running task has processed."""
+    job, task = find_job(scheduler, request), request.path_params["task"]
+    progress: Progress = read_json(request, Progress)
+    added = progress.num_additional_elements_processed
+    for run in scheduler.runs.active(job.name):
+        instance = scheduler.instances.get(run.instance)
+        if instance is not None and instance.launch and task in instance.launch.task_ids:
+            scheduler.runs.put(replace(run, elements=min(run.elements + added, 1 << 53)))
+            return
+    raise HttpError(404, f"the job {job.name} has no running task {task}")
+
+
+def kill_runs(scheduler: CronScheduler, request: Request) -> None:
+    """Stop a job's active runs."""
+    scheduler.runner.cancel(find_job(scheduler, request).name, "killed on request")
+
+
+def remove_job(scheduler: CronScheduler, request: Request) -> None:
+    """Remove a job. If it has children, the query's `children` must say what happens to them."""
+    job, choice = find_job(scheduler, request), request.query_params.get("children", "")
+    if choice not in ("", "delete", "reparent"):
+        raise HttpError(400, "expected delete or reparent", field="children")
+    if (children := sorted(scheduler.children_of(job.name))) and not choice:
+        named = ", ".join(children[:CHILDREN_NAMED_MAX])
+        message = f"other jobs depend on {job.name} ({named}); set children to delete or reparent"
+        raise HttpError(409, message)
+    scheduler.remove(job.name, "reparent" if choice == "reparent" else "delete")
+
+
+def remove_all_jobs(scheduler: CronScheduler, request: Request) -> None:
+    """Remove every job."""
+    for name in [job.name for job in scheduler.jobs.values() if job.schedule]:
+        scheduler.remove(name, "delete")
+
+
+def _parse(scheduler: CronScheduler, value: Any, path: str) -> Job:
+    try:
+        job: Job = convert(validation.normalize(value), Job, field=path.removesuffix("."))
+        validation.validate(job, scheduler.term.framework.roles, scheduler.now())
+    except InvalidJob as error:
+        raise HttpError(400, error.message, field=path + error.field) from None
+    return job
+
+
+def _store(scheduler: CronScheduler, jobs: list[Job], paths: dict[str, str]) -> dict[str, Change]:
+    """Store valid jobs. `paths` has each job's prefix for the fields in errors."""
+    known = scheduler.jobs
+    if len(known) + sum(job.name not in known for job in jobs) > JOBS_MAX:
+        raise HttpError(409, f"a scheduler holds at most {JOBS_MAX} jobs; remove some")
+    if scheduler.store.is_full and any(_grows(known.get(job.name), job) for job in jobs):
+        raise HttpError(409, "the scheduler's state is full; remove jobs or shorten them")
+    try:
+        return scheduler.apply(jobs)
+    except InvalidJob as error:
+        raise HttpError(400, error.message, field=paths[error.job] + error.field) from None
+
+
+def _grows(old: Job | None, new: Job) -> bool:
+    """Return whether a change takes more space. Disabling a job is always possible."""
+    sizes = [
+        len(msgspec.msgpack.encode(each and replace(each, disabled=False))) for each in (old, new)
+    ]
+    return sizes[1] > sizes[0]
+
+
+def _start(scheduler: CronScheduler, job: Job, arguments: tuple[str, ...] | None) -> int:
+    if arguments is not None:
+        _parse(scheduler, msgspec.to_builtins(replace(job, arguments=arguments)), "")
+    if len(scheduler.runs.active(job.name)) >= ACTIVE_MAX:
+        raise HttpError(409, f"the job has {ACTIVE_MAX} active runs; wait for them or kill them")
+    return scheduler.run_now(job.name, arguments)
