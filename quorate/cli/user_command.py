@@ -32,8 +32,8 @@ def _needs_next_word(word: str, with_value: set[str]) -> bool:
     return takes_value[-1] and not any(takes_value[:-1])
 
 
-class CommandInTask(TyperCommand):
-    """Parses `TASK COMMAND…`. Options may surround TASK, and end where COMMAND starts."""
+class CommandAfterName(TyperCommand):
+    """Parses `NAME COMMAND…`. Options may surround NAME, and end where COMMAND starts."""
 
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
         end = count_own_arguments(self, args, operands=1)

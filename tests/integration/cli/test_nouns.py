@@ -75,7 +75,7 @@ def test_logs_of_a_framework_name_the_task_of_each_line(cluster):
 
 
 def test_followed_logs_end_with_the_framework(cluster):
-    output(cluster, "run -d --name brief --shell -- echo up; exec sleep 600")
+    cluster.quorate("run", "-d", "--name", "brief", "--shell", "--", "echo up; exec sleep 600")
     follower = cluster.start("logs", "-f", "brief")
     assert follower.stdout.readline() == "brief-0| up\n"
     output(cluster, "framework teardown brief --yes")
