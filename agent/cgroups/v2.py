@@ -238,8 +238,15 @@ class HierarchyV2:
         return self._files.children(self._directory)
 
     def remove_empty(self) -> None:
-        if self._files.remove(self._directory):
-            self._files.remove(os.path.dirname(self._directory))
+        ours = os.path.dirname(self._directory)
+        if not (self._files.remove(self._directory) and self._files.remove(ours)):
+            return
+        base = os.path.dirname(ours)
+        if self._files.children(base) == [AGENT_LEAF]:
+            # systemd can start the next agent in this cgroup only if it enables no controllers.
+            disabled = " ".join(f"-{name}" for name in self.controllers)
+            with contextlib.suppress(OSError):
+                self._files.write(f"{base}/cgroup.subtree_control", disabled)
 
     def _vacate(self, base: str) -> None:
         """Move the processes of `base` to a leaf. Only an empty cgroup can enable controllers."""

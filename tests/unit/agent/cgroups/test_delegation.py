@@ -3,6 +3,8 @@
 import pytest
 
 from agent.cgroups.delegation import SYSTEMD_DIRECTORY, Delegation, Host, find_own_cgroups
+from agent.cgroups.v2 import HierarchyV2
+from tests.unit.agent.cgroups.cgroup_tree import V2_FILES, CgroupTree
 
 TOP = "/sys/fs/cgroup"
 UNIT = "/system.slice/quorate.service"
@@ -104,3 +106,16 @@ def test_unit_without_a_subgroup_cannot_be_restarted(own, is_blocked):
 def test_own_cgroup_is_relative_to_the_root_of_the_mount(root, path, below):
     mountinfo = f"30 1 0:26 {root} /cg rw - cgroup cgroup rw,cpu,cpuacct\n"
     assert find_own_cgroups(mountinfo, f"2:cpu,cpuacct:{path}\n0::/\n") == {"/cg": f"/cg{below}"}
+
+
+def test_agent_without_tasks_lets_systemd_start_its_successor():
+    tree = CgroupTree({"/unit": V2_FILES})
+    tree.make("/unit/quorate-agent")
+    hierarchy = HierarchyV2("/unit/quorate/t", files=tree)
+    hierarchy.prepare()
+    tree.make("/unit/quorate/t/1")
+    hierarchy.remove_empty()
+    assert tree.read("/unit/cgroup.subtree_control") == "cpu memory pids"
+    hierarchy.remove("1")
+    hierarchy.remove_empty()
+    assert tree.log[-1] == ("/unit/cgroup.subtree_control", "-cpu -memory -pids")
