@@ -85,6 +85,20 @@ def test_driver_acknowledges_an_update_once_it_is_handled_and_tells_it_once() ->
     play(act)
 
 
+def test_driver_delivers_only_the_first_end_of_a_launch() -> None:
+    """Restored masters report a task as gone if its end is not in the backup."""
+
+    async def act(stage: Stage) -> None:
+        stage.master.update("t1", TaskState.FINISHED, 1)
+        stage.master.update("t1", TaskState.GONE, 10**15)
+        await stage.master.until(
+            lambda: sum(len(a.acknowledgements) for a in stage.master.all_of(Acknowledge)) >= 2
+        )
+        assert [entry[2] for entry in stage.diary.of("updated")] == [TaskState.FINISHED]
+
+    play(act)
+
+
 def test_driver_acknowledges_what_is_stored_first_after_that() -> None:
     async def act(stage: Stage) -> None:
         storing: asyncio.Future[None] = asyncio.get_running_loop().create_future()

@@ -48,7 +48,7 @@ def test_replica_of_the_page_goes_on_where_the_one_before_was() -> None:
             await master.hear(Subscribe, 2)
             await master.hear(Revive, 4)
             await launch()
-            for job in launched[1:]:
+            for job in launched:  # The first end arrives again, as if it was never acknowledged.
                 master.update(job, TaskState.FINISHED, 1)
             await second
         assert sorted(launched) == list(JOBS)
