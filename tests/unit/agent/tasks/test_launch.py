@@ -3,6 +3,7 @@
 import asyncio
 import socket
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any, cast
 
 from agent.config import AgentConfig
@@ -22,7 +23,7 @@ from protocol.messages.values import Network as Wanted
 
 
 def test_start_whose_server_never_answers_fails_in_time(tmp_path: Path) -> None:
-    no_containers = cast(Any, None)
+    no_containers = SimpleNamespace(isolation=())
     config = AgentConfig(
         work_dir=str(tmp_path), insecure=True, fetch_timeout_s=0.2, fetch_blocked=()
     )
