@@ -33,11 +33,14 @@ def running_cluster(
     directory: Path,
     settings: Sequence[str] = (),
     resources: str = "",
+    **options: Any,
 ) -> Iterator["Cluster"]:
     """A cluster that is up, and gone with all it started at the end."""
     silence_logging()
     cluster = Cluster(
-        EmbeddedCluster(masters, agents, directory, settings=settings, resources=resources)
+        EmbeddedCluster(
+            masters, agents, directory, settings=settings, resources=resources, **options
+        )
     )
     try:
         asyncio.run(cluster.embedded.start())

@@ -25,7 +25,7 @@ def run_dev(
     agents: AgentCount = 2,
     directory: Directory = "",
 ) -> None:
-    """Run a local development cluster in the foreground until interrupted."""
+    """Run a local cluster with the services and cron schedulers until interrupted."""
     from quorate.cli.dev.dev import run_dev
 
     run_dev(masters, agents, directory)
@@ -36,7 +36,7 @@ def run_demo(
     masters: MasterCount = 3,
     agents: AgentCount = 2,
 ) -> None:
-    """Show in half a minute how a cluster survives the loss of its leader."""
+    """Run tasks, a service and jobs in a temporary cluster while its leader is killed."""
     from quorate.cli.dev.demo import run_demo
 
     raise SystemExit(run_demo(masters, agents))

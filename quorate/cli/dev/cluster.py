@@ -36,7 +36,14 @@ DRAIN_S_MAX = 4.0  # Tasks that still run after this time are killed directly.
 SWEEPS_MAX = 5
 FOR_AGENTS = "agents."  # The prefix of a setting that applies to agents.
 TASK_PORTS_FROM, TASK_PORTS = 31_000, 200  # Agents on one host must offer disjoint port ranges.
-PRINCIPALS = ("master replica", "agent agent", "framework framework", "operator operator")
+PRINCIPALS = (
+    "master replica",
+    "agent agent",
+    "framework framework",
+    "operator operator",
+    "scheduler framework,operator",
+)
+SCHEDULERS = {"service": ("services", 8080), "cron": ("cron", 4400)}  # framework name, usual port
 
 
 class EmbeddedCluster:
@@ -50,12 +57,15 @@ class EmbeddedCluster:
         port: int = 0,
         resources: str = "",
         settings: Sequence[str] = (),
+        task_ports_from: int = TASK_PORTS_FROM,
     ) -> None:
         """`resources` gives each agent's resources, without ports. The default divides the host.
 
         `settings` are `--set` values for the masters, or for the agents if prefixed with `agents.`.
         """
         self.directory = directory
+        self.schedulers: dict[str, Child] = {}  # By HTTP address.
+        self._task_ports_from, self._has_usual_ports = task_ports_from, bool(port)
         ports = free_ports(masters, port)
         self.addresses = tuple(f"127.0.0.1:{each}" for each in ports)
         self.target = Target(self.addresses, str(directory / "credentials"))
@@ -72,7 +82,7 @@ class EmbeddedCluster:
 
     @property
     def children(self) -> Sequence[Child]:
-        return [*self.masters, *self.agents]
+        return [*self.masters, *self.agents, *self.schedulers.values()]
 
     async def start(self) -> None:
         """Start all daemons, and wait until there is a leader and every agent has registered.
@@ -85,8 +95,21 @@ class EmbeddedCluster:
             child.start()
         await self.settle()
 
+    async def start_schedulers(self) -> None:
+        """Start the services and cron schedulers, and wait for them. Raises: CommandError."""
+        for group, (name, usual_port) in SCHEDULERS.items():
+            address = f"127.0.0.1:{free_ports(1, usual_port if self._has_usual_ports else 0)[0]}"
+            arguments = [
+                *(group, "serve", "--listen", address, "--principal", "scheduler"),
+                *("--masters", ",".join(self.addresses), "--credentials", self.target.credentials),
+            ]
+            child = Child(name, "quorate.cli", arguments, self.directory / f"{name}.log")
+            self.schedulers[address] = child
+            child.start()
+        await self.settle()
+
     async def settle(self) -> None:
-        """Wait until every running master responds and every running agent has registered.
+        """Wait until every running master responds, and agents and schedulers have registered.
 
         Raises: CommandError.
         """
@@ -113,6 +136,10 @@ class EmbeddedCluster:
         wanted = sum(child.is_running or child.has_failed for child in self.agents)
         if connected < wanted:
             return f"{connected} of {wanted} agents are connected"
+        if waiting := {child.name for child in self.schedulers.values() if child.is_running}:
+            frameworks = await fetch_list(self.target, ListFrameworks())
+            if waiting := waiting - {each.name for each in frameworks if each.state == "connected"}:
+                return f"the scheduler {min(waiting)} has not subscribed"
         masters = await query_all_masters(self.target)
         reachable = sum(master.is_reachable for master in masters)
         wanted = sum(child.is_running for child in self.masters)
@@ -130,6 +157,7 @@ class EmbeddedCluster:
 
     async def stop(self) -> None:
         """Stop all tasks, agents and masters, leaving no process or cgroup behind."""
+        stop_all(self.schedulers.values())  # They would replace the tasks.
         # `stop_now` kills any task that has not ended in time.
         with contextlib.suppress(QuorateError, CommandError, TimeoutError):
             await asyncio.wait_for(self._end_tasks(), DRAIN_S_MAX)
@@ -137,7 +165,7 @@ class EmbeddedCluster:
 
     def stop_now(self) -> None:
         """Kill all processes directly, without using the masters."""
-        stop_all(self.agents)
+        stop_all([*self.schedulers.values(), *self.agents])
         stop_all(self.masters)
         for _ in range(SWEEPS_MAX):  # A launcher may fork during a scan.
             if not kill_leftovers(self.directory):
@@ -169,7 +197,7 @@ class EmbeddedCluster:
 
     def _agent(self, index: int, resources: str) -> Child:
         name = f"a{index + 1}"
-        port = TASK_PORTS_FROM + index * TASK_PORTS
+        port = self._task_ports_from + index * TASK_PORTS
         arguments = [
             *("--masters", ",".join(self.addresses)),
             *("--work-dir", str(self.directory / name)),

@@ -1,7 +1,8 @@
-"""`quorate demo`: a narrated run in which a cluster survives the loss of its leader."""
+"""`quorate demo`: a narrated run of tasks, a service and jobs, during which leaders are killed."""
 
 import asyncio
 import contextlib
+import json
 import os
 import re
 import shutil
@@ -27,9 +28,10 @@ from protocol.transport.operator_client import OperatorClient
 from quorate.cli.client import identify, list_all, now_ns, query_all_masters
 from quorate.cli.commands.lists import fetch
 from quorate.cli.commands.task.logs import read_log
+from quorate.cli.dev import demo_definitions
 from quorate.cli.dev.cluster import EmbeddedCluster
 from quorate.cli.dev.demo_framework import OfferHolder
-from quorate.cli.dev.demo_workloads import Workload
+from quorate.cli.dev.demo_workloads import Workload, shell_job
 from quorate.cli.dev.processes import Child, remove_tree
 from quorate.cli.output.tables import COLUMNS, STYLES, exit_of
 from quorate.cli.target import CommandError, MisuseError
@@ -38,6 +40,8 @@ POLL_S = 0.1
 RUNNING_S_MAX = 10.0
 FAILOVER_S_MAX = 10.0
 FINISH_S_MAX = 10.0
+COMMAND_S_MAX = 60.0
+TASK_PORTS_FROM = 30_000  # apart from those of a dev cluster on this host
 LEFT_RUNNING_S = 1.5  # Long enough for the tasks' counters to advance after the failover.
 # A single agent must fit all tasks. With several agents, smaller ones spread the tasks.
 AGENT_CPUS = {1: 4}
@@ -61,7 +65,13 @@ async def _run(masters: int, agents: int) -> int:
     console = DemoConsole(width=shutil.get_terminal_size((80, 25)).columns, highlight=False)
     directory = Path(tempfile.mkdtemp(prefix="quorate-demo-"))
     cpus = AGENT_CPUS.get(agents, AGENT_CPUS_DEFAULT)
-    cluster = EmbeddedCluster(masters, agents, directory, resources=f"cpus:{cpus};mem:1GiB")
+    cluster = EmbeddedCluster(
+        masters,
+        agents,
+        directory,
+        resources=f"cpus:{cpus};mem:1GiB",
+        task_ports_from=TASK_PORTS_FROM,
+    )
     demo = Demo(cluster, console)
     playing = asyncio.get_running_loop().create_task(demo.run())
     console.on_closed = playing.cancel
@@ -116,6 +126,9 @@ class Demo:
         after = await self._check_tasks(before)
         await self._run_another()
         await self._finish(after)
+        await self._deploy_service()
+        await self._update_service()
+        await self._run_jobs()
         self._summarise(failover_s, len(before))
 
     def stop(self) -> None:
@@ -163,13 +176,11 @@ class Demo:
             "until [ -e enough ] || [ $i -ge 300 ]; "
             "do i=$((i+1)); echo $i >> ticks; sleep 0.2; done; "
         )
+        wanted = 0
         for name, role, count, status in (("web", "web", 2, 0), ("report", "batch", 1, 3)):
-            workload = Workload(
-                name, role, count, f'{counting} echo "counted to $i"; exit {status}', status
-            )
-            await workload.start(self._cluster.target, self._console)
-            self._workloads.append(workload)
-        wanted = sum(workload.count for workload in self._workloads)
+            command = f'{counting} echo "counted to $i"; exit {status}'
+            await self._start(shell_job(name, role, count, command, status))
+            wanted += count
         views: Sequence[TaskView] = ()
         async with asyncio.timeout(RUNNING_S_MAX):
             while sum(view.status.state.name == "RUNNING" for view in views) < wanted:
@@ -239,9 +250,7 @@ class Demo:
 
     async def _run_another(self) -> None:
         self._say_step("New work runs too: quorate run -- echo hello from the new leader")
-        workload = Workload("hello", "web", 1, "echo hello from the new leader", 0)
-        await workload.start(self._cluster.target, self._console)
-        self._workloads.append(workload)
+        workload = await self._start(shell_job("hello", "web", 1, "echo hello from the new leader"))
         await workload.finish(FINISH_S_MAX)
 
     async def _finish(self, views: Sequence[TaskView]) -> None:
@@ -260,11 +269,64 @@ class Demo:
                 status = exit_of(found) if found else "unknown"
                 raise CommandError(f"the exit status of {_key(view)} is {status}, not {wanted}")
 
+    async def _deploy_service(self) -> None:
+        self._say_step("Deploy a web service")
+        for master in self._cluster.masters:
+            if not master.is_running:
+                self._say(f"{master.name} is started again.")
+                master.start()
+        await self._cluster.start_schedulers()
+        self._write("hello.json", demo_definitions.web_service("version 1"))
+        await self._quorate("service", "apply", "hello.json")
+        await self._check_service("version 1")
+
+    async def _update_service(self) -> None:
+        self._say_step("Start a rolling update")
+        self._write("hello.json", demo_definitions.web_service("version 2"))
+        update = await self._start(Workload("service", ("service", "apply", "hello.json")))
+        async with asyncio.timeout(COMMAND_S_MAX):
+            while not update.has_output:  # noqa: ASYNC110 - It is another process.
+                await asyncio.sleep(POLL_S)
+        await self._kill_leader()
+        await update.finish(COMMAND_S_MAX)
+        await self._check_service("version 2")
+
+    async def _check_service(self, expected: str) -> None:
+        urls = await asyncio.to_thread(demo_definitions.find_urls, self._cluster.target)
+        pages = [await asyncio.to_thread(demo_definitions.read_page, url) for url in urls]
+        for url, page in zip(urls, pages, strict=True):
+            self._say(f"GET {url}: {page}")
+        if pages != [expected] * demo_definitions.INSTANCES:
+            raise CommandError(f"the instances serve {pages}, but all should serve {expected!r}")
+
+    async def _run_jobs(self) -> None:
+        self._say_step("Run two jobs, of which the second depends on the first")
+        self._write("jobs.json", demo_definitions.JOBS)
+        await self._quorate("cron", "apply", "jobs.json")
+        await self._quorate("cron", "run", "extract", "--wait")
+        async with asyncio.timeout(COMMAND_S_MAX):
+            while not await asyncio.to_thread(demo_definitions.has_reported, self._cluster.target):  # noqa: ASYNC110
+                await asyncio.sleep(POLL_S)
+        self._say("The job report ran after extract, and succeeded.")
+
+    async def _start(self, workload: Workload) -> Workload:
+        self._workloads.append(workload)
+        await workload.start(self._cluster, self._console)
+        return workload
+
+    async def _quorate(self, *arguments: str) -> None:
+        command = await self._start(Workload(arguments[0], arguments))
+        await command.finish(COMMAND_S_MAX)
+
+    def _write(self, name: str, definition: object) -> None:
+        (self._cluster.directory / name).write_text(json.dumps(definition), encoding="utf-8")
+
     def _summarise(self, failover_s: float, tasks: int) -> None:
         self._console.rule("[bold]Summary[/]", align="left")
         verb = "was back" if len(self._cluster.masters) == 1 else "had a new leader"
         self._say(f"The cluster {verb} {failover_s:.2f} s after its leading master was killed.")
         self._say(f"All {tasks} tasks kept running with the same pids; every exit status is known.")
+        self._say("A service was updated through a second failover, and two jobs ran in order.")
         self._say(
             f"The demo took {time.monotonic() - self._began_s:.0f} s. Next: {sys.argv[0]} dev"
         )

@@ -44,7 +44,7 @@ async def _run(cluster: EmbeddedCluster) -> None:
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         if number != signal.SIGHUP or signal.getsignal(number) != signal.SIG_IGN:  # See nohup(1).
             loop.add_signal_handler(number, stop, number)
-    starting = loop.create_task(cluster.start())
+    starting = loop.create_task(_start(cluster))
     stopping = loop.create_task(stopped.wait())
     try:
         _say(f"starting {_counted(cluster)}\n")
@@ -61,6 +61,11 @@ async def _run(cluster: EmbeddedCluster) -> None:
         print_line("stopping tasks, agents and masters")
         await cluster.stop()
         print_line(f"files and logs are left in {cluster.directory}")
+
+
+async def _start(cluster: EmbeddedCluster) -> None:
+    await cluster.start()
+    await cluster.start_schedulers()
 
 
 async def _watch(cluster: EmbeddedCluster, stopped: asyncio.Event) -> None:
@@ -80,17 +85,22 @@ async def _watch(cluster: EmbeddedCluster, stopped: asyncio.Event) -> None:
 def _print_usage(cluster: EmbeddedCluster) -> None:
     target = cluster.target
     pids = "  ".join(f"{child.name} {child.pid}" for child in cluster.children)
+    services, cron = cluster.schedulers
     _say(
         f"""running; files and logs in {cluster.directory}
 pids: {pids}
+services (Marathon API): http://{services}/v2/apps
+cron (Chronos API):      http://{cron}/v1/scheduler/jobs
 
 In your other terminals, `quorate` finds this cluster automatically:
   quorate run -- echo hello
   quorate ps -a
-  quorate masters
+  quorate service apply FILE
+  quorate cron apply FILE
 For other programs:
   export QUORATE_MASTERS={",".join(target.masters)}
   export QUORATE_CREDENTIALS={target.credentials}
+HTTP clients log in as operator, with the secret in that file.
 
 Press ctrl-C to stop the cluster.
 """

@@ -47,9 +47,11 @@ def check_story(demo: Command, end: str) -> None:
     """Told to its end, and readable in 80 columns."""
     lines = demo.said.splitlines()
     assert [line for line in lines if len(line) > COLUMNS] == []
-    assert lines[-4].startswith("Summary ─")
-    assert re.fullmatch(end, lines[-3])
-    assert lines[-2] == "All 3 tasks kept running with the same pids; every exit status is known."
+    assert lines[-5].startswith("Summary ─")
+    assert re.fullmatch(end, lines[-4])
+    assert lines[-3] == "All 3 tasks kept running with the same pids; every exit status is known."
+    assert demo.said.count("/: version 2\n") == 2
+    assert "The job report ran after extract, and succeeded." in lines
     assert re.match(r"The demo took \d+ s\.", lines[-1])
 
 

@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import signal
 from collections.abc import Iterator
 from pathlib import Path
@@ -34,6 +35,9 @@ def test_dev_cluster_is_found_and_ends_with_all_its_tasks(dev: Command, tmp_path
         return [task["pid"] for task in tasks if task["state"] == "RUNNING"]
 
     (pid,) = wait_for(look, f"{name} to run")
+    assert len(re.findall(r"API\): +http://127.0.0.1:\d+/v", dev.said)) == 2
+    for group in ("service", "cron"):
+        assert run_quorate(home, group, "list", "-o", "json").stdout.strip() == "[]"
     second = run_quorate(home, "dev")
     assert second.returncode == 1
     assert second.stderr.startswith("quorate: a dev cluster is already running at 127.0.0.1:")

@@ -52,8 +52,8 @@ def test_task_becomes_ready_and_is_ended_when_it_is_ill(cluster: Cluster) -> Non
     wait_for(lambda: verdicts(cluster, "web-0") == ("healthy", "ready"), "it to be ready")
     assert "RUNNING ready" in cluster.quorate("ps").stdout
     explained = cluster.quorate("explain", "web-0").stdout
-    assert "healthy, by http:/well, tcp" in explained
-    assert "ready, by http:/ready" in explained
+    assert "healthy, checked by http:/well, tcp" in explained
+    assert "ready, checked by http:/ready" in explained
     agent = cluster.embedded.agents[0]
     agent.kill()
     agent.start()

@@ -123,7 +123,7 @@ def test_killed_master_is_replaced(cluster: Cluster) -> None:
     printed = do(cluster, "replace", killed, new, "--wait", "20").splitlines()
     assert [line.split(": ")[1].split(";")[0] for line in printed] == [
         "added",
-        "promoted",
+        "promoted to voter",
         "removed",
     ]
     assert voters(cluster) == {*cluster.embedded.addresses, new} - {killed}

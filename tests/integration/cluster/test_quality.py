@@ -26,7 +26,8 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 
 def test_borrower_is_held_back_then_ended_while_an_owner_is_too_slow(cluster: Cluster) -> None:
     cluster.run("owner", SLOW, "--cpus", "1", "--mem", "128MiB")
-    fault = f"task {cluster.running('owner-0')['framework_id']}/owner-0: its latency is 90, not 20"
+    framework = cluster.running("owner-0")["framework_id"]
+    fault = f"task {framework}/owner-0: its latency is 90, above the target of 20"
     # Though all is held.
     run = cluster.run("borrower", "while :; do :; done", "--revocable", "--cpus", "0.8")
 
