@@ -270,10 +270,10 @@ class TaskStarter:
         """Return the causes that the agent can see for a failed command, or ""."""
         description = record.description
         causes = [self.disk.explain_end(record), self.busy_ports.explain(description)]
-        is_restricted = "ports" in self._containerizer.isolation
-        if is_restricted and self.ports_of(description, description.resources) != EVERY_PORT:
+        if isolation := self._containerizer.isolation:
+            is_restricted = "ports" in isolation and self._config.host_ports != "any"
             sandbox = self._paths.sandbox(record.framework_id, description.task_id, record.launch)
-            causes.append(explain_refused_bind(description, sandbox))
+            causes.append(explain_refused_bind(description, sandbox, is_restricted=is_restricted))
         return "; ".join(filter(None, causes))
 
     def ports_of(self, description: TaskDescription, resources: Resources) -> Ranges:

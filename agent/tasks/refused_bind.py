@@ -1,4 +1,4 @@
-"""Recognize a task that failed because it may not bind a host port.
+"""Recognize a task that failed because it may not bind a host port or create a socket.
 
 The kernel returns a bare EPERM and keeps no record of the refusal, so the evidence is the end of
 the task's output.
@@ -17,13 +17,25 @@ from protocol.resources import Resources, format_resources
 TAIL_BYTES = 8192  # Enough for a stack trace after the error.
 REFUSAL = re.compile(rb"operation not permitted|\beperm\b", re.IGNORECASE)
 LISTENING = re.compile(rb"bind|listen|socket|(?<![a-z])port|address", re.IGNORECASE)
+NO_SOCKET = re.compile(rb"\bsocket(\(\))?( failed)?: operation not permitted", re.IGNORECASE)
+NO_SOCKET_HINT = (
+    "its output shows EPERM from socket: raw sockets need --cap NET_RAW, and 32-bit programs that "
+    "use socketcall need --no-seccomp"
+)
 
 
-def explain_refused_bind(description: TaskDescription, sandbox: Path) -> str:
-    """Return a hint if the output of a task in the host network suggests a refused bind, or ""."""
-    if description.container.network.is_own:
-        return ""
+def explain_refused_bind(
+    description: TaskDescription, sandbox: Path, *, is_restricted: bool
+) -> str:
+    """Return a hint if the output suggests a refusal, or "".
+
+    `is_restricted` means that the agent restricts the host ports that tasks bind.
+    """
     output = b"\n".join(_read_tail(sandbox, name) for name in OUTPUTS)
+    if NO_SOCKET.search(output):
+        return NO_SOCKET_HINT
+    if description.container.network.is_own or not is_restricted:
+        return ""
     command = " ".join(description.command).encode(errors="replace")
     if not REFUSAL.search(output) or not LISTENING.search(output + command):
         return ""

@@ -39,7 +39,7 @@ def test_start_whose_server_never_answers_fails_in_time(tmp_path: Path) -> None:
 
 def test_agent_itself_refuses_what_its_operator_does_not_allow(tmp_path: Path) -> None:
     """As after a change of its configuration that masters did not know of."""
-    no_containers = cast(Any, None)
+    no_containers = cast(Any, SimpleNamespace(isolation=()))
     config = AgentConfig(work_dir=str(tmp_path), insecure=True, allow=("capability:SYS_NICE",))
     network = Network(str(tmp_path), "a")
     starter = TaskStarter(config, Paths(str(tmp_path)), no_containers, network, NullAgentHooks())

@@ -24,11 +24,16 @@ TASK = TaskDescription(command=("./app",), resources=parse_resources("ports:[310
 )
 def test_output_is_classified(tmp_path: Path, output: str, is_refused: bool) -> None:
     (tmp_path / "stderr").write_text("earlier output\n" * 10_000 + output)
-    assert ("31000-31001" in explain_refused_bind(TASK, tmp_path)) == is_refused
+    assert ("31000-31001" in explain_refused_bind(TASK, tmp_path, is_restricted=True)) == is_refused
 
 
 def test_links_and_pipes_are_not_read(tmp_path: Path) -> None:
     (tmp_path / "secret").write_text("bind: operation not permitted")
     (tmp_path / "stderr").symlink_to(tmp_path / "secret")
     os.mkfifo(tmp_path / "stdout")
-    assert explain_refused_bind(TASK, tmp_path) == ""
+    assert explain_refused_bind(TASK, tmp_path, is_restricted=True) == ""
+
+
+def test_refused_socket_names_32_bit_programs(tmp_path: Path) -> None:
+    (tmp_path / "stderr").write_text("listen tcp :31000: socket: operation not permitted")
+    assert "32-bit" in explain_refused_bind(TASK, tmp_path, is_restricted=False)
