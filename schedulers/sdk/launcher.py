@@ -1,5 +1,6 @@
 """Request resources for waiting instances, match the offers, and launch on them."""
 
+from collections import deque
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from functools import partial
@@ -23,6 +24,7 @@ from schedulers.sdk.requests import make_wants
 from schedulers.sdk.volumes import VolumeReleases
 
 OPERATIONS_MAX = 200  # in one accept, which has to fit in one frame
+MATCHED_MAX = 500  # operations per iteration of the event loop, so that the lease is still renewed
 NO_FILTER_S = 0.001  # 0 would select the masters' default filter
 UNSUITABLE_FILTER_S = 1.0
 TURN_S = 1.0  # how long one part of an oversized request stays in force
@@ -55,6 +57,7 @@ class Launcher:
         self._term, self._driver, self._instances = term, driver, instances
         self._pending, self._prepare = pending, prepare
         self._releases = VolumeReleases(term, instances)
+        self._unmatched: deque[Offer] = deque()
         self._accepts: dict[int, _Accept] = {}  # by call
         self._in_flight: set[str] = set()  # first task ids of launches with an unknown outcome
         self._suspects: set[str] = set()  # instances of a refused accept; each is tried alone
@@ -72,18 +75,28 @@ class Launcher:
 
     def offered(self, offers: Sequence[Offer]) -> None:
         """Place waiting instances on the offers, and decline the offers that none fits."""
-        unsuitable = []
-        for offer in offers:
+        self._unmatched += offers
+        self._term.timers.soon("offers", self._match)
+
+    def _match(self) -> None:
+        unsuitable, matched = [], 0
+        while self._unmatched and matched < MATCHED_MAX:
+            offer = self._unmatched.popleft()
+            if offer.offer_id not in self._driver.offers:
+                continue  # It was rescinded while it waited.
             accept = _Accept(offer)
             accept.operations, accept.released = self._releases.operations(offer)
             if not accept.operations:
                 self._fill(accept)
+            matched += len(accept.operations)
             if accept.operations:
                 self._term.store.after_commit(partial(self._send, accept))
             else:
                 unsuitable.append(offer)
         if unsuitable:
             self._driver.decline(unsuitable, UNSUITABLE_FILTER_S)
+        if self._unmatched:
+            self._term.timers.soon("offers", self._match)
 
     def done(self, call: int) -> None:
         """Handle the success of a call."""

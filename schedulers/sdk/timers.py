@@ -58,10 +58,11 @@ class Timers:
                     await self._changed.wait()
 
     def _fire_due(self) -> None:
+        # The batch is chosen first, so that a `soon` timer fires once for all of its callbacks.
         now = self._now()
-        for _ in range(BATCH_MAX):
-            if not self._heap or self._heap[0][0] > now:
-                return
-            _, number, key = heapq.heappop(self._heap)
+        batch: list[tuple[float, int, Hashable]] = []
+        while self._heap and self._heap[0][0] <= now and len(batch) < BATCH_MAX:
+            batch.append(heapq.heappop(self._heap))
+        for _, number, key in batch:
             if key in self._timers and self._timers[key][1] == number:
                 self._timers.pop(key)[2]()
