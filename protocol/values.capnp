@@ -91,7 +91,7 @@ struct Constraint {
   # Replaces values and bounds with an RE2 pattern that the whole value must match.
   pattern @5 :Text;
 }
-# A label on a task, framework or reservation. Quorate does not interpret it.
+# A label on a task, framework or reservation. Names that start with `quorate.` are reserved.
 struct Label { name @0 :Text; value @1 :Text; }
 struct Variable { name @0 :Text; value @1 :Text; }          # An environment variable of a task.
 

@@ -9,7 +9,7 @@ from protocol.support.records import record
 
 @record
 class Label:
-    """A label on a task, framework or reservation. Quorate does not interpret it."""
+    """A label on a task, framework or reservation. Names that start with `quorate.` are reserved."""
 
     name: str = ""
     value: str = ""

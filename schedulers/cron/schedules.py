@@ -70,7 +70,10 @@ class Interval:
         base = self.start
         if months or days:
             try:
-                wall = self.wall_start + isodate.Duration(months=months, days=days)
+                wall = self.wall_start
+                if months:
+                    wall += isodate.Duration(months=months)  # It stops at the month's last day.
+                wall += timedelta(days=days)
                 base = wall.replace(tzinfo=self.zone).timestamp()
             except (OverflowError, ValueError):
                 return math.inf

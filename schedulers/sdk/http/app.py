@@ -110,7 +110,9 @@ class _App:
 
     def _match(self, request: Request) -> Route[Any] | LocalRoute[Any]:
         path, allowed = request.scope["path"], set()
-        for spelling in dict.fromkeys((path, path.rstrip("/"))):
+        # A trailing slash is ignored, except that `DELETE /jobs/` may lack a name by mistake.
+        trimmed = path if request.method == "DELETE" else path.rstrip("/")
+        for spelling in dict.fromkeys((path, trimmed)):
             for pattern, route in self._routes:
                 match, found = pattern.matches({**request.scope, "path": spelling})
                 if match == routing.Match.FULL:

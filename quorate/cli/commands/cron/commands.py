@@ -18,6 +18,7 @@ from quorate.cli.target import MisuseError
 from quorate.cli.user_command import CommandAfterName
 
 NAME, PORT = "cron", 4400
+LEASE_S = 5.0  # far below the default window, and long enough for a burst of due runs
 
 app = typer.Typer(help="Run jobs on a schedule or after other jobs.", no_args_is_help=True)
 on_cron = on_scheduler("cron", NAME)
@@ -26,7 +27,7 @@ JobName = Annotated[str, typer.Argument(metavar="JOB", help="Name of the job.")]
 
 
 @app.command("serve")
-@serve_options(NAME, PORT)
+@serve_options(NAME, PORT, LEASE_S)
 def serve(
     options: ServeOptions,
     webhook: Annotated[

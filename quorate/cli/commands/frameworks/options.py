@@ -10,6 +10,8 @@ from protocol.support.flags import Command, Principal, with_option_group
 from quorate.cli.options import Credentials, Insecure, Masters
 from quorate.cli.target import Target, find_target
 
+LEASE_S = 1.5
+
 Name = Annotated[
     str,
     typer.Option(
@@ -46,6 +48,15 @@ NoHttpAuth = Annotated[
         help="Accept HTTP requests without credentials. Any client can then run tasks.",
     ),
 ]
+Lease = Annotated[
+    float,
+    typer.Option(
+        metavar="SECONDS",
+        min=0.5,
+        max=60,
+        help="The leader's lease. A standby takes over this long after the leader fails or stalls.",
+    ),
+]
 LogFormat = Annotated[Literal["console", "json"], typer.Option(help="The format of log lines.")]
 Url = Annotated[
     str,
@@ -73,6 +84,7 @@ class ServeOptions:
     principal: str = ""
     authenticates: bool = True
     log_format: str = "console"
+    lease_s: float = LEASE_S
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,7 +99,9 @@ class SchedulerTarget:
     is_insecure: bool = False
 
 
-def serve_options(default_name: str, default_port: int) -> Callable[[Command], Command]:
+def serve_options(
+    default_name: str, default_port: int, default_lease_s: float = LEASE_S
+) -> Callable[[Command], Command]:
     """Return a decorator that adds the `serve` flags and passes `ServeOptions` first."""
 
     def gather(
@@ -100,11 +114,12 @@ def serve_options(default_name: str, default_port: int) -> Callable[[Command], C
         principal: Principal = "",
         insecure: Insecure = False,
         no_http_auth: NoHttpAuth = False,
+        lease: Lease = default_lease_s,
         log_format: LogFormat = "console",
     ) -> ServeOptions:
         target, listed = find_target(masters, credentials, insecure), tuple(roles or ["default"])
         return ServeOptions(
-            target, name, listen, advertise, listed, principal, not no_http_auth, log_format
+            target, name, listen, advertise, listed, principal, not no_http_auth, log_format, lease
         )
 
     return with_option_group(gather)

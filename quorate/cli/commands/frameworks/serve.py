@@ -54,7 +54,9 @@ async def _serve(
             credentials=load_secrets(target.credentials, is_insecure=target.is_insecure),
         )
         listener = listen(options.listen, options.advertise)
-        replica = Replica(framework, make_scheduler, address=listener.address)
+        replica = Replica(
+            framework, make_scheduler, address=listener.address, lease_s=options.lease_s
+        )
     except ValueError as error:
         raise MisuseError(str(error)) from None
     stop = asyncio.Event()

@@ -110,6 +110,7 @@ async def test_removal_of_a_parent_needs_a_choice(cluster):
         assert (await cron.http.delete(f"/job/{path}")).status_code == 204
     assert [(each["name"], each["schedule"]) for each in await cron.get("/jobs")] == [("c", NEVER)]
     assert (await cron.http.delete("/job/a")).status_code == 404
+    assert (await cron.http.delete("/jobs/")).status_code == 404
     await cron.http.delete("/jobs")
     assert await cron.get("/jobs") == []
 
