@@ -58,7 +58,7 @@ class SimulatedTask:
     def exit(self, code: int = 0) -> None:
         """End the task with this exit code."""
         state = TaskState.FAILED if code else TaskState.FINISHED
-        text = f"exited with status {code}"
+        text = f"exited with code {code}"
         self.end(state, TaskReason.COMMAND_EXITED, exit_code=code, message=text)
 
     def pass_checks(self) -> None:

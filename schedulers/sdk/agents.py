@@ -9,6 +9,7 @@ from protocol.errors import QuorateError
 from protocol.messages.link import LinkRole
 from protocol.messages.operator import Agents, AgentView, ListAgents
 from protocol.security.handshake import LinkIdentity
+from protocol.support.library_logging import log
 from protocol.transport.operator_client import OperatorClient
 from schedulers.identity import Framework
 from schedulers.sdk.placement import Host
@@ -19,7 +20,7 @@ POLL_S_PER_AGENT = 0.005  # a listing of 10,000 agents is expensive, so it is re
 
 
 class AgentDirectory:
-    """Lists agents through the operator API, if the framework's principal has the operator role."""
+    """Lists agents through the operator API, if the framework's credentials have an operator."""
 
     def __init__(self, framework: Framework, rng: random.Random) -> None:
         self.hosts: list[Host] | None = None  # The agents that accept tasks. None: not known.
@@ -29,7 +30,11 @@ class AgentDirectory:
         self._lock = asyncio.Lock()
         self._listings = 0
         principal, credentials = framework.identify().principal, framework.credentials
-        self._is_allowed = credentials.is_insecure or credentials.may(principal, LinkRole.OPERATOR)
+        candidates = (principal, *credentials.principals)
+        principal = next((p for p in candidates if credentials.may(p, LinkRole.OPERATOR)), "")
+        self._is_allowed = credentials.is_insecure or bool(principal)
+        if not self._is_allowed:
+            log.warning("cannot list agents to explain delays: the credentials have no operator")
         self._identity = LinkIdentity(
             LinkRole.OPERATOR, framework.name, principal, credentials, framework.cluster
         )

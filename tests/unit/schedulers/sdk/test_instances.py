@@ -37,7 +37,7 @@ async def test_failing_instance_backs_off_and_says_why(cluster):
     await cluster.until(lambda: scheduler.instances["a"].failures == 5)
     starts = [task.started_at for task in cluster.launches]
     assert [round(b - a) for a, b in zip(starts, starts[1:], strict=False)] == [1, 2, 4, 8]  # noqa: RUF007
-    assert scheduler.instances.why_pending("a").endswith("5 failures: exited with status 3")
+    assert scheduler.instances.why_pending("a").endswith("5 failures: exited with code 3")
     scheduler.instances.reset_backoff("a")
     await cluster.until(lambda: len(cluster.launches) == 6, timeout_s=1)
 

@@ -80,7 +80,7 @@ async def test_canaries_wait_for_promotion(cluster):
 @pytest.mark.parametrize(
     ("spec", "policy", "message"),
     [
-        (spec_of("exit 7"), UpdatePolicy(), "4 launches failed; the last: exited with status 7"),
+        (spec_of("exit 7"), UpdatePolicy(), "4 launches failed; the last: exited with code 7"),
         (spec_of("sleep 3"), UpdatePolicy(min_ready_s=5), "4 launches failed"),
         (spec_of(cpus=9), UpdatePolicy(deadline_s=20), "within 20 s: no suitable agent has cpus:9"),
     ],

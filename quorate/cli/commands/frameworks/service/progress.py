@@ -1,13 +1,14 @@
 """Print the progress of a deployment until it ends."""
 
+import contextlib
 import re
 import time
 
 import typer
 
 from protocol.support.text import escape
-from quorate.cli.commands.frameworks.client import SchedulerClient
-from quorate.cli.commands.frameworks.service.paths import API, Json
+from quorate.cli.commands.frameworks.client import ApiError, SchedulerClient
+from quorate.cli.commands.frameworks.service.paths import API, Json, service_path
 from quorate.cli.target import CommandError
 
 POLL_S = 0.25
@@ -35,6 +36,7 @@ def follow_deployment(client: SchedulerClient, deployment_id: str) -> None:
         outcome = escape(
             f"deployment {deployment_id} {deployment['state']}: {deployment['reason']}"
         )
+        hint = _logs_hint(client, deployment)
         if deployment["rollbackId"]:
             typer.echo("rolling back")
             rollback = _follow(client, deployment["rollbackId"])
@@ -42,7 +44,17 @@ def follow_deployment(client: SchedulerClient, deployment_id: str) -> None:
     except KeyboardInterrupt:
         typer.echo("quorate: the deployment continues; see `quorate service list`", err=True)
         raise
-    raise CommandError(outcome)
+    raise CommandError(outcome + hint)
+
+
+def _logs_hint(client: SchedulerClient, deployment: Json) -> str:
+    """Name the task whose output explains the failure, since a rollback removes its instance."""
+    for service in _ids(deployment, "ended"):
+        with contextlib.suppress(ApiError):
+            failure = client.get(service_path(service))["lastFailure"]
+            if failure and failure["at"] >= deployment["version"]:
+                return f"; see `quorate logs {failure['taskId']} --stderr`"
+    return ""
 
 
 def _follow(client: SchedulerClient, deployment_id: str) -> Json:
