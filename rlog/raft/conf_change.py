@@ -16,7 +16,7 @@ from rlog.raft.syncobj_adapter import Role
 LAG_MAX = 64  # Entries. A learner this close has caught up by the time its promotion commits.
 
 
-class ChangeRefused(Exception):  # noqa: N818  # named after the outcome
+class ChangeRefused(Exception):
     """A membership change is unsafe. The message says how to proceed.
 
     `reason` is REFUSED, or LAGGING or SILENT for a condition that may clear up by itself.

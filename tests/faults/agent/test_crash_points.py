@@ -89,7 +89,8 @@ class Victim:
         return [line for line in find_processes(sandboxes) if f"/{self.name}." in line]
 
     async def _kill_at_end(self) -> None:
-        """Have the command end, and kill supervisor and agent before, or after, the end is on record.
+        """Have the command end, and kill supervisor and agent before, or after, the end is on
+        record.
 
         Whoever would do what comes next is stopped until then.
         """
