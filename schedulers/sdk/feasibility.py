@@ -55,6 +55,8 @@ def hosts_without(
     hosts: Sequence[Host], members: Sequence[tuple[Instance, InstanceSpec]]
 ) -> list[Host]:
     """Return the hosts as they will be once these instances have stopped."""
+    if not members:
+        return list(hosts)
     freed = {host.agent_id: host for host in hosts}
     for instance, its in members:
         if (launch := instance.launch) and (host := freed.get(launch.agent_id)):

@@ -159,7 +159,7 @@ class Instances(Mapping[str, Instance]):
         launch, now = instance.launch, self._term.now()
         assert launch is not None
         known = launch.statuses.get(status.task_id)
-        if known is not None and is_ended(known.state):
+        if known is not None and (is_ended(known.state) or _is_repeated(status, known)):
             return
         if status.state == TaskState.UNKNOWN:
             # The masters keep a terminal status until it is acknowledged, which is after it is
@@ -260,6 +260,15 @@ def is_failure(launch: Launch) -> bool:
     if launch.kill_at or status is None:
         return False
     return status.state not in BLAMELESS or status.reason == TaskReason.UNHEALTHY
+
+
+def _is_repeated(status: TaskStatus, known: TaskStatus) -> bool:
+    """A takeover reports every task again, and storing those statuses would delay it."""
+    return (status.state, status.health, status.readiness) == (
+        known.state,
+        known.health,
+        known.readiness,
+    ) and (status.message == known.message or not status.sequence)
 
 
 def _is_available(launch: Launch, spec: InstanceSpec) -> bool:

@@ -20,7 +20,7 @@ from schedulers.sdk.instance import Instance
 from schedulers.sdk.instances import Instances
 from schedulers.sdk.pending import PendingQueue
 from schedulers.sdk.placement import Need
-from schedulers.sdk.requests import make_wants
+from schedulers.sdk.requests import make_wants, widen_for_fixed_ports
 from schedulers.sdk.volumes import VolumeReleases
 
 OPERATIONS_MAX = 200  # in one accept, which has to fit in one frame
@@ -123,7 +123,8 @@ class Launcher:
         needs: dict[str, list[tuple[Need, int]]] = {each: [] for each in self._term.framework.roles}
         for instance, count in self._pending.heads():
             role = self._pending.role_of(instance)
-            needs.get(role, []).append((self._pending.need_of(instance), count))
+            need, hosts = self._pending.need_of(instance), self._term.agents.hosts or ()
+            needs.get(role, []).extend(widen_for_fixed_ports(need, count, hosts))
         for role, need in self._releases.needs():
             needs.get(role, []).append((need, 1))
         for role, listed in needs.items():

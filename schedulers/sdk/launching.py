@@ -85,12 +85,13 @@ def _describe(
         inside = (port.container_port if container.network.is_own else 0) or number
         for each in port.checks:
             checks[each] = dataclasses.replace(checks[each], port=inside)
-    environment = _environment(launch) | {each.name: each.value for each in task.environment}
+    given = {each.name for each in task.environment}
+    added = (Variable(*each) for each in _environment(launch).items() if each[0] not in given)
     return dataclasses.replace(
         task,
         task_id=launch.task_ids[index],
         resources=task.resources + port_resources([number for _, number in own]),
-        environment=tuple(Variable(name, value) for name, value in environment.items()),
+        environment=(*added, *task.environment),
         volumes=task.volumes + mounts,
         container=container,
         discovery=discovery,
