@@ -14,6 +14,9 @@ from schedulers.services.definitions.pod import Pod
 from schedulers.services.errors import Invalid
 from schedulers.services.records import Service
 
+# Planning blocks the event loop, which must renew the scheduler's lease in time.
+DEFINITIONS_MAX = 1000
+
 
 @dataclass(slots=True)
 class Change:
@@ -30,6 +33,8 @@ def define(catalog: Catalog, tree: GroupTree) -> Change:
 
     An empty list of pods deletes none, because Marathon's clients send one for any group.
     """
+    if len(tree.services) > DEFINITIONS_MAX:
+        raise Invalid("/", f"one request may define at most {DEFINITIONS_MAX} apps and pods")
     change = Change(dict(tree.services), paths=tree.paths)
     kept = {each for member in tree.paths for each in (member, *ids.ancestors(member))}
     for group_id, group in tree.groups.items():

@@ -29,6 +29,7 @@ class Plan:
     version: str
     services: dict[str, Service | None] = field(default_factory=dict)  # only those that change
     groups: dict[str, Group | None] = field(default_factory=dict)
+    blueprints: dict[str, Blueprint] = field(default_factory=dict)  # empty for a rollback
     steps: tuple[tuple[Action, ...], ...] = ()
     warnings: list[str] = field(default_factory=list)
 
@@ -70,7 +71,9 @@ class Planner:
                 is_restart = service_id in change.restarts
                 is_same = old is not None and old.definition == definition
                 if is_restart or not is_same or self._is_interrupted(service_id):
-                    new = self._next(old, definition, version, is_restart=is_restart)
+                    blueprint = plan.blueprints[service_id] = translate(definition, self._roles)
+                    self._check_role(blueprint.spec.role)
+                    new = self._next(old, definition, blueprint, version, is_restart=is_restart)
                     plan.services[service_id] = new
         for group_id, dependencies in change.groups.items():
             stored = self._catalog.groups.get(group_id)
@@ -105,16 +108,26 @@ class Planner:
         return plan
 
     def _next(
-        self, old: Service | None, definition: App | Pod, version: str, *, is_restart: bool
+        self,
+        old: Service | None,
+        definition: App | Pod,
+        blueprint: Blueprint,
+        version: str,
+        *,
+        is_restart: bool,
     ) -> Service:
-        blueprint = translate(definition, self._roles)
         app, pod = (definition, None) if isinstance(definition, App) else (None, definition)
         if old is None:
             return Service(version, version, version, version, version, app, pod)
         if (old.app is None) != (app is None):
             kind = "an app" if old.app else "a pod"
             raise Conflict(f"{old.id} is {kind}; delete it first, or choose another id")
-        if translate(old.definition, self._roles).spec.volumes != blueprint.spec.volumes:
+        kept = (
+            translate(old.definition, self._roles).spec.volumes
+            if old.definition.has_volumes
+            else ()
+        )
+        if kept != blueprint.spec.volumes:
             reason = "persistent volumes cannot change; delete the service, or choose another id"
             raise Invalid("/container/volumes" if app else "/volumes", reason)
         is_scaling = not is_restart and scaled(old.definition, definition.instances) == definition
@@ -135,6 +148,12 @@ class Planner:
 
     def _runs(self, service: Service, blueprint: Blueprint) -> bool:
         return translate(service.definition, self._roles).runs_same_tasks(blueprint)
+
+    def _check_role(self, role: str) -> None:
+        """Translation does not check this, since stored services outlive a change of the roles."""
+        if role and role not in self._roles:
+            reason = f"the scheduler's roles are {', '.join(self._roles)}; add one with --role"
+            raise Invalid("/role", reason)
 
     def _check_total(self, plan: Plan) -> None:
         growth = sum(

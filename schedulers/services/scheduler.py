@@ -11,7 +11,7 @@ from schedulers.services.deployments import Deployments, Moment
 from schedulers.services.endpoints import Endpoints
 from schedulers.services.errors import Conflict, Invalid
 from schedulers.services.events import EventBus
-from schedulers.services.feasibility import find_obstacles
+from schedulers.services.feasibility import UNCHECKED, find_obstacles
 from schedulers.services.marathon_names import state_of
 from schedulers.services.planning import Plan, Planner
 from schedulers.services.records import Deployment, TaskFailure
@@ -46,7 +46,10 @@ class ServicesScheduler(DeclarativeScheduler):
 
     def plan(self, change: Change) -> Plan:
         """Validate a change and return its steps. Nothing changes. Raises: ServiceError."""
-        return self.planner.plan(change, self.catalog.next_version(self.now()))
+        plan = self.planner.plan(change, self.catalog.next_version(self.now()))
+        if self.agents.hosts is None:
+            plan.warnings.append(UNCHECKED)
+        return plan
 
     def deploy(
         self, change: Change, *, is_forced: bool = False, plan: Plan | None = None

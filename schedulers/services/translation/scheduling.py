@@ -74,16 +74,10 @@ def translate_role(
     role: str | None, accepted: Sequence[str], roles: Sequence[str], path: str
 ) -> str:
     """Return the spec's role. `accepted` stands at `path`, and `roles` are the framework's."""
-    chosen = "" if role in (None, "*", roles[0]) else role or ""
-    if chosen and chosen not in roles:
-        reason = (
-            f"the scheduler has the roles {', '.join(roles)}; start it with --role {chosen[:80]}"
-        )
-        raise Invalid("/role", reason)
     if accepted and "*" not in accepted:
         reason = "a role's offers include unreserved resources; add *, or use a constraint"
         raise Invalid(path, reason)
-    return chosen
+    return "" if role is None or role in ("*", roles[0]) else role
 
 
 def is_bridged(networks: Sequence[Network]) -> bool:

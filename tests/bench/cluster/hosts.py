@@ -25,7 +25,7 @@ from protocol.messages.agent import (
 )
 from protocol.messages.link import LinkRole
 from protocol.messages.values import TaskState, TaskStatus
-from protocol.resources import parse_resources
+from protocol.resources import Resources, parse_resources
 from protocol.security.handshake import LinkIdentity
 from protocol.transport.reconnecting_client import ConnectionTimeouts
 from quorate.cli.target import Target
@@ -68,8 +68,15 @@ class Host:
     or stays.
     """
 
-    def __init__(self, name: str, session: Session, *, do_tasks_stay: bool = False) -> None:
-        self.name = name
+    def __init__(
+        self,
+        name: str,
+        session: Session,
+        resources: Resources = RESOURCES,
+        *,
+        do_tasks_stay: bool = False,
+    ) -> None:
+        self.name, self._resources = name, resources
         self._do_tasks_stay = do_tasks_stay
         self._session = session
         self._running: dict[int, TaskStatus] = {}
@@ -79,7 +86,9 @@ class Host:
     def _register(self) -> None:
         tasks = tuple(self._running.values())
         self._session.register(
-            RegisterAgent(agent_id=self.name, hostname=self.name, resources=RESOURCES, tasks=tasks)
+            RegisterAgent(
+                agent_id=self.name, hostname=self.name, resources=self._resources, tasks=tasks
+            )
         )
 
     def _received(self, message: AgentMessage, size_bytes: int) -> None:
@@ -129,7 +138,11 @@ def _with_end(status: TaskStatus, state: TaskState) -> TaskStatus:
 
 
 async def host(
-    target: Target, numbers: range, do_tasks_stay: bool, registered: MutableSequence[int]
+    target: Target,
+    numbers: range,
+    do_tasks_stay: bool,
+    registered: MutableSequence[int],
+    resources: Resources = RESOURCES,
 ) -> None:
     """Be the agents of these numbers until the process is ended."""
     credentials, rng = load_credentials(target.credentials), random.Random(numbers.start)
@@ -139,7 +152,7 @@ async def host(
         identity = LinkIdentity(LinkRole.AGENT, name, "agent", credentials, CLUSTER)
         probe = RegistrationProbe(registered)
         session = Session(target.masters, identity, rng, ConnectionTimeouts(), probe)
-        hosts.append(Host(name, session, do_tasks_stay=do_tasks_stay))
+        hosts.append(Host(name, session, resources, do_tasks_stay=do_tasks_stay))
         sessions.append(session)
         session.start()
         while sum(not each.is_registered for each in sessions) > STARTING_MAX:  # noqa: ASYNC110
@@ -148,24 +161,33 @@ async def host(
 
 
 def be_hosts(
-    target: Target, numbers: range, do_tasks_stay: bool, registered: MutableSequence[int]
+    target: Target,
+    numbers: range,
+    do_tasks_stay: bool,
+    registered: MutableSequence[int],
+    resources: Resources = RESOURCES,
 ) -> None:
     os.nice(NICENESS)
     structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(40))
     with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
-        runner.run(host(target, numbers, do_tasks_stay, registered))
+        runner.run(host(target, numbers, do_tasks_stay, registered, resources))
 
 
 @contextmanager
 def hosts(
-    target: Target, count: int, *, first: int = 0, do_tasks_stay: bool = False
+    target: Target,
+    count: int,
+    *,
+    first: int = 0,
+    do_tasks_stay: bool = False,
+    resources: Resources = RESOURCES,
 ) -> Iterator[Hosts]:
     """Run so many agents in one process, numbered from `first`."""
     spawn = multiprocessing.get_context("spawn")
     registered = spawn.RawArray("q", 2)
     numbers = range(first, first + count)
     process = spawn.Process(
-        target=be_hosts, args=(target, numbers, do_tasks_stay, registered), daemon=True
+        target=be_hosts, args=(target, numbers, do_tasks_stay, registered, resources), daemon=True
     )
     process.start()
     try:
