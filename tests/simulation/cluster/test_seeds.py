@@ -14,7 +14,7 @@ from tests.simulation.engine.disks import MEMORY
 from tests.support.effort import effort
 
 ROOT = Path(__file__).parents[3]
-SEEDS = {"cluster": effort(16, 300), "keeping": effort(4, 60)}
+SEEDS = {"cluster": effort(24, 300), "keeping": effort(4, 60)}
 SEEN = {  # that the seeds must have brought about, at least once
     "cluster": (
         *("done KillTaskByOperator", "done SetWeight", "done SetQuota", "done SetPolicy"),
