@@ -1,4 +1,4 @@
-"""The number of seeds and repetitions: few in `make test`, many with `--long` in `make test-all`."""
+"""The number of seeds and repetitions: few in `make test`, and many in `make test-all`."""
 
 import os
 
