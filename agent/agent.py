@@ -152,7 +152,7 @@ class Agent:
     async def start(self) -> None:
         """Recover, start listening and connect to the leading master.
 
-        Raises: Fault or OSError, with a message for the operator.
+        Raises: QuorateError or OSError, with a message for the operator.
         """
         config = self._config
         await self._open_checkpoint()

@@ -296,7 +296,7 @@ def _detects_address(config: AgentConfig) -> bool:
 async def serve_until_stopped(config: AgentConfig, *, follows_address: bool = False) -> None:
     """Run the agent until a signal stops it or its checkpoint fails.
 
-    Raises: Fault or OSError, with a message for the operator.
+    Raises: QuorateError or OSError, with a message for the operator.
     """
     reasons: asyncio.Queue[str | Broken] = asyncio.Queue()  # Only the first reason counts.
     handle_stop_signals(reasons.put_nowait)

@@ -30,7 +30,7 @@ class LogConfig:
     election_timeout_s: float = ELECTION_TIMEOUT_S
     # The largest factor by which the election timeout grows after a leader was replaced only
     # because it was slow. 1 disables this backoff.
-    patience_max: int = 1
+    election_backoff_max: int = 1
     # The maximum number of appends in flight. The default hides a round trip and an fsync.
     window_max: int = 64
     # The maximum size of one payload in bytes. With its headers it must fit in a 1 MiB frame.

@@ -11,7 +11,7 @@ import structlog
 from agent.disk.walk import remove_tree
 from agent.fetcher.connections import HttpContext
 from agent.fetcher.extract.archive import Owner
-from agent.fetcher.extract.client import Kind as Unpacked
+from agent.fetcher.extract.client import Kind as ExtractionKind
 from agent.fetcher.extract.client import unpack_in_worker
 from agent.fetcher.fetcher import Fetcher, FetchRules
 from agent.fetcher.http import is_outage
@@ -157,7 +157,7 @@ class Puller:
 
     def _open_archive(self, archive: Path, files: str) -> Image:
         listing = unpack_in_worker(
-            Unpacked.LISTING, str(archive), str(archive.parent), self._transfer
+            ExtractionKind.LISTING, str(archive), str(archive.parent), self._transfer
         )
         if not listing:  # A plain root file system becomes an image with one layer.
             with archive.open("rb") as packed, open(os.devnull, "wb") as nowhere:
@@ -165,7 +165,7 @@ class Puller:
             layer = self._store.add_layer(archive, digits, self._transfer)
             return self._store.stack((layer,), Runtime(), self._transfer)
         os.mkdir(files)
-        unpack_in_worker(Unpacked.TAR, str(archive), files, self._transfer)
+        unpack_in_worker(ExtractionKind.TAR, str(archive), files, self._transfer)
         source: Source = SavedImages(files)
         if listing == INDEX:
             source = Layout(files, _opener(files))

@@ -238,7 +238,7 @@ class EffectRunner:
                 error_text = await self._containerizer.resize(str(launch), amounts)
         finally:
             del self._resizes[launch]
-        log.info("task resized", launch=launch, to=format_resources(resources), fault=error_text)
+        log.info("task resized", launch=launch, to=format_resources(resources), error=error_text)
         self.report(ContainerResized(launch, effect.number, resources, error_text))
 
     async def _run_check(self, launch: int, index: int) -> None:

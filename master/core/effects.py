@@ -140,7 +140,7 @@ class SendPreemptionNotices:
 
 
 @record
-class SendExecutorMessage:
+class ForwardToScheduler:
     """Forward a message from an executor to its scheduler."""
 
     framework_id: FrameworkId
@@ -148,7 +148,7 @@ class SendExecutorMessage:
 
 
 @record
-class SendSchedulerMessage:
+class ForwardToExecutor:
     """Forward a message from a scheduler to its executor."""
 
     agent_id: AgentId
@@ -189,8 +189,8 @@ Effect: TypeAlias = (
     | SendPreemptionNotices
     | SendInverseRescinded
     | SendView
-    | SendExecutorMessage
-    | SendSchedulerMessage
+    | ForwardToScheduler
+    | ForwardToExecutor
     | SendUpdates
     | ContinueReconciliation
     | EvictFramework

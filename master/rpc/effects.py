@@ -12,12 +12,13 @@ from master.core.effects import (
     ContinueReconciliation,
     Effect,
     EvictFramework,
+    ForwardToExecutor,
+    ForwardToScheduler,
     KeepVolumes,
     LogGuardState,
     RefuseAgent,
     RemoveVolumes,
     SendAcknowledge,
-    SendExecutorMessage,
     SendInverseOffers,
     SendInverseRescinded,
     SendKill,
@@ -27,7 +28,6 @@ from master.core.effects import (
     SendPreemptionNotices,
     SendRescinded,
     SendResize,
-    SendSchedulerMessage,
     SendUpdates,
     SendView,
 )
@@ -126,9 +126,9 @@ class EffectSender:
                 self._to_framework(effect, Recalls(effect.recalls))
             case SendInverseRescinded():
                 self._to_framework(effect, InverseRescinded(effect.offers))
-            case SendExecutorMessage():
+            case ForwardToScheduler():
                 self._to_framework(effect, effect.note)
-            case SendSchedulerMessage():
+            case ForwardToExecutor():
                 self._to_agent(effect, effect.note)
             case SendView():
                 self._to_framework(effect, effect.view)
@@ -191,7 +191,7 @@ class EffectSender:
         | SendPreemptionNotices
         | SendUpdates
         | SendView
-        | SendExecutorMessage
+        | ForwardToScheduler
         | SendOperations,
         message: FrameworkMessage,
     ) -> None:
@@ -205,7 +205,7 @@ class EffectSender:
         | SendKill
         | SendResize
         | SendAcknowledge
-        | SendSchedulerMessage
+        | ForwardToExecutor
         | KeepVolumes
         | RemoveVolumes,
         message: AgentMessage,

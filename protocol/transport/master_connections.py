@@ -29,7 +29,7 @@ class LeaderReceiver(Protocol):
 
 
 class MasterConnections:
-    """Standing connections to all masters. Only the current leader's messages are delivered.
+    """Persistent connections to all masters. Only the current leader's messages are delivered.
 
     Masters announce the cluster's membership. Newly announced masters are connected to as well, and
     are disconnected when they are no longer announced.

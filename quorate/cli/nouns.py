@@ -13,24 +13,9 @@ from quorate.cli.options import (
     Output,
     on_cluster,
 )
+from quorate.cli.subjects import SUBJECTS
 from quorate.cli.target import Target, find_target
 
-# For each kind of object: its noun, and the options of its `list` verb.
-SUBJECTS = {
-    "tasks": ("task", "all state framework agent role name label"),
-    "frameworks": ("framework", "all state role name label"),
-    "agents": ("agent", "state name attribute"),
-    "masters": ("master", "state"),
-    "offers": ("offer", "framework agent role"),
-    "operations": ("operation", "state framework agent"),
-    "roles": ("role", "role"),
-    "quotas": ("quota", "role"),
-    "policies": ("policy", "role"),
-    "reservations": ("reservation", "state agent role name label"),
-    "bookings": ("booking", "state role name label"),
-    "volumes": ("volume", "state agent role name"),
-    "windows": ("maintenance window", "state agent name"),
-}
 # For each filter: its flags, the name of its value, and its help.
 FILTERS = {
     "state": ("--state", "STATE", "Show only these states."),

@@ -161,7 +161,7 @@ class VirtualLoop(asyncio.BaseEventLoop):
         scheduled, ready = self._scheduled, self._ready
         if not ready and not self._stopping:
             if not scheduled:
-                raise RuntimeError("the simulation has nothing left to do, yet somebody waits")
+                raise RuntimeError("deadlock: no event is scheduled, but a task is still waiting")
             self._now_s += max(0.0, scheduled[0] - self._now_s)
         until_s = self._now_s + RESOLUTION_S
         while scheduled and scheduled[0] < until_s:

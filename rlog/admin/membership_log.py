@@ -41,7 +41,7 @@ class MembershipLogger:
         if not known.members:
             log.warning(
                 f"this {self._noun} is not part of a {self._group_noun} yet; add it with: "
-                f"quorate masters add {raft.name}",
+                f"quorate master add {raft.name}",
                 join=",".join(config.join),
             )
         # A single voter bootstraps immediately.
@@ -113,7 +113,7 @@ class MembershipLogger:
     def _log_removed(self, raft: Raft) -> None:
         self._is_removed = True
         text = REMOVED.format(self._noun, self._group_noun)
-        log.warning(text, to_add_it_again=f"quorate masters add {raft.name}")
+        log.warning(text, to_add_it_again=f"quorate master add {raft.name}")
 
     def _log_members(self, known: Configuration) -> None:
         log.info(

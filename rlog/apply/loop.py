@@ -38,9 +38,9 @@ class Decided(Generic[E, F]):
 class Decider(Generic[S, C, E, F, R]):
     """Run commands through a state machine, turning its exceptions into error replies."""
 
-    def __init__(self, machine: StateMachine[S, C, E, F, R], probe: LoopHooks) -> None:
+    def __init__(self, machine: StateMachine[S, C, E, F, R], hooks: LoopHooks) -> None:
         self._machine = machine
-        self._hooks = probe
+        self._hooks = hooks
 
     def decide_all(self, state: S, batch: Sequence[Queued[C]], now_ns: int) -> Decided[E, F]:
         """Decide and apply the commands in order. Stop if `apply` fails."""
@@ -116,13 +116,13 @@ class ApplyLoop(Generic[S, C, E, F, R]):
         replicated: Log,
         perform: Callable[[F], None],
         clock_ns: Callable[[], int],
-        probe: LoopHooks | None = None,
+        hooks: LoopHooks | None = None,
         *,
         limits: LoopLimits | None = None,
     ) -> None:
         self._machine = machine
         self._log = replicated
-        self._hooks = probe or NullLoopHooks()
+        self._hooks = hooks or NullLoopHooks()
         self._limits = limits or LoopLimits()
         self._clock = LogClock(clock_ns)
         self._ticker = Ticker(self._clock, self._limits, self._tick)

@@ -32,9 +32,9 @@ class Outbox(Generic[F]):
     waits for a read barrier or for the commit of any later entry of this leader.
     """
 
-    def __init__(self, perform: Callable[[F], None], probe: LoopHooks) -> None:
+    def __init__(self, perform: Callable[[F], None], hooks: LoopHooks) -> None:
         self._perform = perform
-        self._hooks = probe
+        self._hooks = hooks
         self._answers: deque[tuple[int, int, Answer[F]]] = deque()
         self._barriers_requested = self._barriers_passed = (
             0  # The latest read barrier requested, and passed.

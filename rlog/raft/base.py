@@ -66,7 +66,7 @@ class RaftBase(SyncObjAdapter):
         self._leader_contact_s = float("-inf")
         # For this long after the last contact with the leader, this member refuses to vote.
         self._leader_lease_s = 0.0
-        self._backoff = TimeoutBackoff(config.patience_max)
+        self._backoff = TimeoutBackoff(config.election_backoff_max)
         self._membership = Membership(Configuration(0, tuple(sorted(initial_voters))))
         # Cluster ids by the index of their bootstrap entry. A recovered log has several.
         self._bootstrap_ids: dict[int, str] = {}

@@ -40,7 +40,7 @@ class Raft(RaftConfChange):
 
     reader: LogReader
     snapshotter: Snapshotter
-    _notified_term = 0  # The term for which the reader was told to lead, or 0.
+    _notified_term = 0  # The term for which the reader was notified of leadership, or 0.
     _notified_leader = ""
     is_transferring = False  # Appends are paused during a leadership transfer.
     _compact_all_to = 0  # Entries up to this index are dropped as soon as a snapshot covers them.
@@ -196,7 +196,7 @@ class Raft(RaftConfChange):
 
     @property
     def is_leading(self) -> bool:
-        """Whether this member leads and has told its reader so."""
+        """Whether this member leads and has notified its reader."""
         is_notified = self._notified_term == self.term
         return is_notified and self.role == Role.LEADER
 
@@ -256,7 +256,7 @@ class Raft(RaftConfChange):
         self._reads.apply(self.applied)
 
     def _notify_leader(self) -> None:
-        """Tell the reader to lead once it has received all entries of earlier leaders."""
+        """Notify the reader of leadership once it has received all entries of earlier leaders."""
         if self.role != Role.LEADER or self.is_leading or not self._is_commit_known:
             return
         if self.applied < self._noop_index:

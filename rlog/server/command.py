@@ -63,7 +63,7 @@ def member_command(
             option(
                 "LIST",
                 f"Comma-separated host:port of the {noun}s of an existing cluster. "
-                f"This {noun} waits until `quorate masters add` adds it.",
+                f"This {noun} waits until `quorate master add` adds it.",
             ),
         ] = "",
         data_dir: Annotated[

@@ -38,7 +38,7 @@ class MemberConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_o
     # The addresses of all initial members of a new cluster, including this one. If both `peers` and
     # `join` are empty, this member forms a cluster of one.
     peers: tuple[str, ...] = ()
-    # The addresses of the members of an existing cluster. This member waits until `quorate masters
+    # The addresses of the members of an existing cluster. This member waits until `quorate master
     # add` adds it. Cannot be combined with `peers`.
     join: tuple[str, ...] = ()
     # The directory that stores the replicated log and its snapshots.
@@ -117,7 +117,7 @@ class MemberConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_o
             directory=self.data_dir,
             cluster=self.cluster,
             election_timeout_s=self.election_timeout_s,
-            patience_max=ELECTION_BACKOFF_MAX,
+            election_backoff_max=ELECTION_BACKOFF_MAX,
             join=self.join,
             version=self.LOG_VERSION,
             noun=self.NOUN,

@@ -56,7 +56,7 @@ def run_member(command: str, config: MemberConfig, serve: Serve) -> None:
 def _serve_with_repair(config: MemberConfig, serve: Serve) -> None:
     """Run the member, and restart it if its data file turns out to be damaged and is quarantined.
 
-    Raises: Fault, ConfigError or OSError, with a message for the operator.
+    Raises: QuorateError, ConfigError or OSError, with a message for the operator.
     """
     is_repairing = config.repair == "auto"
     corruption: CorruptLog | None = None
@@ -89,7 +89,7 @@ async def serve_until_stopped(
 ) -> None:
     """Run a member until a signal stops it, or until a fatal error of its log.
 
-    Raises: Fault or OSError, with a message for the operator.
+    Raises: QuorateError or OSError, with a message for the operator.
     """
     noun = config.NOUN
     reasons: asyncio.Queue[str | Broken] = asyncio.Queue()  # Only the first reason counts.

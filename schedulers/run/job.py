@@ -34,6 +34,7 @@ from schedulers.run.task_flags import (
     parse_checks,
 )
 
+DETACHED_FAILOVER_S = 7 * 86_400.0  # A detached or durable job outlives its process for this long.
 INSTANCES_MAX = 10_000  # Larger jobs need a long-running framework.
 # The maximum length of a job name leaves room for the instance number in task IDs.
 ID_CHARS_MAX = 100

@@ -13,11 +13,10 @@ from protocol.support.flag_values import duration_flag
 from protocol.support.library_logging import silence_logging
 from schedulers.identity import DEFAULT_MASTERS, Framework, load_secrets
 from schedulers.run.errors import JobError
-from schedulers.run.job import make_job
+from schedulers.run.job import DETACHED_FAILOVER_S, make_job
 from schedulers.run.options import collect_job, find_given
 from schedulers.run.progress import ProgressPrinter
 from schedulers.run.runner import (
-    DETACHED_FAILOVER_S,
     FAILOVER_S,
     RunOptions,
     run_durable_job,

@@ -19,10 +19,9 @@ from schedulers.driver import Driver, Scheduler
 from schedulers.identity import Framework
 from schedulers.keeper import StateClient
 from schedulers.run.errors import JobError, TakenOver
-from schedulers.run.job import Job
+from schedulers.run.job import DETACHED_FAILOVER_S, Job
 from schedulers.run.progress import ProgressPrinter
 from schedulers.run.run_journal import JOURNAL, JobSpec, RunJournal, RunState, read_run_state
-from schedulers.run.runner import DETACHED_FAILOVER_S
 
 SPACE = "run/"  # The prefix of a durable job's space.
 LEASE = "leader"

@@ -20,7 +20,7 @@ from protocol.security.handshake import LinkIdentity
 from schedulers.driver import Driver
 from schedulers.identity import Framework
 from schedulers.run.errors import JournalRefused, TakenOver
-from schedulers.run.job import Job
+from schedulers.run.job import DETACHED_FAILOVER_S, Job
 from schedulers.run.log_follower import AgentOutput, Source, follow, write_stderr, write_stdout
 from schedulers.run.operator_queries import (
     AGENTS_HINT,
@@ -35,7 +35,6 @@ if TYPE_CHECKING:  # Only durable jobs need this import, which slows start-up.
     from schedulers.run.run_journal import RunJournal
 
 FAILOVER_S = 60.0  # If this process is killed, the masters kill its tasks after this time.
-DETACHED_FAILOVER_S = 7 * 86_400.0
 QUIET_S = 2.0  # A healthy cluster responds within this time.
 WAITING_S = 5.0  # A healthy cluster makes an offer within this time.
 REPEAT_S = 15.0  # The interval between repetitions of a warning.

@@ -84,11 +84,11 @@ class RemainingResources:
 
     def reserve(self, event: ResourcesReserved, now_ns: int) -> None:
         """Move resources into a reservation."""
-        told = event.reservation
-        self._subtract(event.source, told.resources)
+        reservation = event.reservation
+        self._subtract(event.source, reservation.resources)
         reserve(self.reservations, event, now_ns)
-        self._add(told.id, told.resources)
-        self._gained.append(told.resources)
+        self._add(reservation.id, reservation.resources)
+        self._gained.append(reservation.resources)
 
     def unreserve(self, event: ResourcesUnreserved) -> None:
         """Move resources out of a reservation."""

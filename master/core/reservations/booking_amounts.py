@@ -25,8 +25,8 @@ def phase_of(booking: Booking, wall_ns: int) -> str:
 
 def next_phase_ns(booking: Booking, wall_ns: int) -> int | None:
     """Return the time of the booking's next phase change, or None if there is none."""
-    turns = (booking.begin_ns - booking.lead_ns, booking.begin_ns, booking.end_ns)
-    return min((turn for turn in turns if turn > wall_ns), default=None)
+    transitions = (booking.begin_ns - booking.lead_ns, booking.begin_ns, booking.end_ns)
+    return min((at_ns for at_ns in transitions if at_ns > wall_ns), default=None)
 
 
 def concerns(booking: Booking, agent: Agent) -> bool:

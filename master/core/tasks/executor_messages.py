@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 
 from master.core.decision_builder import Outcome
-from master.core.effects import SendExecutorMessage, SendSchedulerMessage
+from master.core.effects import ForwardToExecutor, ForwardToScheduler
 from master.core.reasons import Reason
 from master.core.settings import Settings
 from master.core.state import State
@@ -43,7 +43,7 @@ def decide_to_executor(
     if refused := check_count("bytes in a message", len(note.content), MESSAGE_BYTES_MAX):
         return refused
     passed = PassedNote(command.framework_id, note.task_id, note.content)
-    return Decision(effects=(SendSchedulerMessage(task.agent_id, passed),))
+    return Decision(effects=(ForwardToExecutor(task.agent_id, passed),))
 
 
 def decide_to_framework(
@@ -57,5 +57,5 @@ def decide_to_framework(
     if refused := check_count("bytes in a message", len(note.content), MESSAGE_BYTES_MAX):
         return refused
     return Decision(
-        effects=(SendExecutorMessage(task.framework_id, Note(note.task_id, note.content)),)
+        effects=(ForwardToScheduler(task.framework_id, Note(note.task_id, note.content)),)
     )

@@ -1,4 +1,4 @@
-"""Implementation of `quorate kill`, `quorate teardown` and `quorate weight`."""
+"""Implementation of `quorate task kill`, `framework teardown` and `role weight`."""
 
 import sys
 from collections.abc import Sequence

@@ -43,7 +43,7 @@ def add_master(target: Target, address: str) -> None:
         try:
             await _add(client, address)
             print_line(
-                f"{address}: added; when it has caught up, run: quorate masters promote {address}"
+                f"{address}: added; when it has caught up, run: quorate master promote {address}"
             )
             await _warn_if_unreachable(client, address)
         finally:
@@ -201,14 +201,14 @@ class _Lag:
         self._progress = progress
         self._task = progress.add_task(address, total=None, lag="")
         self._first: int | None = None
-        self._said = ""
+        self._printed = ""
 
     def __call__(self, lag: int, text: str) -> None:
         self._first = max(lag, self._first or 0)
         done = self._first - lag
         self._progress.update(self._task, total=self._first, completed=done, lag=f"{lag} behind")
-        if not self._progress.console.is_terminal and text != self._said:
-            self._said = text
+        if not self._progress.console.is_terminal and text != self._printed:
+            self._printed = text
             print_line(f"waiting: {text}", sys.stderr)
 
 

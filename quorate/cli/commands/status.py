@@ -9,11 +9,11 @@ from protocol.messages.operator import AgentView, FrameworkView, ListTasks, Role
 from quorate.cli.client import connect, fetch_list, now_ns, run
 from quorate.cli.commands.actions import CANDIDATES_MAX, find_task
 from quorate.cli.commands.lists import fetch
-from quorate.cli.nouns import SUBJECTS
 from quorate.cli.output.details import format_details
 from quorate.cli.output.identity import names_of
 from quorate.cli.output.json_views import PLAIN
 from quorate.cli.output.tables import show
+from quorate.cli.subjects import SUBJECTS
 from quorate.cli.target import CommandError, Target
 
 

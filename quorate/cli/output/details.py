@@ -96,7 +96,7 @@ WIDE: dict[type, tuple[Column, ...]] = {
         Column("HOST", lambda v, _: v.hostname),
         Column("RESERVATION", lambda v, _: v.volume.reservation),
         Column("PRINCIPAL", lambda v, _: v.volume.principal),
-        Column("FAULT", lambda v, _: v.fault),
+        Column("ERROR", lambda v, _: v.fault),
     ),
     WindowView: (
         Column("PRINCIPAL", lambda v, _: v.by),

@@ -38,7 +38,7 @@ class Hearing:
             return
         if raft.term != self._led_term:
             self._led_term, self._led_from_s = raft.term, self._clock_s()
-        waited_s = raft.config.election_timeout_s * raft.config.patience_max
+        waited_s = raft.config.election_timeout_s * raft.config.election_backoff_max
         since_s = self._clock_s() - waited_s
         heard = [name for name, heard_s in self._heard_s.items() if heard_s >= since_s]
         is_heard = raft.configuration.is_quorum([raft.name, *heard])

@@ -74,7 +74,7 @@ class Plan:
         return 4 if is_busy else 1.2
 
     @property
-    def patience_max(self) -> int:
+    def election_backoff_max(self) -> int:
         """How many election timeouts members may come to wait."""
         return 8 if self.theme is Theme.PATIENCE else 1
 

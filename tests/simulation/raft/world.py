@@ -51,7 +51,7 @@ class World:
                 proposed_id=f"{self.rng.getrandbits(64):016x}",
                 directory=os.path.join(directory, name),
                 election_timeout_s=self.plan.election_timeout_s,
-                patience_max=self.plan.patience_max,
+                election_backoff_max=self.plan.election_backoff_max,
                 window_max=8,
                 batch_bytes=300 if self.plan.is_harsh else 2000,
                 snapshot_entries=40,

@@ -10,9 +10,9 @@ from quorate.cli import dispatch
 from quorate.cli.commands import lists
 from quorate.cli.commands.filters import FIELDS
 from quorate.cli.commands.task import exec as task_exec
-from quorate.cli.nouns import SUBJECTS
 from quorate.cli.registry import ALIASES
 from quorate.cli.root import app, load_command
+from quorate.cli.subjects import SUBJECTS
 from quorate.cli.target import Target
 
 

@@ -202,10 +202,10 @@ async def _drain(
     client = await connect(target)
     try:
         view = await find_agent(client, name)
-        fate = f"killed in {options.deadline_s:g} s" if options.deadline_s else "killed"
+        outcome = f"killed in {options.deadline_s:g} s" if options.deadline_s else "killed"
 
         async def print_full_plan() -> None:
-            await _print_plan(client, view, fate)
+            await _print_plan(client, view, outcome)
             if options.marks_gone:
                 await _print_losses(client, view.agent_id)
 
@@ -274,7 +274,9 @@ async def _await_empty(target: Target, agent_id: str, wait_s: float) -> None:
     while True:
         views = await fetch_list(target, ListAgents())
         found = [view for view in views if view.agent_id == agent_id]
-        text = _say(agent_id, describe_drain(found[0], now_ns()) if found else "gone", text)
+        text = _print_progress(
+            agent_id, describe_drain(found[0], now_ns()) if found else "gone", text
+        )
         if not found or (found[0].duty == "drained" and not found[0].marks_gone):
             return
         if found[0].duty not in ("draining", "drained"):
@@ -284,7 +286,7 @@ async def _await_empty(target: Target, agent_id: str, wait_s: float) -> None:
         await asyncio.sleep(POLL_S)
 
 
-def _say(agent_id: str, text: str, before: str) -> str:
+def _print_progress(agent_id: str, text: str, before: str) -> str:
     """Print the text, unless it differs from the previous one only in the remaining time."""
     if text.partition(", killed in")[0] != before.partition(", killed in")[0]:
         sys.stdout.write(f"{agent_id}: {text}\n")
@@ -309,7 +311,7 @@ async def find_agent(client: OperatorClient, name: str) -> AgentView:
     return found[0]
 
 
-async def _print_plan(client: OperatorClient, view: AgentView, fate: str) -> None:
+async def _print_plan(client: OperatorClient, view: AgentView, outcome: str) -> None:
     """Print the offers and tasks that a change to the agent would affect."""
     agent_id = view.agent_id
     tasks: list[TaskView] = await list_all(client, ListTasks(agent_id=agent_id))
@@ -318,7 +320,7 @@ async def _print_plan(client: OperatorClient, view: AgentView, fate: str) -> Non
     sys.stdout.write(f"{agent_id} is {view.state}, {view.duty}; nothing was done\n")
     sys.stdout.write(f"{count_of(len(offers), 'offer')} would be rescinded\n")
     print_truncated([f"{each.offer_id} of {each.framework_id}" for each in offers])
-    sys.stdout.write(f"{count_of(len(tasks), 'task')} would {_verb(fate)}\n")
+    sys.stdout.write(f"{count_of(len(tasks), 'task')} would {_verb(outcome)}\n")
     print_truncated(
         [
             f"{each.status.framework_id}/{each.status.task_id} {each.status.state.name}"
@@ -357,8 +359,8 @@ async def _list_volumes(client: OperatorClient, agent_id: str) -> list[VolumeVie
     return [each for each in volumes if each.agent_id == agent_id]
 
 
-def _verb(fate: str) -> str:
-    return fate if fate == "keep running" else f"be {fate}"
+def _verb(outcome: str) -> str:
+    return outcome if outcome == "keep running" else f"be {outcome}"
 
 
 def print_truncated(lines: list[str]) -> None:

@@ -96,7 +96,7 @@ class SchedulerClient:
                             yield fields.get("event", "message"), json.loads(fields["data"])
                             fields = {}
                 except (OSError, http.client.HTTPException):
-                    pass  # The leader has failed or is silent, so look it up again.
+                    pass  # The leader has failed or does not respond, so look it up again.
             time.sleep(RETRY_S)
 
     def _open(

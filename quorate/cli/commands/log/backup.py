@@ -103,14 +103,14 @@ def _report(path: str, header: Header) -> None:
 
 
 def _header_of(archive: ReadOnlyLog, committed: int) -> Header:
-    outline = archive.summary
+    summary = archive.summary
     return Header(
-        cluster=outline.identity.cluster,
-        source=outline.identity.name,
-        term=outline.position.term,
+        cluster=summary.identity.cluster,
+        source=summary.identity.name,
+        term=summary.position.term,
         committed=committed,
         stamp_ns=archive.modified_ns,
-        snapshot=outline.snapshot,
+        snapshot=summary.snapshot,
     )
 
 

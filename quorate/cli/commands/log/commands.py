@@ -192,7 +192,7 @@ def restore(
         ),
     ] = "",
 ) -> None:
-    """Create a master's data directory from a backup. Restore every master before starting them."""
+    """Create a master's data directory from a backup. Then start all masters in --peers."""
     from quorate.cli.commands.log.backup import restore
 
     restore(file, data_dir, listen, peers)

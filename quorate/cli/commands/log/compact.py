@@ -79,19 +79,19 @@ def compact_directory(directory: str) -> None:
     LogDirectory(directory).release()
     path = os.path.join(directory, DATA)
     with open_masters_log(directory) as archive:
-        outline = archive.summary
-        index, before = outline.position.committed, os.stat(path).st_size
-        with progress("entries", outline.snapshot.index + 1, index) as advance:
+        summary = archive.summary
+        index, before = summary.position.committed, os.stat(path).st_size
+        with progress("entries", summary.snapshot.index + 1, index) as advance:
             replayed = Replay.of_archive(archive)
             replayed.run(archive.payloads(index), advance)
     content = replayed.dump()
     with progress("steps", 1, 2) as advance:
-        dropped = compact(directory, outline, content)
+        dropped = compact(directory, summary, content)
         advance(1)
         rewrite(directory)
         advance(2)
     after = os.stat(path).st_size
     sys.stdout.write(
         f"{directory}: {size(before)} before, {size(after)} after; snapshot at {index} of "
-        f"{size(len(content))}, {dropped} entries dropped, {outline.last - index} kept\n"
+        f"{size(len(content))}, {dropped} entries dropped, {summary.last - index} kept\n"
     )

@@ -49,10 +49,10 @@ def log_type_of_archive(archive: ReadOnlyLog) -> LogType:
 
     Raises: CorruptLog.
     """
-    outline = archive.summary
-    if outline.snapshot.index:
+    summary = archive.summary
+    if summary.snapshot.index:
         return log_type_of_contents(archive.snapshot_chunks())
-    return log_type_of_contents(entry.payload for entry in archive.payloads(outline.last))
+    return log_type_of_contents(entry.payload for entry in archive.payloads(summary.last))
 
 
 def log_type_of_contents(contents: Iterable[bytes]) -> LogType:

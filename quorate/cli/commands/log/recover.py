@@ -36,7 +36,7 @@ def recover_log(
     """Continue with one master after a majority of the masters is permanently lost.
 
     Entries that only the lost masters held are lost. Afterwards, add new masters
-    with `quorate masters add`.
+    with `quorate master add`.
     """
     from quorate.cli.client import now_ns
     from quorate.cli.target import MisuseError

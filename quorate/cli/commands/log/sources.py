@@ -35,13 +35,13 @@ class LogSource:
 
 def load_archive(archive: ReadOnlyLog) -> LogSource:
     """Read the log in a data directory. Raises: CorruptLog."""
-    outline = archive.summary
+    summary = archive.summary
     return LogSource(
         log_type_of_archive(archive),
         archive.snapshot_content(),
-        outline.snapshot.index,
+        summary.snapshot.index,
         archive.committed,
-        outline.last,
+        summary.last,
         archive.payloads,
     )
 

@@ -69,28 +69,28 @@ def _count_findings(directory: str) -> int:
         print(f"{directory}: {found}")  # noqa: T201
         return 1
     with open_readonly(directory) as archive:
-        outline = archive.summary
-        with progress("entries", outline.first, outline.last) as advance:
+        summary = archive.summary
+        with progress("entries", summary.first, summary.last) as advance:
             for finding in islice(archive.check(advance), FINDINGS_MAX):
                 print(f"{directory}: {finding}")  # noqa: T201
                 findings += 1
         subject = "not replayed: not a master's log"
-        if not findings and outline.is_replicated:
-            with progress("states", outline.snapshot.index + 1, archive.committed) as on:
+        if not findings and summary.is_replicated:
+            with progress("states", summary.snapshot.index + 1, archive.committed) as on:
                 replayed = Replay.of_archive(archive)
                 replayed.run(archive.payloads(archive.committed), on)
             replayed.kind.check(replayed.state)
             digest = replayed.kind.digest(replayed.state)
             subject = f"state {digest[:12]} at entry {archive.committed}"
-        print(f"{_describe(outline)}; {subject}; {findings or 'no'} findings", flush=True)  # noqa: T201
+        print(f"{_describe(summary)}; {subject}; {findings or 'no'} findings", flush=True)  # noqa: T201
     return min(findings, 1)
 
 
-def _describe(outline: LogSummary) -> str:
-    identity, snapshot = outline.identity, outline.snapshot
+def _describe(summary: LogSummary) -> str:
+    identity, snapshot = summary.identity, summary.snapshot
     parts = [
         f"{identity.name} of cluster {identity.cluster!r}",
-        f"{outline.entries} entries to {outline.last} (term {outline.position.term})",
+        f"{summary.entries} entries to {summary.last} (term {summary.position.term})",
         f"snapshot at {snapshot.index} of {snapshot.size} bytes"
         if snapshot.index
         else "no snapshot",
@@ -104,8 +104,8 @@ def export(directory: str, first: int, last: int, output: str, *, is_with_state:
     Raises: CommandError, QuorateError, OSError.
     """
     with open_masters_log(directory) as archive:
-        outline, kind = archive.summary, log_type_of_archive(archive)
-        first, last = max(first, outline.first), min(last or outline.last, outline.last)
+        summary, kind = archive.summary, log_type_of_archive(archive)
+        first, last = max(first, summary.first), min(last or summary.last, summary.last)
         sink = sys.stdout
         if output != "-":
             sink = open(output, "w", encoding="utf-8", opener=open_private)  # noqa: SIM115
@@ -128,16 +128,16 @@ def write_line(sink: IO[str], line: dict[str, Any]) -> None:
 
 
 def _plain_snapshot(archive: ReadOnlyLog, *, is_with_state: bool) -> dict[str, Any]:
-    outline = archive.summary
-    snapshot = outline.snapshot
+    summary = archive.summary
+    snapshot = summary.snapshot
     line: dict[str, Any] = {
         "kind": "snapshot",
         "index": snapshot.index,
         "term": snapshot.term,
         "size_bytes": snapshot.size,
-        "voters": list(snapshot.voters or outline.initial_voters),
-        "name": outline.identity.name,
-        "cluster": outline.identity.cluster,
+        "voters": list(snapshot.voters or summary.initial_voters),
+        "name": summary.identity.name,
+        "cluster": summary.identity.cluster,
     }
     if is_with_state and snapshot.index:
         replayed = Replay.of_archive(archive)

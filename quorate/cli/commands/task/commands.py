@@ -25,7 +25,11 @@ def read_logs(
     """
     from quorate.cli.commands.task.logs import LogOptions, print_log
 
-    print_log(target, task, LogOptions("stderr" if stderr else "stdout", follow, tail))
+    options = LogOptions("stderr" if stderr else "stdout", follow, tail)
+    if not print_log(target, task, options):
+        from quorate.cli.commands.task.framework_logs import print_framework_logs
+
+        print_framework_logs(target, task, options)
 
 
 @app.command("exec", cls=CommandAfterName)

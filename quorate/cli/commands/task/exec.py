@@ -1,4 +1,4 @@
-"""Implementation of `quorate exec` and `quorate attach`."""
+"""Implementation of `quorate task exec` and `quorate task attach`."""
 
 import os
 import sys

@@ -1,4 +1,4 @@
-"""Implementation of `quorate files`, which lists and downloads sandbox files."""
+"""Implementation of `quorate task files`, which lists and downloads sandbox files."""
 
 import json
 import os

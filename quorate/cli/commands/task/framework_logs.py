@@ -30,11 +30,10 @@ def print_framework_logs(target: Target, name: str, options: LogOptions) -> None
 
     Raises: CommandError, after printing the rest, if the output of a task cannot be read.
     """
-    run(copy_framework_logs(target, name, options))
+    run(_print_framework_logs(target, name, options))
 
 
-async def copy_framework_logs(target: Target, name: str, options: LogOptions) -> None:
-    """Do the work of `print_framework_logs` on the running event loop."""
+async def _print_framework_logs(target: Target, name: str, options: LogOptions) -> None:
     framework = await find_object("frameworks", target, name)
     await FrameworkReader(target, await connect(target), framework.framework_id).copy(options)
 

@@ -40,12 +40,13 @@ class LogOptions:
     tail: int | None = None
 
 
-def print_log(target: Target, name: str, options: LogOptions) -> None:
-    """Copy the output of the task with this name to stdout, or else that of the framework.
+def print_log(target: Target, name: str, options: LogOptions) -> bool:
+    """Copy the output of the task with this name to stdout.
 
+    Returns: False, without any output, if the name belongs to a framework and not to a task.
     Raises: CommandError.
     """
-    run(_print_log(target, name, options))
+    return run(_print_log(target, name, options))
 
 
 async def read_log(target: Target, view: TaskView, file: str) -> bytes:
@@ -55,14 +56,11 @@ async def read_log(target: Target, view: TaskView, file: str) -> bytes:
     return b"".join(found)
 
 
-async def _print_log(target: Target, name: str, options: LogOptions) -> None:
+async def _print_log(target: Target, name: str, options: LogOptions) -> bool:
     client = await connect(target)
     try:
         if not await list_all(client, ListTasks(task=name)) and await _is_framework(client, name):
-            from quorate.cli.commands.task.framework_logs import copy_framework_logs
-
-            await copy_framework_logs(target, name, options)
-            return
+            return False
         view = await find_container_task(client, name, is_all=True)
     finally:
         await client.close()
@@ -81,6 +79,7 @@ async def _print_log(target: Target, name: str, options: LogOptions) -> None:
             raise
     if no_output_reason and not has_written:
         raise CommandError(no_output_reason)
+    return True
 
 
 async def _is_framework(client: OperatorClient, name: str) -> bool:

@@ -1,4 +1,4 @@
-"""Implementation of `quorate top`, which queries agents for the resource usage of tasks."""
+"""Implementation of `quorate task top`, which queries agents for the resource usage of tasks."""
 
 import asyncio
 import json

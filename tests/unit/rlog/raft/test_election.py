@@ -206,7 +206,7 @@ def test_leader_to_which_a_link_returns_in_time_leads_on(bench: RaftBench) -> No
 def test_members_wait_longer_after_a_leader_was_replaced_that_only_was_slow(
     tmp_path: Path,
 ) -> None:
-    bench = RaftBench(tmp_path, patience_max=8)
+    bench = RaftBench(tmp_path, election_backoff_max=8)
     bench.elect("a")
     bench.elect("b", among="bc")  # a's links are up
     bench.now_s += 0.9  # more than the timeout, and less than two
@@ -221,7 +221,7 @@ def test_members_wait_longer_after_a_leader_was_replaced_that_only_was_slow(
 
 
 def test_patience_ends_when_leaders_stay(tmp_path: Path) -> None:
-    bench = RaftBench(tmp_path, patience_max=8)
+    bench = RaftBench(tmp_path, election_backoff_max=8)
     bench.elect("a")
     bench.elect("b", among="bc")
     bench.heartbeat()
@@ -232,7 +232,7 @@ def test_patience_ends_when_leaders_stay(tmp_path: Path) -> None:
 
 
 def test_a_leader_whose_links_ended_makes_nobody_more_patient(tmp_path: Path) -> None:
-    bench = RaftBench(tmp_path, patience_max=8)
+    bench = RaftBench(tmp_path, election_backoff_max=8)
     bench.elect("a")
     for name in "bc":
         bench[name].raft.disconnected("a")
@@ -243,7 +243,7 @@ def test_a_leader_whose_links_ended_makes_nobody_more_patient(tmp_path: Path) ->
 
 
 def test_leaders_who_hand_over_make_nobody_more_patient(tmp_path: Path) -> None:
-    bench = RaftBench(tmp_path, patience_max=8)
+    bench = RaftBench(tmp_path, election_backoff_max=8)
     leader = bench.elect("a")
     for name in "bcab":
         bench.heartbeat()
@@ -268,7 +268,7 @@ def replace_slow(bench: RaftBench, *names: str) -> BenchMember:
 
 def test_a_patient_leader_ends_before_impatient_followers_have_another(tmp_path: Path) -> None:
     """Patience is forgotten at a restart, so that followers may have less of it than who leads."""
-    bench = RaftBench(tmp_path, patience_max=8)
+    bench = RaftBench(tmp_path, election_backoff_max=8)
     bench.elect("a")
     old = replace_slow(bench, *"baba")
     for name in "bc":
@@ -289,7 +289,7 @@ def test_a_patient_leader_ends_before_impatient_followers_have_another(tmp_path:
 
 
 def test_followers_who_are_patient_keep_a_slow_leader(tmp_path: Path) -> None:
-    bench = RaftBench(tmp_path, patience_max=8)
+    bench = RaftBench(tmp_path, election_backoff_max=8)
     bench.elect("a")
     leader = replace_slow(bench, "b")
     for _ in range(12):  # until it no longer believes, but was told

@@ -41,7 +41,7 @@ class HaproxyFile:
     path: Path
     bind: str
     reload: str
-    loaded: str | None = None  # The content that HAProxy has been told to read.
+    loaded: str | None = None  # The content of HAProxy's last reload.
 
     @classmethod
     def from_flags(cls, path: str, bind: str, reload: str) -> "HaproxyFile | None":

@@ -12,7 +12,7 @@ from quorate.cli.commands.frameworks.service.paths import API, Json, service_pat
 from quorate.cli.target import CommandError
 
 POLL_S = 0.25
-PATIENCE_S = 2.0  # An instance normally waits for a moment, which needs no explanation.
+EXPLAIN_AFTER_S = 2.0  # An instance normally waits for a moment, which needs no explanation.
 
 
 def follow_deployment(client: SchedulerClient, deployment_id: str) -> None:
@@ -62,7 +62,7 @@ def _follow(client: SchedulerClient, deployment_id: str) -> Json:
     began_s = time.monotonic()
     while True:
         deployment: Json = client.get(f"{API}/deployments/{deployment_id}")
-        explains = time.monotonic() - began_s > PATIENCE_S
+        explains = time.monotonic() - began_s > EXPLAIN_AFTER_S
         for action in (each for step in deployment["steps"] for each in step):
             if action["state"] in ("pending", "ended"):
                 continue
