@@ -1,4 +1,4 @@
-"""What benchmarks share: percentiles, processor time of other processes, and where they ran."""
+"""Shared benchmark helpers: percentiles, CPU time of other processes and a host description."""
 
 import os
 import platform

@@ -1,4 +1,4 @@
-"""Run the scripts, or with `--rewrite` write down what the master says now."""
+"""Run the scripts, or update their expected output with `--rewrite`."""
 
 import sys
 

@@ -1,4 +1,4 @@
-"""The language of the scripts: one verb a line, and what the master says to it.
+"""The script language: one command per line, followed by the master's output.
 
 A script is a row of blocks: commands, a line `----`, the expected output, an empty line.
 Agents remember what they are told to launch, as real ones do, until `forget`.

@@ -1,4 +1,4 @@
-"""Short names of a script's frameworks and offers, and words for what the master says."""
+"""Short names for a script's frameworks and offers, and the text of the master's output."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass, field

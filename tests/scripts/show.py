@@ -1,4 +1,4 @@
-"""What a script sees when it asks to be shown the state."""
+"""Formats the master's state for a script's `show` command."""
 
 from collections.abc import Callable, Iterator
 from functools import partial

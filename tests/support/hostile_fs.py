@@ -1,4 +1,4 @@
-"""A file system for fsspec that does what it wants, as one could that its server has taken over."""
+"""An fsspec file system that behaves as if its server had compromised it."""
 
 import ctypes
 import io

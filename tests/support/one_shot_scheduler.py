@@ -1,4 +1,4 @@
-"""A scheduler that launches some tasks together, once, and remembers what it hears of them."""
+"""A scheduler that launches a set of tasks once and records their status updates."""
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Sequence

@@ -1,4 +1,4 @@
-"""A master that says what a test tells it to, and agents as real processes."""
+"""A master whose messages a test controls, and agents as real processes."""
 
 import asyncio
 import contextlib

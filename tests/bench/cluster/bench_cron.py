@@ -16,7 +16,7 @@ from schedulers.cron.api.changes import BATCH_MAX
 from schedulers.cron.schedules import format_time
 from tests.bench.cluster.hosts import hosts, until_registered
 from tests.bench.measure import cpu_s
-from tests.bench.places import bench_directory
+from tests.bench.work_dirs import bench_directory
 
 MASTERS = 3
 WINDOW_S = 60

@@ -14,9 +14,9 @@ import structlog
 
 from quorate.cli.dev.cluster import EmbeddedCluster
 from tests.bench.measure import describe_place
-from tests.bench.places import bench_directory
+from tests.bench.work_dirs import bench_directory
 from tests.faults.harness.cluster import find_leader, identify_processes, staged, until_whole
-from tests.faults.programs.crowd import Crowd, Stream, driving, introduce
+from tests.faults.programs.batch_scheduler import Crowd, Stream, driving, introduce
 
 TASKS = 20  # that the killed agent runs
 MANY = 300

@@ -21,7 +21,7 @@ from schedulers.framework import Scheduler
 from tests.bench.cluster.hosts import Hosts, hosts, until_registered
 from tests.bench.cluster.launches import framework
 from tests.bench.measure import describe_place, median
-from tests.bench.places import bench_directory
+from tests.bench.work_dirs import bench_directory
 
 MASTERS = 3
 HOSTS_IN_PROCESS = 4000  # each has a link to every master

@@ -1,4 +1,4 @@
-"""Round trips over one loopback link: how many per second, and the CPU time each costs per side."""
+"""Round trips per second over one loopback connection, and their CPU time on each side."""
 
 import argparse
 import asyncio

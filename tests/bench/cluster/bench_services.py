@@ -24,7 +24,7 @@ from quorate.cli.dev.cluster import EmbeddedCluster
 from quorate.cli.dev.processes import end_with_parent, free_ports
 from tests.bench.cluster.hosts import hosts, until_registered
 from tests.bench.measure import describe_place
-from tests.bench.places import bench_directory
+from tests.bench.work_dirs import bench_directory
 
 RESOURCES = parse_resources("cpus:64;mem:256GiB;ports:[31000-32000]")
 CLIENTS = 8

@@ -7,8 +7,8 @@ from dataclasses import dataclass, replace
 from master.core.allocation.policies import SetPolicy
 from protocol.resources import parse_resources
 from tests.bench.cluster.bench_core import seconds
-from tests.bench.cluster.cell import Cell
-from tests.bench.cluster.planners import Asker, Kind, Lender, Observer, Planner
+from tests.bench.cluster.slow_schedulers import Asker, Kind, Lender, Observer, Planner
+from tests.bench.cluster.virtual_cluster import Cell
 from tests.bench.measure import percentile
 
 MACHINE = parse_resources("cpus:4;mem:16GiB")

@@ -17,7 +17,7 @@ from schedulers.driver import Driver
 from tests.bench.cluster.hosts import hosts, until_registered
 from tests.bench.cluster.launches import Launches, LaunchScheduler, Seen, framework
 from tests.bench.measure import cpu_s, median, percentile
-from tests.bench.places import bench_directory
+from tests.bench.work_dirs import bench_directory
 
 MASTERS = 3
 REAL_AGENTS = 2

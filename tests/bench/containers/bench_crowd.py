@@ -16,7 +16,7 @@ from agent.containerizer.linux.processes import find_descendants
 from agent.containerizer.supervisor.log_forwarder import PROCESS_NAME
 from tests.bench.containers.runtimes import WALLS, find_program, prepare_bundle, run
 from tests.bench.measure import describe_place, pass_niceness_on
-from tests.bench.places import bench_directory
+from tests.bench.work_dirs import bench_directory
 from tests.support.containers import Containers
 
 COUNT = 1000

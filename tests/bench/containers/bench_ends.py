@@ -5,7 +5,7 @@ import sys
 import time
 
 from tests.bench.containers.bench_launch import describe
-from tests.bench.places import bench_directory
+from tests.bench.work_dirs import bench_directory
 from tests.support.containers import Containers, python
 from tests.support.unkillable_task import FUGITIVE
 

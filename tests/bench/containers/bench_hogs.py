@@ -11,9 +11,9 @@ from protocol.messages.values import TaskDescription
 from protocol.resources import parse_resources
 from quorate.cli.dev.cluster import EmbeddedCluster
 from tests.bench.measure import median, percentile
-from tests.bench.places import bench_directory
+from tests.bench.work_dirs import bench_directory
 from tests.faults.harness.cluster import play, staged, until
-from tests.faults.programs.crowd import Crowd, driving, introduce, run_canary
+from tests.faults.programs.batch_scheduler import Crowd, driving, introduce, run_canary
 from tests.support.containers import PYTHON
 
 NEED = parse_resources("cpus:0.5;mem:128MiB")

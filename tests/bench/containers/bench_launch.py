@@ -13,7 +13,7 @@ from pathlib import Path
 
 from tests.bench.containers.runtimes import WALLS, find_program, prepare_bundle, run
 from tests.bench.measure import describe_place, median, pass_niceness_on, percentile
-from tests.bench.places import bench_directory
+from tests.bench.work_dirs import bench_directory
 from tests.support.containers import Containers
 
 THROUGHPUT_COUNT = 200

@@ -15,7 +15,7 @@ from agent.containerizer.network.network import Network, NetworkConfig
 from tests.bench.containers import streams
 from tests.bench.containers.streams import count, send
 from tests.bench.measure import percentile
-from tests.bench.places import bench_directory
+from tests.bench.work_dirs import bench_directory
 from tests.support.containers import Containers, python
 from tests.support.netns import HERE, Outside, run_apart
 

@@ -1,4 +1,4 @@
-"""etcd: three members on loopback as child processes, and a client of what they serve."""
+"""Three etcd members on loopback as child processes, and a client for them."""
 
 import asyncio
 import subprocess

@@ -1,4 +1,4 @@
-"""Two systems under the same loads in turn, so that what else the machine does meets both."""
+"""Alternate two systems under the same loads, so that background noise affects both."""
 
 import asyncio
 import time

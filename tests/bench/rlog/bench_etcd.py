@@ -19,11 +19,11 @@ from tests.bench.etcd.clientv3 import PROGRAM, ClientV3
 from tests.bench.etcd.etcd import BINARY, Client, Etcd, etcd
 from tests.bench.etcd.interleave import Contender, Shape, Verb, calls, describe, head, measure, run
 from tests.bench.measure import describe_place
-from tests.bench.places import bench_directory
+from tests.bench.rlog.journal_load import Tape
 from tests.bench.rlog.kills import measure_kills
-from tests.bench.rlog.tape import Tape
+from tests.bench.work_dirs import bench_directory
 from tests.faults.harness.cluster import find_leader, staged
-from tests.faults.programs.crowd import introduce
+from tests.faults.programs.batch_scheduler import introduce
 
 OUTSTANDING = (1, 16, 256, 1024)
 SIZES = {"256 B": 256, "4 KiB": 4096}

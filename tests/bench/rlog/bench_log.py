@@ -5,9 +5,9 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from tests.bench.measure import cpu_s, median
-from tests.bench.places import bench_directory
-from tests.bench.rlog.appending import Load
+from tests.bench.rlog.append_load import Load
 from tests.bench.rlog.members import Members, members
+from tests.bench.work_dirs import bench_directory
 
 EVENT_BYTES = 256
 SHAPES = ((1, 1), (16, 1), (256, 1), (1024, 1), (1, 64), (16, 64), (8, 256))

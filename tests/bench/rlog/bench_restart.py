@@ -13,10 +13,10 @@ from pathlib import Path
 
 from quorate.cli.dev.processes import free_ports
 from tests.bench.measure import ROOT, median
-from tests.bench.places import bench_directory
-from tests.bench.rlog.appending import Load, Milestones, Shape
+from tests.bench.rlog.append_load import Load, Milestones, Shape
 from tests.bench.rlog.history import write_history
 from tests.bench.rlog.members import Members, members
+from tests.bench.work_dirs import bench_directory
 
 ENTRIES = 1_000_000
 EVENT_BYTES = 256

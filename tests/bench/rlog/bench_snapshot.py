@@ -10,9 +10,9 @@ from pathlib import Path
 import msgspec
 
 from tests.bench.measure import cpu_s, median, percentile
-from tests.bench.places import bench_directory
-from tests.bench.rlog.appending import Account, Load, Shape
+from tests.bench.rlog.append_load import Account, Load, Shape
 from tests.bench.rlog.members import Members, members
+from tests.bench.work_dirs import bench_directory
 
 EVENT_BYTES = 256
 RECORD_BYTES = 180

@@ -12,10 +12,10 @@ from rlog.client.journal import Journal
 from schedulers.keeper import StateClient
 from tests.bench.etcd.interleave import Contender, Verb, calls, measure
 from tests.bench.measure import describe_place, median
-from tests.bench.places import bench_directory
-from tests.bench.rlog.tape import Tape
+from tests.bench.rlog.journal_load import Tape
+from tests.bench.work_dirs import bench_directory
 from tests.faults.harness.cluster import staged
-from tests.faults.programs.crowd import introduce
+from tests.faults.programs.batch_scheduler import introduce
 
 VALUE = bytes(256)
 OUTSTANDING = (1, 16, 256, 1024)

@@ -14,7 +14,7 @@ from protocol.support.library_logging import silence_logging
 from quorate.cli.dev.processes import Child
 from rlog.client import Connection
 from tests.bench.measure import describe_place, median
-from tests.bench.places import bench_directory
+from tests.bench.work_dirs import bench_directory
 from tests.support.standalone_log import LoneLog, fail_over, running_log
 
 MEMBERS = 3

@@ -9,7 +9,7 @@ from schedulers.keeper import StateClient
 from tests.bench.etcd.etcd import TERM, Client, Etcd, etcd, number_in
 from tests.bench.measure import percentile
 from tests.faults.harness.cluster import find_leader, staged, until_whole
-from tests.faults.programs.crowd import introduce
+from tests.faults.programs.batch_scheduler import introduce
 
 VALUE = bytes(256)
 AGAIN_S = 0.01  # between puts to etcd: what was sent to a dead leader is not answered for seconds

@@ -1,4 +1,4 @@
-"""Three members of a log as processes of their own, told over pipes what to do."""
+"""Three log members as separate processes, controlled over pipes."""
 
 import asyncio
 import multiprocessing
@@ -26,7 +26,7 @@ from rlog.replicated_log import ReplicatedLog
 from rlog.snapshots.fork import ForkingDumper
 from rlog.storage.integrity.verify import verify_directory
 from rlog.storage.writer import INLINE_WRITE_S_MAX, LogWriter
-from tests.bench.rlog.appending import Account, Appender, Load, Shape, Taken
+from tests.bench.rlog.append_load import Account, Appender, Load, Shape, Taken
 
 CREDENTIALS = Credentials.insecure()
 ANSWER_S_MAX = 60.0

@@ -21,7 +21,7 @@ from tests.faults.harness.cluster import (
     until_answered,
 )
 from tests.faults.harness.gates import Gates
-from tests.faults.programs.crowd import Crowd, driving, introduce, run_canary
+from tests.faults.programs.batch_scheduler import Crowd, driving, introduce, run_canary
 
 TASKS = 20
 EXITS = {0: 0, 1: 7, 2: 0, 3: 3, 4: 1, 5: 42}  # of the tasks that end while no agent runs

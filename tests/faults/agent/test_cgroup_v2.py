@@ -38,7 +38,7 @@ def find(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Find]:
     others += effort(" brief", "")
     script = (
         "mount -t sysfs none /sys && mount -t cgroup2 none /sys/fs/cgroup && "
-        f"exec {sys.executable} -m tests.faults.programs.groups_guest /run/disk0 {others}"
+        f"exec {sys.executable} -m tests.faults.programs.cgroup_v2_guest /run/disk0 {others}"
     )
     said: dict[str, str] = {}
     with uml.booted(directory, [disk], ["sh", "-c", script]) as lines:

@@ -22,7 +22,7 @@ from schedulers import Driver
 from tests.faults.harness.cluster import RESOURCES, play, staged, until
 from tests.faults.harness.crash_points import AGENT, LAUNCHER
 from tests.faults.harness.gates import Gates
-from tests.faults.programs.crowd import Crowd, driving, introduce
+from tests.faults.programs.batch_scheduler import Crowd, driving, introduce
 from tests.support.containers import find_groups, find_processes
 
 # Steps at which the test kills the supervisor itself.

@@ -31,7 +31,7 @@ from tests.faults.harness.cluster import (
     staged,
     until,
 )
-from tests.faults.programs.crowd import Crowd, Stream, driving, introduce
+from tests.faults.programs.batch_scheduler import Crowd, Stream, driving, introduce
 from tests.support.containers import find_groups, find_processes
 from tests.support.netns import Outside, run_apart
 from tests.support.rootfs import make_root

@@ -11,7 +11,7 @@ from protocol.resources import parse_resources
 from quorate.cli.dev.cluster import EmbeddedCluster
 from quorate.cli.dev.processes import LAUNCHER
 from tests.faults.harness.cluster import identify_processes, play, staged, until
-from tests.faults.programs.crowd import Crowd, driving, introduce, run_canary
+from tests.faults.programs.batch_scheduler import Crowd, driving, introduce, run_canary
 from tests.support.containers import (
     PYTHON,
     find_processes,

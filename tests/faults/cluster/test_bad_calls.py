@@ -14,7 +14,14 @@ from quorate.cli.dev.cluster import EmbeddedCluster
 from schedulers import Driver
 from tests.faults.harness.cluster import identify_processes, play, staged, until
 from tests.faults.harness.stray_processes import count_lines
-from tests.faults.programs.crowd import NEED, Crowd, describe, driving, introduce, run_canary
+from tests.faults.programs.batch_scheduler import (
+    NEED,
+    Crowd,
+    describe,
+    driving,
+    introduce,
+    run_canary,
+)
 
 MIB = 1 << 20
 

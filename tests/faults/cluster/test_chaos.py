@@ -16,7 +16,7 @@ from pathlib import Path
 from quorate.cli.dev.cluster import EmbeddedCluster
 from quorate.cli.dev.processes import Child
 from tests.faults.harness.cluster import identify_processes, staged, until_whole
-from tests.faults.programs.crowd import Crowd, Stream, driving, introduce
+from tests.faults.programs.batch_scheduler import Crowd, Stream, driving, introduce
 from tests.support.effort import effort
 
 ROUNDS = effort(2, 10)

@@ -10,7 +10,7 @@ import pytest
 from quorate.cli.dev.cluster import EmbeddedCluster
 from tests.faults.harness.cluster import find_leader, identify_processes, play, staged, until_whole
 from tests.faults.harness.shim import set_clock
-from tests.faults.programs.crowd import Crowd, Stream, driving, introduce
+from tests.faults.programs.batch_scheduler import Crowd, Stream, driving, introduce
 
 HOUR_S = 3600
 PACES = (0.8, 1.0, 1.2, 1.2)  # of the masters, then of the agent

@@ -16,7 +16,7 @@ from tests.faults.harness.cluster import (
     until_whole,
 )
 from tests.faults.harness.stray_processes import count_lines, guest, master_arguments
-from tests.faults.programs.crowd import Crowd, driving, introduce, run_canary
+from tests.faults.programs.batch_scheduler import Crowd, driving, introduce, run_canary
 
 TERMS = 3  # more elections than the cluster itself has seen
 SAID = "ignoring a master of another cluster"

@@ -22,7 +22,7 @@ from tests.faults.harness.cluster import (
     until_answered,
 )
 from tests.faults.harness.gates import Gates
-from tests.faults.programs.crowd import Crowd, driving, introduce, run_canary
+from tests.faults.programs.batch_scheduler import Crowd, driving, introduce, run_canary
 
 EXITS = {0: 0, 1: 5, 2: 77}
 FAILOVER_S = 2.0

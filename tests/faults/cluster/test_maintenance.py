@@ -14,7 +14,7 @@ from protocol.messages.values import TaskReason, TaskState
 from quorate.cli.dev.cluster import EmbeddedCluster
 from schedulers import Driver
 from tests.faults.harness.cluster import play, staged, until
-from tests.faults.programs.crowd import Crowd, driving, introduce
+from tests.faults.programs.batch_scheduler import Crowd, driving, introduce
 
 
 class Mover(Crowd):

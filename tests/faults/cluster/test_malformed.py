@@ -25,7 +25,7 @@ from quorate.cli.client import fetch_list
 from quorate.cli.dev.cluster import EmbeddedCluster
 from tests.faults.harness.cluster import play, staged, until
 from tests.faults.harness.stray_processes import count_lines
-from tests.faults.programs.crowd import run_canary
+from tests.faults.programs.batch_scheduler import run_canary
 from tests.unit.protocol.codecs.mutations import mutate
 
 SEED = 7

@@ -31,7 +31,7 @@ from tests.faults.harness.cluster import (
     until,
     until_whole,
 )
-from tests.faults.programs.crowd import Crowd, Stream, driving, introduce
+from tests.faults.programs.batch_scheduler import Crowd, Stream, driving, introduce
 
 BIG = parse_resources("cpus:0.05;mem:5GiB")
 HOSTS, STORM, BEFORE = 20, 500, 1000

@@ -18,7 +18,7 @@ from tests.faults.harness.stray_processes import (
     run_quorate,
     write_credentials,
 )
-from tests.faults.programs.crowd import run_canary
+from tests.faults.programs.batch_scheduler import run_canary
 
 
 @pytest.fixture(scope="module")

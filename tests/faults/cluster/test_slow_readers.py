@@ -17,7 +17,7 @@ from quorate.cli.dev.cluster import EmbeddedCluster
 from schedulers.keeper import StateClient
 from tests.faults.harness.cluster import play, staged, until
 from tests.faults.harness.stray_processes import count_lines
-from tests.faults.programs.crowd import introduce
+from tests.faults.programs.batch_scheduler import introduce
 from tests.unit.protocol.transport.loopback import RawLink
 
 DEAF = 100

@@ -1,4 +1,4 @@
-"""A cluster of real processes to be hurt, and what is left of it when it was ended."""
+"""A cluster of real processes for fault injection, and a check for leftovers after it stops."""
 
 import asyncio
 import contextlib

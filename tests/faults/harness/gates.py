@@ -1,4 +1,4 @@
-"""Tasks that end when a test wants it, whoever runs at that time."""
+"""Tasks that exit when the test releases them, whichever daemons run at that time."""
 
 from pathlib import Path
 

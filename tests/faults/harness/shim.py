@@ -1,4 +1,4 @@
-"""Libraries put before the C library: a disk that fails, clocks that are set and go wrong."""
+"""Preloaded libraries that inject disk failures and clock errors."""
 
 import shutil
 import subprocess

@@ -1,4 +1,4 @@
-"""Three processes of one log, each in a network of its own, and all that they say."""
+"""Three log members in separate network namespaces, with their captured output."""
 
 import asyncio
 import contextlib

@@ -1,4 +1,4 @@
-"""A virtual machine in user space (User Mode Linux), whose kernel has what the host's may lack."""
+"""A User Mode Linux virtual machine, for kernel features that the host may lack."""
 
 import contextlib
 import os

@@ -1,4 +1,4 @@
-"""Runs in a virtual machine whose disk has project quotas: what the agent finds, and what holds."""
+"""Runs in a virtual machine with project quotas, and checks their detection and enforcement."""
 
 import ctypes
 import os
@@ -74,4 +74,5 @@ def main(kind: str) -> None:
     print("resized", *fill(directory))
 
 
-main(sys.argv[1])
+if __name__ == "__main__":
+    main(sys.argv[1])

@@ -1,4 +1,4 @@
-"""A scheduler as a process of its own: launches what its arguments say, until it is killed.
+"""A scheduler process that launches the tasks in its arguments and runs until it is killed.
 
 Arguments: masters, credentials file, token, failover timeout in seconds, then task=script pairs.
 """
@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from protocol.credentials import load_credentials
 from protocol.messages.values import TaskStatus
 from schedulers import Driver, Framework
-from tests.faults.programs.crowd import Crowd
+from tests.faults.programs.batch_scheduler import Crowd
 
 
 class Teller(Crowd):

@@ -1,4 +1,4 @@
-"""One member of a log as a process: appends numbers while it leads, and says what it knows.
+"""A log member process that appends numbers while it leads and prints its state.
 
 `python -m tests.faults.programs.log_member PLACE DIRECTORY BALLAST NAME NAME NAME`, with so many
 bytes that mean nothing in its snapshots; then on its input `hold` to be told what it holds, and

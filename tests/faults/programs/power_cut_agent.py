@@ -1,4 +1,4 @@
-"""What runs in a machine whose power is cut: an agent with tasks and a volume, and their master.
+"""The guest of a power-loss test: a master, and an agent with tasks and a volume.
 
 Waits for the cut with one task that runs, one that ended while no agent was there, and one whose
 end nobody acknowledged. Says after the next boot what the agent tells of them.

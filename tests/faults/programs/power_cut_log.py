@@ -1,4 +1,4 @@
-"""What runs in a machine whose power is cut: members of one log, each on a disk of its own.
+"""The guest of a power-loss test: the members of one log, each on its own disk.
 
 Says on the console what the log holds when it is up, then what it acknowledges, until the cut.
 Arguments: how many members; `forgetful` for journals without fsync.

@@ -20,7 +20,7 @@ from rlog.storage.integrity.quarantine import prepare
 from rlog.storage.integrity.verify import verify_directory
 from rlog.storage.lmdb_store import Store
 from rlog.storage.rows import MemberState
-from tests.faults.programs.storing import finish, snapshot_of
+from tests.faults.programs.crashing_writer import finish, snapshot_of
 from tests.support.effort import effort
 
 FLIPS = effort(200, 1_000)

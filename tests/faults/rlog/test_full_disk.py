@@ -19,7 +19,7 @@ from tests.faults.harness.cluster import (
     until_whole,
 )
 from tests.faults.harness.disks import fill, small_disk
-from tests.faults.programs.crowd import Crowd, Stream, driving, introduce, run_canary
+from tests.faults.programs.batch_scheduler import Crowd, Stream, driving, introduce, run_canary
 from tests.support.clusters import wait_for
 from tests.support.standalone_log import LoneLog
 

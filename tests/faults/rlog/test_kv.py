@@ -14,8 +14,8 @@ from quorate.cli.dev.cluster import EmbeddedCluster
 from rlog.kv.messages import Change, Condition
 from schedulers.keeper import Refusal, StateClient
 from tests.faults.harness.cluster import find_leader, play, staged, until, until_whole
-from tests.faults.programs.crowd import find_runs, introduce
-from tests.faults.programs.elected import AHEAD
+from tests.faults.programs.batch_scheduler import find_runs, introduce
+from tests.faults.programs.replicated_scheduler import AHEAD
 
 ROUNDS = 3
 JOBS = 40
@@ -100,7 +100,7 @@ class Replicas:
                     *(
                         sys.executable,
                         "-m",
-                        "tests.faults.programs.elected",
+                        "tests.faults.programs.replicated_scheduler",
                         ",".join(target.masters),
                     ),
                     *(target.credentials, name, str(JOBS)),

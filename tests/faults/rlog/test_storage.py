@@ -11,9 +11,9 @@ import pytest
 
 from rlog.storage.lmdb_store import Store
 from tests.faults.harness.shim import failing_disk
-from tests.faults.programs.storing import CHUNK, POINTS, Claims
+from tests.faults.programs.crashing_writer import CHUNK, POINTS, Claims
 
-PROGRAM = [sys.executable, "-m", "tests.faults.programs.storing"]
+PROGRAM = [sys.executable, "-m", "tests.faults.programs.crashing_writer"]
 ROUNDS = 3
 
 

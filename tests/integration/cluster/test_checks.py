@@ -1,4 +1,4 @@
-"""Checks of real tasks: who is ill is ended, who is ready is told, also by the next agent."""
+"""Unhealthy tasks are killed and readiness is reported, also after an agent restart."""
 
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""A scheduler that plans on what it sees of all agents, where its role is open."""
+"""A scheduler that launches by transaction from the cluster view, in an open role."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Schedulers that launch, kill and lose their process, and tell the checkers what they hear."""
+"""Schedulers that launch tasks, kill them and crash, and report their updates to the checkers."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What must hold at every moment of every simulated cluster, and after it has healed."""
+"""The invariants of a simulated cluster, at every step and after its faults have ended."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from master.core.state import State
 from protocol.messages.values import OperationState, TaskState
 from protocol.model.task import is_ended
 from tests.simulation.cluster.cluster import Cluster, Host
-from tests.simulation.cluster.machines import MARK
+from tests.simulation.cluster.hosts import MARK
 
 FOLLOWERS_BEHIND_MAX = 16  # in flight
 

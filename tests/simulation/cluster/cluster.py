@@ -23,7 +23,7 @@ from quorate.testing.loop import Process, VirtualLoop
 from rlog.local_log import LocalLog, LocalLogConfig
 from rlog.storage.data_dir import DiskSpacePoller
 from rlog.storage.integrity.verify import verify_directory
-from tests.simulation.cluster.machines import Machine, SimulatedContainerizer
+from tests.simulation.cluster.hosts import Machine, SimulatedContainerizer
 
 EPOCH_NS = 1_700_000_000_000_000_000
 RESOURCES = "cpus:4;mem:8GiB;disk:10GiB;ports:[31000-31999]"

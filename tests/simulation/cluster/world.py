@@ -24,7 +24,7 @@ from tests.simulation.actors.workload import DEMAND, Plan, SchedulerHost, Seeded
 from tests.simulation.cluster.checkers import BrokenPromiseError, Checkers
 from tests.simulation.cluster.client import ClientHost
 from tests.simulation.cluster.cluster import Cluster, Host
-from tests.simulation.cluster.machines import hide_strangers
+from tests.simulation.cluster.hosts import hide_strangers
 from tests.simulation.engine.disks import make_disks
 from tests.simulation.engine.outcome import Outcome, Shape
 from tests.simulation.engine.power import put_disks

@@ -1,4 +1,4 @@
-"""Many seeds side by side, of one world or of all, and what came of them."""
+"""Run many seeds of one or all worlds in parallel, and collect the results."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Where the disks of simulated machines are: in memory, and removed by who had them made."""
+"""In-memory directories for simulated disks, which their creator removes."""
 
 from __future__ import annotations
 

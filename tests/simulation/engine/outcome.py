@@ -1,4 +1,4 @@
-"""What a seed is given, and what came of it."""
+"""The input and the result of one seed."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A power cut, as a store's file sees it: what was synced is there, and of all else any part."""
+"""Simulates power loss in a store's file: synced data survives, and any part of the rest."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What keepers asked and were told, and the promises it is judged by."""
+"""The history of key-value requests and responses, and the guarantees that it must meet."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Clients of the simulated masters that keep things: keys, a journal, and who leads."""
+"""Simulated clients that use keys, a journal and an election."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""One seed of keeping: masters, keepers, a storm of faults, and what was kept in the end."""
+"""One key-value seed: masters, clients, injected faults and a final check of the state."""
 
 from __future__ import annotations
 

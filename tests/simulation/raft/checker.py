@@ -1,4 +1,4 @@
-"""What an outside observer of the log has seen, and the promises it is checked against."""
+"""The observed history of the log, and the guarantees that it must meet."""
 
 from collections import Counter
 from collections.abc import Sequence

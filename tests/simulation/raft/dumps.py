@@ -1,4 +1,4 @@
-"""The twin of a dumper that forks: the state is that of the moment, all else comes later."""
+"""A fake forking dumper, which captures the state at once and delivers it later."""
 
 from collections.abc import Callable
 from typing import TYPE_CHECKING

@@ -1,4 +1,4 @@
-"""Virtual time: what is to happen, in order."""
+"""Virtual time, as an ordered queue of future events."""
 
 import heapq
 from collections.abc import Callable

@@ -1,4 +1,4 @@
-"""One simulated member: the real Raft and the real store, and a disk that nobody can rely on."""
+"""One simulated member: the real Raft and the real store on an unreliable disk."""
 
 import random
 import shutil

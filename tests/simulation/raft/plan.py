@@ -1,4 +1,4 @@
-"""What a run is like: how many members, and which faults are its theme."""
+"""The plan of a run: its number of members and its theme of faults."""
 
 from dataclasses import dataclass
 from enum import StrEnum

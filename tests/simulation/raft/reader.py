@@ -1,4 +1,4 @@
-"""What a simulated member's log is read by: registers, a queue and a digest of all."""
+"""The log reader of a simulated member: registers, a queue and a digest."""
 
 import struct
 import zlib

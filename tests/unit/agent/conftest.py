@@ -1,4 +1,4 @@
-"""What several tests of the agent need."""
+"""Shared fixtures of the agent's tests."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""What each version of the masters' log is: its schema, a log and a snapshot, as it wrote them.
+"""Records the schema, a log and a snapshot for each version of the masters' log.
 
 `python -m tests.unit.master.recording` writes down the version of the code as it is. Do so when the
 schema has grown, until the version is released; then raise `RELEASED` and never touch it again.

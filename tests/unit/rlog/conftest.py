@@ -1,4 +1,4 @@
-"""What the tests of the loop, of the log and of its members share."""
+"""Shared fixtures of the tests of the apply loop, the log and its members."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -8,8 +8,8 @@ from structlog.testing import capture_logs
 
 from rlog.storage.lmdb_store import Store
 from tests.unit.rlog.apply.harness import House
-from tests.unit.rlog.sites import NAMES, Cluster
 from tests.unit.rlog.storage.harness import open_store
+from tests.unit.rlog.virtual_members import NAMES, Cluster
 
 
 @pytest.fixture

@@ -11,7 +11,7 @@ from rlog.log import Committed
 from rlog.messages import Appended, RaftMessage
 from rlog.read_callbacks import CALLBACKS_PER_ITERATION
 from rlog.replica_step import BACKGROUND_DELAY_S
-from tests.unit.rlog.sites import NAMES, Cluster, append, read
+from tests.unit.rlog.virtual_members import NAMES, Cluster, append, read
 
 
 def test_leader_whose_disk_is_the_slowest_tells_of_room_when_it_has_caught_up(

@@ -11,7 +11,7 @@ from rlog.storage.lmdb_store import Store
 from rlog.storage.log_buffer import WriteJob
 from rlog.storage.readonly import open_readonly
 from rlog.transport import check_message
-from tests.unit.rlog.sites import NAMES, Cluster, append, read
+from tests.unit.rlog.virtual_members import NAMES, Cluster, append, read
 
 
 def test_single_voter_leads_without_waiting(cluster: Cluster) -> None:

@@ -1,4 +1,4 @@
-"""A master in this process that leads, keeps what a scheduler says, and says what a test wants."""
+"""An in-process leader that records a scheduler's calls and sends a test's messages."""
 
 import asyncio
 from collections.abc import Callable

@@ -1,4 +1,4 @@
-"""What was wrong with the library as it comes, in the shape that it would have in our classes."""
+"""The defects of unmodified pysyncobj, reproduced in Quorate's Raft classes."""
 
 from collections.abc import Callable
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""Who belongs in a simulated cluster: random changes, and disks that may be lost now."""
+"""Random membership changes, and the choice of disks that may safely be lost."""
 
 import random
 

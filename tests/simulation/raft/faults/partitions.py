@@ -1,4 +1,4 @@
-"""The shapes in which a network falls apart: who no longer reaches whom."""
+"""The shapes of network partitions."""
 
 import random
 from collections.abc import Sequence

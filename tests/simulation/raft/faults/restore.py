@@ -1,4 +1,4 @@
-"""An operator who restores backups: for a whole cluster, and for one member of one that lives."""
+"""An operator that restores backups, for a whole cluster or for one member of a live one."""
 
 from __future__ import annotations
 

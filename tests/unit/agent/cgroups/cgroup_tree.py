@@ -1,4 +1,4 @@
-"""A cgroup tree in memory: what the kernel does when groups are made, written and removed."""
+"""An in-memory cgroup tree that imitates the kernel's handling of creates, writes and removals."""
 
 import errno
 import os

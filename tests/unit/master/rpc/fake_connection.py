@@ -1,4 +1,4 @@
-"""The verified twin of a link: keeps what was sent over it."""
+"""A verified fake connection that records the messages sent over it."""
 
 from collections.abc import Callable
 

@@ -1,4 +1,4 @@
-"""Values of every message, made from what the schemas say fits each field."""
+"""Strategies that generate every message from its schema."""
 
 import importlib
 from functools import cache

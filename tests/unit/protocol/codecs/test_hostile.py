@@ -1,4 +1,4 @@
-"""Hostile connections cost the server neither its life, nor a good link, nor a descriptor."""
+"""Hostile connections neither crash the server, disturb other connections nor leak descriptors."""
 
 import asyncio
 import os

@@ -1,4 +1,4 @@
-"""Servers, callers and receivers over loopback sockets, for tests of links."""
+"""Servers, clients and receivers over loopback sockets, for connection tests."""
 
 import asyncio
 import contextlib

@@ -15,7 +15,7 @@ from rlog.storage.integrity.verify import verify_directory
 from rlog.storage.lmdb_store import Store
 from rlog.storage.readonly import LogSummary, open_readonly
 from rlog.storage.rows import MemberState
-from tests.unit.rlog.sites import NAMES, Cluster, Site, append
+from tests.unit.rlog.virtual_members import NAMES, Cluster, Site, append
 
 STATE = bytes(range(256)) * 40
 

@@ -13,7 +13,7 @@ from protocol.errors import NotLeader, Unavailable
 from rlog.admin.membership_log import REMOVED
 from rlog.raft.conf_change import ChangeRefused
 from rlog.storage.lmdb_store import Store
-from tests.unit.rlog.sites import NAMES, Cluster, Site, append
+from tests.unit.rlog.virtual_members import NAMES, Cluster, Site, append
 
 
 @pytest.fixture

@@ -1,4 +1,4 @@
-"""A machine that counts, and can be told to fail in every place where a machine can."""
+"""A counting state machine that can be made to fail at every stage."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field

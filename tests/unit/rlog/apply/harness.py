@@ -1,4 +1,4 @@
-"""A loop over a memory log, and what leaves it."""
+"""An apply loop over an in-memory log, with a recorder of its output."""
 
 from typing import Any
 

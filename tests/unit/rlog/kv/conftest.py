@@ -1,4 +1,4 @@
-"""What the tests of spaces share."""
+"""Shared fixtures of the key-value tests."""
 
 import pytest
 

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from rlog.raft.conf_change import ChangeRefused
-from tests.unit.rlog.sites import NAMES, Cluster, Site, append
+from tests.unit.rlog.virtual_members import NAMES, Cluster, Site, append
 
 BALLAST = b"x" * (200 << 10)  # two of them are more than the leader sends at once
 

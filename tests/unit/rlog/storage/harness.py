@@ -1,4 +1,4 @@
-"""Stores for tests, and what tests do with them."""
+"""Stores and helpers for the storage tests."""
 
 import zlib
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""What a benchmark leaves when it is ended from outside: nothing, or what the next one removes."""
+"""A killed benchmark leaves no files, or the next benchmark removes them."""
 
 import signal
 import subprocess
@@ -8,14 +8,14 @@ from collections.abc import Callable
 from pathlib import Path
 
 from tests.bench.measure import ROOT
-from tests.bench.places import clear_leftovers
+from tests.bench.work_dirs import clear_leftovers
 
 WAIT_S_MAX = 60.0
 SCRIPT = """
 import signal, sys
 from pathlib import Path
 from tests.bench.rlog.members import members
-from tests.bench.places import bench_directory
+from tests.bench.work_dirs import bench_directory
 if __name__ == "__main__":
     with bench_directory(sys.argv[1]) as directory, members(Path(directory)) as cluster:
         cluster.leader()

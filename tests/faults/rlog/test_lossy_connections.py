@@ -1,4 +1,4 @@
-"""Members of a log on bad links: frames lost, repeated, late and overtaken; one that is narrow."""
+"""Log members on connections that lose, repeat, delay and reorder frames, or are slow."""
 
 import asyncio
 import time

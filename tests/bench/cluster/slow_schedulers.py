@@ -29,7 +29,7 @@ from protocol.messages.values import TaskDescription
 from protocol.model.quantities import listed_quantities
 from protocol.resources import Resources
 from protocol.support.decision import Decision, Refused
-from tests.bench.cluster.cell import Cell, Listener
+from tests.bench.cluster.virtual_cluster import Cell, Listener
 
 GATHER_S = 0.05  # after the first offer: the others of a pass come by then
 

@@ -1,4 +1,4 @@
-"""The reader of a member under measurement: appends under a load, keeps a state, tells times."""
+"""The log reader of a benchmarked member. It appends, keeps a state and reports timings."""
 
 import asyncio
 import random

@@ -1,4 +1,4 @@
-"""The judge of what keepers were told: honest histories pass, impossible ones do not."""
+"""The key-value checker accepts valid histories and rejects impossible ones."""
 
 import pytest
 

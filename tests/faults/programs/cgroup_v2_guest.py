@@ -1,4 +1,4 @@
-"""What runs in a machine with control groups of version 2 alone: containers, and how they fare.
+"""Runs containers in a virtual machine that has only cgroup v2, and reports the results.
 
 Says on the console, in words and numbers, what became of each.
 """

@@ -1,4 +1,4 @@
-"""Schedulers that launch many small tasks and write down all that they are told."""
+"""Schedulers that launch many small tasks and record every status update."""
 
 import asyncio
 import contextlib

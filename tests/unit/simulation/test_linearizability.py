@@ -1,4 +1,4 @@
-"""The checker of histories: good ones pass, bad ones do not, whatever was concurrent."""
+"""The linearizability checker accepts valid histories and rejects invalid ones."""
 
 import itertools
 import random

@@ -1,4 +1,4 @@
-"""Revocable tasks on what others hold and do not use: lent, held back, and ended for those."""
+"""Revocable tasks on unused allocations are launched, throttled and killed."""
 
 from collections.abc import Iterator
 from typing import Any

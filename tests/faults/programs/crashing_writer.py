@@ -1,7 +1,8 @@
-"""A process that writes a log, says what is durable, and dies where it is told to.
+"""A process that writes a log, prints its durable state and crashes at a given point.
 
-`python -m tests.faults.programs.storing DIRECTORY POINT [FILE CALL]`: kills itself at POINT (`-`:
-nowhere); with FILE and CALL it makes that system call fail once it has written for a while.
+`python -m tests.faults.programs.crashing_writer DIRECTORY POINT [FILE CALL]`
+kills itself at POINT, or never if that is `-`. With FILE and CALL, it makes that system call fail
+once it has written for a while.
 """
 
 import os

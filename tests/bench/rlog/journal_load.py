@@ -1,4 +1,4 @@
-"""A journal that is written for ever."""
+"""A load that appends to a journal continuously."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,4 +1,4 @@
-"""Masters' logs in virtual time, with real links between them."""
+"""Log members in virtual time, with real connections between them."""
 
 import asyncio
 import random

@@ -1,6 +1,6 @@
 """A scheduler with replicas: the elected one launches numbered jobs, each once; a process each.
 
-`python -m tests.faults.programs.elected MASTERS CREDENTIALS HOLDER JOBS LEDGER`
+`python -m tests.faults.programs.replicated_scheduler MASTERS CREDENTIALS HOLDER JOBS LEDGER`
 """
 
 import asyncio
@@ -17,7 +17,7 @@ from rlog.client.election import Election, Leadership
 from rlog.kv.messages import Change, Condition
 from schedulers import Driver, Framework, Scheduler
 from schedulers.keeper import Refusal, StateClient
-from tests.faults.programs.crowd import note_run
+from tests.faults.programs.batch_scheduler import note_run
 
 NEED = parse_resources("cpus:0.05;mem:32MiB")
 AHEAD = 3  # jobs under way at a time

@@ -1,4 +1,4 @@
-"""A simulated machine: its containers live on when its agent dies, and remember how they ended."""
+"""A simulated host. Its containers outlive the agent and keep their exit statuses."""
 
 from __future__ import annotations
 

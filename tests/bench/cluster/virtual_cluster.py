@@ -1,4 +1,4 @@
-"""A cell in virtual time: the master's core, tasks that end by themselves, and what comes when."""
+"""A cluster in virtual time: the master's core, tasks with a fixed duration and an event queue."""
 
 import heapq
 from collections.abc import Callable

@@ -1,4 +1,4 @@
-"""Directories of benchmarks, and what is left of those that were killed."""
+"""Temporary directories for benchmarks, and cleanup after a benchmark that was killed."""
 
 import contextlib
 import os
