@@ -6,6 +6,7 @@ from collections import defaultdict
 
 import pytest
 
+from protocol.messages.operator import LiftGuard
 from schedulers.cron.scheduler import CronScheduler
 from schedulers.cron.schedules import format_time
 from tests.support.effort import effort
@@ -68,6 +69,8 @@ async def test_each_due_run_starts_once_in_its_window_or_is_recorded(cluster, se
         )
     await cron.apply(*jobs)
     dead = await inject_faults(cluster, rng, start + DURATION_S)
+    # After three agents have died, the mass-failure guard keeps their tasks running.
+    await cluster.ask(LiftGuard(for_ns=600 * 10**9))
 
     def settled():
         leading = [each.scheduler for each in cluster.replicas if each.scheduler]
