@@ -21,7 +21,7 @@ def _entry(application: str, panel: str, summary: str) -> Entry:
 
 COMMANDS = {
     "run": Entry("schedulers.run.main:app", WORK, "Run a command in the cluster and wait for it."),
-    "service": _entry("frameworks.service.commands:app", WORK, "Run and update services."),
+    "service": _entry("service.commands:app", WORK, "Run and update services."),
     "cron": _entry("cron.commands:app", WORK, "Run jobs on a schedule or after other jobs."),
     "task": _entry("task.commands:app", WORK, "List, inspect, enter and kill tasks."),
     "framework": _entry("scheduling.framework:app", WORK, "List, inspect and remove frameworks."),

@@ -12,7 +12,7 @@ import heapq
 import random
 import sys
 from collections.abc import Callable, Coroutine
-from typing import Any
+from typing import Any, TypeVar
 
 from protocol.errors import DiskFull
 from quorate.testing.network import Network
@@ -23,6 +23,8 @@ ROUNDING_S = 1e-6
 RESOLUTION_S = 1e-9  # callbacks that are due within this time run in the same iteration
 SCHEDULED_MIN = 100  # the heap is searched for cancelled timers only above this size
 START_S = 1000.0  # not 0, so that a timestamp of 0.0 for "never" does not look recent
+
+T = TypeVar("T")
 
 
 class Process:
@@ -277,7 +279,7 @@ class VirtualLoop(asyncio.BaseEventLoop):
         if isinstance(error, AssertionError | RuntimeError | KeyError | TypeError | AttributeError):
             self.failures.append(f"{context.get('message')}: {error!r}")
 
-    def spawn(self, process: Process, work: Coroutine[Any, Any, object]) -> asyncio.Task[Any]:
+    def spawn(self, process: Process, work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
         """Run a coroutine in a process."""
         return process.enter().run(self.create_task, work)
 

@@ -7,7 +7,7 @@ from protocol.transport.operator_client import OperatorClient
 from quorate.cli.client import connect, run
 from quorate.cli.commands.frameworks.client import SchedulerClient
 from quorate.cli.commands.frameworks.options import SchedulerTarget
-from quorate.cli.commands.frameworks.service.paths import service_path
+from quorate.cli.commands.service.paths import service_path
 from quorate.cli.commands.task.framework_logs import FrameworkReader
 from quorate.cli.commands.task.logs import LogOptions
 

@@ -22,7 +22,7 @@ from protocol.errors import Unavailable
 from protocol.transport.reconnecting_client import parse_address
 from quorate.cli.commands.frameworks.client import SchedulerClient
 from quorate.cli.commands.frameworks.options import SchedulerTarget
-from quorate.cli.commands.frameworks.service.paths import API
+from quorate.cli.commands.service.paths import API
 from quorate.cli.target import CommandError, MisuseError
 from schedulers.services.discovery.dns_server import serving_dns
 from schedulers.services.discovery.haproxy import render_config

@@ -9,8 +9,8 @@ from protocol.support.text import escape
 from quorate.cli.commands.frameworks.client import ApiError, SchedulerClient
 from quorate.cli.commands.frameworks.definitions import load_definition
 from quorate.cli.commands.frameworks.options import SchedulerTarget
-from quorate.cli.commands.frameworks.service.paths import API, Json, service_path
-from quorate.cli.commands.frameworks.service.progress import follow_deployment
+from quorate.cli.commands.service.paths import API, Json, service_path
+from quorate.cli.commands.service.progress import follow_deployment
 from quorate.cli.target import CommandError
 
 VALUE_CHARACTERS_MAX = 60

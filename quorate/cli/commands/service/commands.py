@@ -48,7 +48,7 @@ def apply(
     scheduler: SchedulerTarget, file: DefinitionFile, force: Force = False, detach: Detach = False
 ) -> None:
     """Deploy the apps, pods or groups in a file. Exit with 1 if the deployment fails."""
-    from quorate.cli.commands.frameworks.service import changes
+    from quorate.cli.commands.service import changes
 
     changes.apply(scheduler, file, is_forced=force, waits=not detach)
 
@@ -57,7 +57,7 @@ def apply(
 @on_services
 def plan(scheduler: SchedulerTarget, file: DefinitionFile, output: Output = "table") -> None:
     """Show the steps that `apply` would take. Exit with 1 if it would be refused."""
-    from quorate.cli.commands.frameworks.service import changes
+    from quorate.cli.commands.service import changes
 
     changes.plan(scheduler, file, output)
 
@@ -66,7 +66,7 @@ def plan(scheduler: SchedulerTarget, file: DefinitionFile, output: Output = "tab
 @on_services
 def list_services(scheduler: SchedulerTarget, output: Output = "table") -> None:
     """List services with their states and numbers of instances."""
-    from quorate.cli.commands.frameworks.service import listings
+    from quorate.cli.commands.service import listings
 
     listings.list_services(scheduler, output)
 
@@ -75,7 +75,7 @@ def list_services(scheduler: SchedulerTarget, output: Output = "table") -> None:
 @on_services
 def status(scheduler: SchedulerTarget, service: Service, output: Output = "table") -> None:
     """Show a service's versions and instances, and why an instance is waiting."""
-    from quorate.cli.commands.frameworks.service import listings
+    from quorate.cli.commands.service import listings
 
     listings.show_status(scheduler, service, output)
 
@@ -90,7 +90,7 @@ def scale(
     detach: Detach = False,
 ) -> None:
     """Set the number of instances. Scaling down keeps persistent volumes."""
-    from quorate.cli.commands.frameworks.service.changes import change
+    from quorate.cli.commands.service.changes import change
 
     body = {"instances": instances}
     change(scheduler, service, "scale", body=body, is_forced=force, waits=not detach)
@@ -102,7 +102,7 @@ def restart(
     scheduler: SchedulerTarget, service: Service, force: Force = False, detach: Detach = False
 ) -> None:
     """Replace all instances in a rolling update."""
-    from quorate.cli.commands.frameworks.service.changes import change
+    from quorate.cli.commands.service.changes import change
 
     change(scheduler, service, "restart", is_forced=force, waits=not detach)
 
@@ -111,7 +111,7 @@ def restart(
 @on_services
 def promote(scheduler: SchedulerTarget, service: Service, detach: Detach = False) -> None:
     """Continue an update past its canaries."""
-    from quorate.cli.commands.frameworks.service.changes import change
+    from quorate.cli.commands.service.changes import change
 
     change(scheduler, service, "promote", waits=not detach)
 
@@ -128,7 +128,7 @@ def rollback(
     detach: Detach = False,
 ) -> None:
     """Reverse the running deployment, or else return to the previous configuration."""
-    from quorate.cli.commands.frameworks.service.changes import change
+    from quorate.cli.commands.service.changes import change
 
     change(scheduler, service, "rollback", version=version, is_forced=force, waits=not detach)
 
@@ -143,7 +143,7 @@ def remove(
     detach: Detach = False,
 ) -> None:
     """Stop a service or a group, and delete its persistent volumes."""
-    from quorate.cli.commands.frameworks.service.changes import change
+    from quorate.cli.commands.service.changes import change
 
     confirm(f"Remove {service} and delete its persistent volumes?", is_agreed=yes)
     change(scheduler, service, "", method="DELETE", is_forced=force, waits=not detach)
@@ -159,7 +159,7 @@ def logs(
     tail: Tail = None,
 ) -> None:
     """Print the output of a service's tasks, with the task's id before each line."""
-    from quorate.cli.commands.frameworks.service.logs import print_service_logs
+    from quorate.cli.commands.service.logs import print_service_logs
     from quorate.cli.commands.task.logs import LogOptions
 
     print_service_logs(
@@ -171,7 +171,7 @@ def logs(
 @on_services
 def endpoints(scheduler: SchedulerTarget, output: Output = "table") -> None:
     """List the addresses of all instances that are healthy and ready."""
-    from quorate.cli.commands.frameworks.service import listings
+    from quorate.cli.commands.service import listings
 
     listings.list_endpoints(scheduler, output)
 
@@ -201,7 +201,7 @@ def discover(
     ] = False,
 ) -> None:
     """Publish the endpoints through DNS or HAProxy, and keep them current."""
-    from quorate.cli.commands.frameworks.service.discover import HaproxyFile, run_discovery
+    from quorate.cli.commands.service.discover import HaproxyFile, run_discovery
 
     haproxy = HaproxyFile.from_flags(haproxy_config, haproxy_bind, haproxy_reload)
     run_discovery(scheduler, haproxy, dns, domain, is_once=once)

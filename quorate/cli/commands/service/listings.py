@@ -8,7 +8,7 @@ from protocol.support.tables import Column, print_table
 from protocol.support.text import escape
 from quorate.cli.commands.frameworks.client import SchedulerClient
 from quorate.cli.commands.frameworks.options import SchedulerTarget
-from quorate.cli.commands.frameworks.service.paths import API, Json, service_path
+from quorate.cli.commands.service.paths import API, Json, service_path
 
 VERSIONS_SHOWN = 5
 STYLES = {

@@ -8,7 +8,7 @@ import typer
 
 from protocol.support.text import escape
 from quorate.cli.commands.frameworks.client import ApiError, SchedulerClient
-from quorate.cli.commands.frameworks.service.paths import API, Json, service_path
+from quorate.cli.commands.service.paths import API, Json, service_path
 from quorate.cli.target import CommandError
 
 POLL_S = 0.25
