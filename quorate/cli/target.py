@@ -7,12 +7,13 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from protocol.parsing.addresses import parse_address, split_addresses
-from protocol.parsing.text_files import read_json
+from protocol.parsing.text_files import FileError, read_json
 from protocol.support.private_files import open_private
 
 DEFAULT_MASTERS = "127.0.0.1:7000"
 # Relative to the home directory. The file exists while `quorate dev` runs.
 DEV_FILE = ".quorate/dev.json"
+DEV_FILE_REMEDY = "delete this file, which `quorate dev` writes, and restart any dev cluster"
 
 
 class CommandError(Exception):
@@ -44,9 +45,9 @@ def find_target(masters: str, credentials: str, is_insecure: bool) -> Target:
     """Return the named cluster, or else the running dev cluster, or else the local master.
 
     Raises: MisuseError for an invalid address, or if there are no credentials and `is_insecure`
-    is false.
+    is false; CommandError if the dev file is needed and malformed.
     """
-    dev = read_dev_file()
+    dev = None if masters and (credentials or is_insecure) else read_dev_file()
     if not masters and dev is not None:
         return Target(dev.masters, credentials or dev.credentials, is_insecure)
     addresses = split_addresses(masters or DEFAULT_MASTERS) or (masters,)
@@ -71,23 +72,37 @@ def dev_file() -> Path:
 
 
 def read_dev_file() -> Target | None:
-    """Return the running dev cluster, or None if there is none or its process has exited."""
-    try:
-        found = read_json(str(dev_file()))
-        if found["pid"] <= 0 or not isinstance(found["masters"], list):
-            return None
-        os.kill(found["pid"], 0)
-        return Target(tuple(found["masters"]), str(found["credentials"]))
-    except (OSError, ValueError, KeyError, TypeError, OverflowError):
+    """Return the running dev cluster, or None if there is none or its process has exited.
+
+    Raises: CommandError if the file is malformed, so that a command does not reach another cluster.
+    """
+    path = str(dev_file())
+    if not os.path.exists(path):
         return None
+    try:
+        found = read_json(path)
+    except FileError as error:
+        raise CommandError(f"{error}; {DEV_FILE_REMEDY}") from None
+    match found:
+        case {"pid": int(pid), "masters": [_, *_] as masters, "credentials": str(credentials)} if (
+            0 < pid < 2** 31 and all(isinstance(each, str) for each in masters)
+        ):
+            with suppress(OSError):
+                os.kill(pid, 0)
+                return Target(tuple(masters), credentials)
+            return None
+    raise CommandError(f"{path}: expected a valid pid, masters and credentials; {DEV_FILE_REMEDY}")
 
 
 def write_dev_file(target: Target, pid: int) -> None:
+    """Replace the dev file atomically, because other commands may read it at any time."""
     path = dev_file()
     path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     content = {"pid": pid, "masters": target.masters, "credentials": target.credentials}
-    with open(path, "w", encoding="utf-8", opener=open_private) as file:
+    partial = path.with_suffix(f".{pid}.tmp")
+    with open(partial, "w", encoding="utf-8", opener=open_private) as file:
         file.write(json.dumps(content) + "\n")
+    partial.replace(path)
 
 
 def remove_dev_file(pid: int) -> None:

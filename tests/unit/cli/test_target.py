@@ -51,10 +51,23 @@ def test_target_without_a_secret_says_how_to_give_one() -> None:
         find_target("a:1", "", False)
 
 
-def test_dev_file_that_is_damaged_counts_as_none() -> None:
+@pytest.mark.parametrize(
+    "text",
+    [
+        "",
+        '{"pid": "x"',
+        "[]",
+        '{"pid": 0, "masters": ["a:1"], "credentials": ""}',
+        '{"pid": 1, "masters": "a:1", "credentials": ""}',
+        '{"pid": 1, "masters": [1], "credentials": ""}',
+    ],
+)
+def test_malformed_dev_file_is_an_error_unless_a_cluster_is_named(text) -> None:
     write_dev_file(DEV, os.getpid())
-    Path("~/.quorate/dev.json").expanduser().write_text('{"pid": "x"')
-    assert read_dev_file() is None
+    Path("~/.quorate/dev.json").expanduser().write_text(text)
+    with pytest.raises(CommandError, match=r"dev\.json.*delete this file"):
+        find_target("", "", True)
+    assert find_target("a:1", "file", False) == Target(("a:1",), "file")
 
 
 def test_dev_file_goes_away_with_its_own_process_only() -> None:
