@@ -1,8 +1,6 @@
 """Combines an image's defaults with a task's settings into the container spec."""
 
 import os
-import re
-import signal
 import stat
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
@@ -18,8 +16,6 @@ from agent.images.manifests import Runtime
 from agent.images.merged import MergedLayers
 from agent.images.store import Image, ImageStore
 from protocol.messages.values import TaskDescription
-
-REAL_TIME_SIGNAL = re.compile(r"(RTMIN|RTMAX)([+-][0-9]{1,2})?")
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,18 +83,6 @@ def apply_image(
         changes=image.changes,
         working_directory=directory and os.path.join("/", directory),
     )
-
-
-def parse_stop_signal(text: str) -> int:
-    """Parse a signal such as `SIGQUIT`, `quit`, `3` or `SIGRTMIN+3`. Return 0 if it is none."""
-    name = text.strip().upper().removeprefix("SIG")
-    if found := REAL_TIME_SIGNAL.fullmatch(name):
-        number = signal.Signals[f"SIG{found[1]}"] + int(found[2] or 0)
-    elif name.isdecimal() and len(name) <= 2:
-        number = int(name)
-    else:
-        number = int(signal.Signals.__members__.get(f"SIG{name}", 0))
-    return number if 0 < number <= signal.SIGRTMAX else 0
 
 
 def read_in(layers: Sequence[str], path: str) -> bytes:

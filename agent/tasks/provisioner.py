@@ -27,13 +27,14 @@ from agent.fetcher.transfer import DiskFull, Transfer, text_of
 from agent.fetcher.workers import TransferPool
 from agent.images.puller import ImageRules, Puller
 from agent.images.references import name_in_full
-from agent.images.runtime_config import PreparedImage, parse_stop_signal, prepare_image
+from agent.images.runtime_config import PreparedImage, prepare_image
 from agent.images.store import Image, ImageGoneError, ImageStore
 from agent.metrics_hooks import AgentHooks
 from agent.paths import Paths, Sandbox
 from agent.tasks.fetch_progress import Progress
 from agent.tasks.sandbox import Account
 from protocol.messages.agent import Launch
+from protocol.parsing.signals import parse_signal
 
 # Separate thread pools, so that a slow server delays neither the checkpoint nor local copies.
 FETCHING_MAX, COPYING_MAX = 64, 16
@@ -154,7 +155,7 @@ class Provisioner:
     def find_stop_signal(self, launch: int) -> int:
         """Return the StopSignal of a launch's image, or 0 if there is none."""
         image = self.images.image_of(launch)
-        return 0 if image is None else parse_stop_signal(image.runtime.stop_signal)
+        return 0 if image is None else parse_signal(image.runtime.stop_signal)
 
     def free(self) -> int:
         """Delete all unused cache entries and image layers, and return a nonzero amount if any."""

@@ -8,6 +8,10 @@ import re
 _URI = re.compile(r"""(://)(?:[^\s/?#]*@)?([^\s?#'"]*)([?#](?:[^\s'"]*[^\s'":,.])?)?""")
 # Matches credentials in a URI without a scheme, but not an image's `name:tag@sha256:`.
 _LOGIN = re.compile(r"(?<![^\s'\"])[^\s/@:'\"]+:[^\s/@'\"]+@(?!sha256:)")
+TAR_ENDINGS = (
+    *(".tar", ".tar.gz", ".tgz", ".tar.bz2", ".tbz2", ".tbz"),
+    *(".tar.xz", ".txz", ".tar.zst", ".tzst"),
+)
 
 
 def redact_secrets(text: str) -> str:

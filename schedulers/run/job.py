@@ -3,7 +3,6 @@
 import os
 import re
 import shlex
-import signal
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
@@ -17,8 +16,9 @@ from protocol.messages.values import (
     Variable,
 )
 from protocol.model.ids import check_id
-from protocol.model.uris import redact_secrets
+from protocol.model.uris import TAR_ENDINGS, redact_secrets
 from protocol.parsing.constraints import parse_constraints
+from protocol.parsing.signals import parse_signal
 from protocol.resources import parse_amount_flags, sum_resources
 from schedulers.groups import make_group
 from schedulers.matching import Demand, Placement, list_ports, pick_ports
@@ -43,7 +43,7 @@ URI_OPTIONS = ("name", "sha256", "executable", "packed")
 BOOLEANS = dict.fromkeys(("", "true", "yes", "1"), True) | dict.fromkeys(
     ("false", "no", "0"), False
 )
-ARCHIVES = (".tar.gz", ".tgz", ".tar.bz2", ".tar.xz", ".tar.zst", ".tar", ".zip")
+ARCHIVES = (*TAR_ENDINGS, ".zip")
 
 
 @dataclass(frozen=True, slots=True)
@@ -255,17 +255,12 @@ def _parse_variable(text: str) -> Variable:
 
 def _parse_signal(text: str) -> int:
     """Parse a signal such as `INT`, `SIGINT` or `2`. Return 0 for an empty string."""
-    if not text:
-        return 0
-    name = text.upper()
-    try:
-        if name.isdecimal():
-            return int(signal.Signals(int(name)))
-        return int(signal.Signals[name if name.startswith("SIG") else f"SIG{name}"])
-    except (KeyError, ValueError):
+    number = parse_signal(text)
+    if text and not number:
         raise JobError(
             f"--kill-signal {text!r} is not a signal; use a name or number such as INT or 10"
-        ) from None
+        )
+    return number
 
 
 def _parse_mount(text: str) -> Mount:

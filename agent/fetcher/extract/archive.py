@@ -16,13 +16,10 @@ from agent.fetcher.extract.members import (
 )
 from agent.fetcher.extract.tar import CHUNK_BYTES, BadArchive, refuse_unreadable
 from agent.paths import open_parent, split_inside
+from protocol.model.uris import TAR_ENDINGS
 
 RATIO_MAX = 200  # Maximum compression ratio. Programs and text stay below 20.
 RATIO_FREE_BYTES = 64 << 20  # The ratio limit applies only above this extracted size.
-TAR_ENDINGS = (
-    *(".tar", ".tar.gz", ".tgz", ".tar.bz2", ".tbz2", ".tbz"),
-    *(".tar.xz", ".txz", ".tar.zst", ".tzst"),
-)
 MODE_MASK = 0o755  # As tar does for an ordinary user with umask 022. Never setuid or setgid.
 SYMLINKS_MAX = 40  # The kernel's limit for one lookup.
 BLOCK_BYTES = 4096

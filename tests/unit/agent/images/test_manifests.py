@@ -14,7 +14,7 @@ from agent.images.manifests import (
     decode,
     decode_runtime,
 )
-from agent.images.runtime_config import parse_stop_signal
+from protocol.parsing.signals import parse_signal
 
 
 @pytest.mark.parametrize(
@@ -84,4 +84,4 @@ def test_missing_platform_lists_the_available_ones(monkeypatch):
 def test_spellings_of_the_stop_signal():
     valid = {"SIGQUIT": 3, "quit": 3, "3": 3, "SIGRTMIN+3": 37, "RTMAX-1": 63, "SIGWINCH": 28}
     expected = valid | dict.fromkeys(("", "SIGNONE", "99", "RTMAX+1", "_DFL", "9" * 5000), 0)
-    assert {text: parse_stop_signal(text) for text in expected} == expected
+    assert {text: parse_signal(text) for text in expected} == expected

@@ -126,3 +126,14 @@ def test_check_defaults_equal_those_of_the_agent():
         timeout_ns=agent_state.TIMEOUT_NS,
         failures_max=agent_state.FAILURES_MAX,
     )
+
+
+@pytest.mark.parametrize("ending", ["txz", "tbz", "tbz2", "tzst"])
+def test_short_archive_endings_are_extracted(ending) -> None:
+    (uri,) = make_member(JobOptions(("true",), uris=(f"http://h/a.{ending}",))).description.uris
+    assert uri.extract
+
+
+@pytest.mark.parametrize("text", ["SIGRTMIN+3", "rtmin+3", "37"])
+def test_kill_signal_may_be_a_real_time_signal(text) -> None:
+    assert make_member(JobOptions(("true",), kill_signal=text)).description.kill_signal == 37
