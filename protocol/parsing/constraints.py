@@ -9,8 +9,9 @@ from protocol.parsing.numbers import show
 
 FORMS = "rack=r1,r2, zone!=a, gen>=3 or hostname~db-.*"
 
+_DOCKER_NAMES = {"node.hostname": "hostname", "node.id": "agent"}
 _NUMBER = re.compile(r"(\d{1,15})(?:\.(\d{1,3}))?", re.ASCII)
-_SIGN = re.compile(r">=|<=|!=|!~|==|=~|=|~|>|<|\s(?:notin|not in|in)(?=\s*\()")
+_SIGN = re.compile(r">=|<=|!=|!~=?|==|=~|=|~=?|>|<|\s(?:notin|not in|in)(?=\s*\()")
 # A separator begins another constraint only if a name and an operator, or `!name`, follow it.
 _SEPARATOR = (
     r"(?:[,;\n]|&&|\s(?i:and)\s)"
@@ -58,7 +59,7 @@ def _parse_one(text: str) -> Constraint:
     name, values = (
         (text[: found.start()].strip(), text[found.end() :].strip()) if found else ("", "")
     )
-    name = "hostname" if name == "node.hostname" else name.removeprefix("node.labels.")  # Docker.
+    name = _DOCKER_NAMES.get(name) or name.removeprefix("node.labels.")
     if not found or not name or not values or _INVALID_NAME.search(name):
         raise ValueError(f"constraint {show(text)} is not of the form {FORMS}")
     sign = found[0].strip()
@@ -66,7 +67,7 @@ def _parse_one(text: str) -> Constraint:
         pattern = unquote(values)
         if error_text := validate_pattern(pattern):
             raise ValueError(f"constraint {show(text)} has an invalid pattern: {error_text}")
-        return Constraint(name, pattern=pattern, is_negated=sign == "!~")
+        return Constraint(name, pattern=pattern, is_negated=sign[0] == "!")
     if sign[0] in "<>":
         bound = _parse_bound(text, sign, values)
         return Constraint(name, least=bound) if sign[0] == ">" else Constraint(name, most=bound)

@@ -94,6 +94,8 @@ def test_ambiguous_attributes_are_refused(text):
         ("rack in (r1, r2),zone notin (b),!gpu", ["rack=r1,r2", "zone!=b", "no gpu"]),
         ("hostname=~db-[0-9]{1,3},zone=a", ["hostname~db-[0-9]{1,3}", "zone=a"]),
         ("node.labels.rack!=r1", ["rack!=r1"]),
+        ("node.id!=a1", ["agent!=a1"]),
+        ("rack~=r.*,zone!~=b.*", ["rack~r.*", "zone!~b.*"]),
         ("url=http://a:80", ["url=http://a:80"]),
     ],
 )
