@@ -72,3 +72,27 @@ def test_yaml_merges_and_documents(tmp_path):
 def test_bad_file_is_refused(tmp_path, name, content, message):
     with pytest.raises(DefinitionError, match=message):
         load(tmp_path, name, content)
+
+
+def test_units_become_the_numbers_of_the_api(tmp_path):
+    text = """
+    cpus: 500m
+    mem: 1Gi
+    disk: "64"
+    resourceLimits: {cpus: unlimited, mem: 1.5G}
+    checks: [{intervalSeconds: 1m30s}, {size: 1GB}]
+    env: {mem: 1G, retrySeconds: 5m}
+    """
+    assert load(tmp_path, "a.yml", text) == {
+        "cpus": 0.5,
+        "mem": 1024,
+        "disk": "64",
+        "resourceLimits": {"cpus": "unlimited", "mem": 1536},
+        "checks": [{"intervalSeconds": 90}, {"size": 954}],
+        "env": {"mem": "1G", "retrySeconds": "5m"},
+    }
+
+
+def test_unknown_unit_names_the_field(tmp_path):
+    with pytest.raises(DefinitionError, match=r"a\.yml: mem: "):
+        load(tmp_path, "a.yml", "mem: 2 gigs")

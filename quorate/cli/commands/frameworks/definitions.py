@@ -10,6 +10,7 @@ from typing import Any
 
 from protocol.parsing.documents import check_depth
 from protocol.parsing.text_files import FileError, read_stream
+from quorate.cli.commands.frameworks.units import convert_units
 from quorate.cli.target import CommandError
 
 FILE_BYTES_MAX = 4 << 20  # the limit of a request body
@@ -36,6 +37,7 @@ def load_definition(path: str) -> Any:
     form = FORMATS.get(os.path.splitext(path)[1].lower()) or _guess_format(text)
     try:
         value = _plain(_parse(text, form, source), 1, "") if text.strip() else None
+        value = convert_units(value)
     except json.JSONDecodeError as error:
         raise DefinitionError(source, f"{error.msg} (column {error.colno})", error.lineno) from None
     except RecursionError:
