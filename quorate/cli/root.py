@@ -13,6 +13,9 @@ from typer.core import TyperCommand, TyperGroup
 from quorate.cli.dispatch import DEV_CLIENTS, default_to_dev_cluster, exec_daemon, starts_daemon
 from quorate.cli.registry import ALIAS_APPLICATIONS, ALIASES, COMMANDS
 
+# The verbs of Docker and kubectl. A noun's own verb of the same name takes precedence.
+VERB_SYNONYMS = {"ls": "list", "rm": "remove", "describe": "status", "inspect": "status"}
+
 
 @cache
 def load_command(name: str, verb: str = "") -> Any:
@@ -66,12 +69,20 @@ class RootGroup(TyperGroup):
         self.commands = LazyCommands()  # type: ignore[assignment]
 
     def resolve_command(self, ctx: Any, args: list[str]) -> Any:
+        if args[0] == "help" and not ctx.resilient_parsing:
+            if not args[1:]:
+                typer.echo(ctx.get_help())
+                ctx.exit()
+            args = [*args[1:3], "--help"]
         name, *arguments = args
         if ctx.resilient_parsing or not (name in COMMANDS or name in ALIASES):
             return super().resolve_command(ctx, args)  # Completion must not start anything.
         if starts_daemon(name, arguments):
             exec_daemon(name, arguments)
         command = load_command(name, *arguments[:1])
+        verbs = getattr(command, "commands", {})
+        if arguments and arguments[0] not in verbs and VERB_SYNONYMS.get(arguments[0]) in verbs:
+            arguments[0] = VERB_SYNONYMS[arguments[0]]
         if name in DEV_CLIENTS:
             default_to_dev_cluster(command, arguments)
         return name, command, arguments

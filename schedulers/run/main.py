@@ -75,7 +75,7 @@ def run(
     variables: Annotated[
         list[str] | None,
         typer.Option(
-            "--env", metavar="NAME=VALUE", help="Set an environment variable. Repeatable."
+            "-e", "--env", metavar="NAME=VALUE", help="Set an environment variable. Repeatable."
         ),
     ] = None,
     uris: Annotated[
@@ -184,6 +184,9 @@ def run(
     mem: Annotated[
         str,
         typer.Option(
+            "-m",
+            "--mem",
+            "--memory",
             metavar="SIZE",
             help="Memory to allocate to each instance. The enforced limit is at least 32MiB.",
             rich_help_panel=PANEL_RESOURCES,
@@ -242,6 +245,8 @@ def run(
     publish: Annotated[
         list[str] | None,
         typer.Option(
+            "-p",
+            "--publish",
             metavar="PORT",
             help="Publish a container port, such as 80 or 53/udp, on a host port. 31000:80 "
             "selects the host port. Repeatable.",

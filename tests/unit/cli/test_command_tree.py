@@ -117,3 +117,27 @@ def test_only_our_own_flags_select_a_cluster(line, uses_dev_cluster):
     with mock.patch.object(dispatch, "read_dev_file", return_value=Target(("dev:1",), "file")):
         dispatch.default_to_dev_cluster(load_command(name), arguments)
     assert (os.environ.get("QUORATE_MASTERS") == "dev:1") == uses_dev_cluster
+
+
+def test_verbs_of_docker_and_kubectl_select_the_equivalent_verb():
+    for synonym, verb in (("ls", "list"), ("describe", "status"), ("rm", "remove")):
+        assert quorate(f"cron {synonym} --help").output == quorate(f"cron {verb} --help").output
+
+
+@pytest.mark.parametrize("words", ["", "agent", "task logs"])
+def test_help_command_prints_the_help_of_its_arguments(words):
+    assert quorate(f"help {words}").output == quorate(f"{words} --help").output
+
+
+def test_run_takes_the_flags_of_docker():
+    for flag in ("-m", "--memory"):
+        words = ["-e", "A=1", flag, "1g", "-p", "80", "env", "-e"]
+        given = load_command("run").make_context("run", words).params
+        assert (given["mem"], *given["variables"], *given["publish"]) == ("1g", "A=1", "80")
+
+
+def test_lease_of_a_scheduler_is_a_duration():
+    with mock.patch("quorate.cli.commands.frameworks.serve.run_scheduler") as run_scheduler:
+        assert quorate("cron serve --insecure --lease nan").exit_code == 2
+        assert quorate("cron serve --insecure --lease 2500ms").exit_code == 0
+    assert run_scheduler.call_args.args[0].lease_s == 2.5

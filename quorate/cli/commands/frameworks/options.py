@@ -6,6 +6,7 @@ from typing import Annotated, Literal
 
 import typer
 
+from protocol.support.flag_values import duration_flag
 from protocol.support.flags import Command, Principal, with_option_group
 from quorate.cli.options import Credentials, Insecure, Masters
 from quorate.cli.target import Target, find_target
@@ -51,9 +52,8 @@ NoHttpAuth = Annotated[
 Lease = Annotated[
     float,
     typer.Option(
-        metavar="SECONDS",
-        min=0.5,
-        max=60,
+        metavar="DURATION",
+        parser=duration_flag(0.5, 60),
         help="The leader's lease. A standby takes over this long after the leader fails or stalls.",
     ),
 ]
