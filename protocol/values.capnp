@@ -45,7 +45,7 @@ struct Volume {
   state @8 :VolumeState;
   disk @9 :Text;                  # The name of the disk resource. Empty: "disk".
 }
-# Mounts a persistent volume in a task. `path` is relative to the sandbox.
+# Mounts a persistent volume in a task. `path` is in the sandbox, or if absolute in the image.
 struct Mount { volume @0 :Text; path @1 :Text; isReadOnly @2 :Bool; }
 
 # The state of a reservation or volume operation.

@@ -17,7 +17,7 @@ DEFAULT_ISOLATION = Isolation()  # The strictest isolation.
 
 @dataclass(frozen=True, slots=True)
 class MountedVolume:
-    """A host directory that is mounted at `path`, relative to the sandbox."""
+    """A host directory that is mounted at `path`: in the sandbox, or if absolute in the image."""
 
     directory: str
     path: str

@@ -59,7 +59,7 @@ class LaunchSpec(NamedTuple):
     hostname: str
     has_namespaces: bool
     hierarchy: dict[str, object]
-    binds: tuple[tuple[str, str, bool], ...] = ()  # Volumes: source, sandbox path, read-only.
+    binds: tuple[tuple[str, str, bool], ...] = ()  # Volumes: source, path, read-only.
     cpus_limit_milli: int = 0
     memory_limit_bytes: int = 0
     is_revocable: bool = False

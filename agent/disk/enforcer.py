@@ -157,7 +157,7 @@ class DiskEnforcer:
         sandbox, root = self._sandbox_of(record), str(self._paths.root(record.launch))
         pid = record.newest.pid
         has_root, has_image = os.path.isdir(root), bool(record.description.container.image.name)
-        volumes = tuple(f"{sandbox}/{mount.path}" for mount in record.description.volumes)
+        volumes = tuple(os.path.join(sandbox, mount.path) for mount in record.description.volumes)
         temporary = (TMP, VAR_TMP) if has_root and not has_image else ()
         usage = unlinked.below(pid, (*_names_of(sandbox), *temporary), volumes)
         usage = usage.plus(measure(sandbox))
@@ -185,7 +185,7 @@ class DiskEnforcer:
             if volume is None or mount.is_read_only:
                 continue
             path = str(self._paths.volume(volume.id, volume.number, volume.disk))
-            directories = (f"{self._sandbox_of(record)}/{mount.path}", *_names_of(path))
+            directories = (os.path.join(self._sandbox_of(record), mount.path), *_names_of(path))
             unnamed = unlinked.below(record.newest.pid, directories)
             if volume.id not in sizes:
                 sizes[volume.id] = measure(path)

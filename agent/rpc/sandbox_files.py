@@ -100,7 +100,7 @@ def find_volumes(state: State, live: int) -> VolumeMounts:
     return {
         split_inside(mount.path): volume
         for mount in mounts
-        if (volume := state.volumes.get(mount.volume))
+        if not mount.path.startswith("/") and (volume := state.volumes.get(mount.volume))
     }
 
 

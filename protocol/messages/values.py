@@ -103,7 +103,7 @@ VOLUME_UNSET = Volume()
 
 @record
 class Mount:
-    """Mounts a persistent volume in a task. `path` is relative to the sandbox."""
+    """Mounts a persistent volume in a task. `path` is in the sandbox, or if absolute in the image."""
 
     volume: str = ""
     path: str = ""

@@ -7,6 +7,7 @@ IMAGE_CHARACTERS_MAX = 4096
 PATH_CHARACTERS_MAX = 256
 SECRETS_MAX = 16
 SECRETS = "secrets"  # The sandbox directory that holds a task's secrets.
+KERNEL_DIRECTORIES = ("proc", "sys", "dev")
 
 
 def validate_container(container: Container) -> str:
@@ -35,15 +36,23 @@ def validate_mount_paths(description: TaskDescription) -> str:
         taken.append(("group",))
     if description.container.secrets:
         taken.append((SECRETS,))
+    # The parts of an absolute path start with "", so it never overlaps a path in the sandbox.
+    taken += [("", name) for name in KERNEL_DIRECTORIES]
+    for each in description.container.isolation.host_paths:
+        taken.append(tuple((each.path or each.source).split("/")))
     for volume, path in ((each.volume, each.path) for each in description.volumes):
         parts = tuple(path.split("/"))
-        error_text = next((error_text for part in parts if (error_text := check_id(part))), None)
+        is_in_image = path.startswith("/") and bool(description.container.image.name)
+        names = parts[1:] if is_in_image else parts
+        error_text = next(filter(None, map(check_id, names)), None)
+        if path.startswith("/") and not is_in_image:
+            error_text = "an absolute path needs an image"
         if len(path) > PATH_CHARACTERS_MAX:
             error_text = f"it has more than {PATH_CHARACTERS_MAX} characters"
         if any(parts[: len(other)] == other or other[: len(parts)] == parts for other in taken):
             error_text = "it overlaps another mount or a reserved name"
         if error_text:
-            where = f"invalid sandbox path {path[:80]!r}"
+            where = f"invalid {'image' if is_in_image else 'sandbox'} path {path[:80]!r}"
             return f"volume {volume[:140]!r} has the {where}: {error_text}"
         taken.append(parts)
     return ""

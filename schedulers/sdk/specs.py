@@ -30,7 +30,7 @@ class PortSpec(Record, frozen=True):
 class VolumeSpec(Record, frozen=True):
     """A persistent volume, which ties the instance to the agent of its first launch."""
 
-    path: str  # The mount point in each task's sandbox.
+    path: str  # The mount point in each task's sandbox, or if absolute in its image.
     size_bytes: int
 
 

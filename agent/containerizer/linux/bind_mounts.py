@@ -19,13 +19,14 @@ from agent.containerizer.linux.passwd import Account
 
 DIRECTORY_FLAGS = os.O_PATH | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
 
-Bind = tuple[str, str, bool]  # The volume's directory, its path in the sandbox, read-only.
+Bind = tuple[str, str, bool]  # The volume's directory, its path in the sandbox or image, read-only.
 
 
 def make_mount_points(sandbox: str, binds: Sequence[Bind], account: Account | None) -> None:
     """Create the volumes' mount points in the sandbox. Raises: OSError."""
     for _, path, _ in binds:
-        os.close(_walk(sandbox, path.split("/"), account))
+        if not path.startswith("/"):
+            os.close(_walk(sandbox, path.split("/"), account))
 
 
 def link_binds(sandbox: str, binds: Sequence[Bind], account: Account | None) -> None:
@@ -33,6 +34,8 @@ def link_binds(sandbox: str, binds: Sequence[Bind], account: Account | None) -> 
     for source, path, is_read_only in binds:
         if is_read_only:
             raise PermissionError(errno.EPERM, "read-only volumes require namespaces", path)
+        if path.startswith("/"):
+            raise PermissionError(errno.EPERM, "an absolute path needs an image", path)
         *parents, name = path.split("/")
         inside = _walk(sandbox, parents, account)
         os.symlink(source, name, dir_fd=inside)
@@ -40,7 +43,7 @@ def link_binds(sandbox: str, binds: Sequence[Bind], account: Account | None) -> 
 
 
 def open_binds(binds: Sequence[Bind], users: int) -> list[tuple[int, str]]:
-    """Return a detached mount and the sandbox path for each volume. Raises: OSError."""
+    """Return a detached mount and the path for each volume. Raises: OSError."""
     opened = []
     for source, path, is_read_only in binds:
         tree = open_tree(source)

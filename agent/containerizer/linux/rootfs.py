@@ -14,6 +14,7 @@ from typing import NamedTuple
 
 from agent.containerizer.linux.bind_mounts import mount_binds, open_binds
 from agent.containerizer.linux.cgroup_view import CgroupMount, detach_host_cgroups, mount_cgroups
+from agent.containerizer.linux.image_volumes import open_image_mount_point
 from agent.containerizer.linux.mounts import (
     MNT_DETACH,
     MS_BIND,
@@ -25,6 +26,7 @@ from agent.containerizer.linux.mounts import (
     READ_ONLY,
     mount,
     move_mount,
+    move_mount_to_fd,
     open_device,
     open_named_tree,
     open_tree,
@@ -112,12 +114,17 @@ def populate_root(
     move_mount(mounts.sandbox, spec.sandbox)
     if spec.working_directory:
         make_directories(spec.working_directory, owner)
-    mount_binds(spec.sandbox, mounts.binds)
+    mount_binds(spec.sandbox, [each for each in mounts.binds if not os.path.isabs(each[1])])
     for path in find_hidden(spec):
         if os.path.isdir(path):
             mount("tmpfs", path, "tmpfs", NOSUID_NODEV_NOEXEC | READ_ONLY, "mode=755,size=1m")
         elif os.path.exists(path):
             mount(os.devnull, path, "none", MS_BIND)
+    for tree, path in mounts.binds:
+        if os.path.isabs(path):
+            target = open_image_mount_point(spec, path, owner)
+            move_mount_to_fd(tree, target)
+            os.close(target)
     if spec.layers and not spec.changes:
         mount("none", "/", "none", MS_BIND | MS_REMOUNT | READ_ONLY | NO_SETUID)
 
@@ -215,6 +222,8 @@ def open_root_mounts(spec: LaunchSpec, users: int, *, has_top: bool = True) -> R
             restrict(layer, NO_SETUID | READ_ONLY, users)
         if spec.changes:
             changes = open_tree(spec.changes)
+    elif any(os.path.isabs(path) for _, path, _ in spec.binds):
+        raise StepError("volumes", "a volume with an absolute path needs an image")
     else:
         tops = [open_host_root(is_writable=spec.is_root_writable)] if has_top else []
     files, paths = [], []

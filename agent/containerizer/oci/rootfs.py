@@ -14,6 +14,7 @@ from agent.containerizer.linux.cgroup_view import (
     detach_host_cgroups,
     mount_v1_layout,
 )
+from agent.containerizer.linux.image_volumes import open_image_mount_point
 from agent.containerizer.linux.mounts import (
     NO_SETUID,
     NOSUID_NODEV,
@@ -87,7 +88,7 @@ def stage_container(
         temporary.append(StagedMount(os.path.dirname(directories)))  # Hide the work directory.
     trees = [(each.tree, each.path) for each in groups]
     trees += [*mounts.files, *mounts.paths, (mounts.sandbox, spec.sandbox)]
-    trees += [(tree, f"{spec.sandbox}/{path}") for tree, path in mounts.binds]
+    trees += [(tree, os.path.join(spec.sandbox, path)) for tree, path in mounts.binds]
     staged_mounts = [
         _describe_mount(_mount_on_new_path(tree, f"{staging}/{n}"), path)
         for n, (tree, path) in enumerate(trees)
@@ -122,6 +123,9 @@ def _mount_image(
     complete_image_dirs(owner)
     if spec.working_directory:
         make_directories(spec.working_directory, owner)
+    for _, path in mounts.binds:
+        if os.path.isabs(path):
+            os.close(open_image_mount_point(spec, path, owner))
     join_namespaces(home, CLONE_NEWNS)  # This also leaves the chroot.
     os.close(home)
     return top, account
