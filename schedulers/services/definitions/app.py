@@ -92,7 +92,7 @@ class HealthCheck(Part, frozen=True):
     timeout_seconds: Interval = 20
     delay_seconds: Seconds | None = None
     max_consecutive_failures: Failures = 3
-    ignore_http1xx: bool | None = None
+    ignore_http1xx: bool | None = field(default=None, name="ignoreHttp1xx")
     ip_protocol: Literal["IPv4", "IPv6"] | None = None
 
 

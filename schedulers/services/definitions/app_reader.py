@@ -102,7 +102,9 @@ def _with_ports(app: App) -> App:
         return replace(
             app, ports=None, port_definitions=default if definitions is None else definitions
         )
-    # Marathon before 1.5 repeats the mappings' service ports as port definitions.
-    if definitions and len(definitions) != len(app.port_mappings):
+    # Marathon before 1.5 repeats the mappings' service ports as port definitions. Its
+    # definitions also often have `"ports": [0]`, which has no effect with port mappings.
+    is_placeholder = definitions == (PortDefinition(),) and app.port_mappings
+    if definitions and len(definitions) != len(app.port_mappings) and not is_placeholder:
         raise Invalid("/portDefinitions", "with a bridge network, use container.portMappings")
     return replace(app, ports=None, port_definitions=None)

@@ -54,7 +54,7 @@ class Endpoint(Part, frozen=True):
     name: Name
     container_port: PortNumber | None = None
     host_port: PortNumber | None = None
-    protocol: tuple[Literal["tcp", "udp"], ...] = ("tcp",)
+    protocol: tuple[Literal["tcp", "udp", "http", "https"], ...] = ("tcp",)
     labels: Labels = field(default_factory=dict)
     network_names: tuple[str, ...] | None = None
 

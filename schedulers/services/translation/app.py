@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from protocol.messages.values import Check, CheckKind, TaskDescription
 from schedulers.sdk import Backoff, InstanceSpec, PortSpec, VolumeSpec
-from schedulers.services.definitions.app import App, HealthCheck, ReadinessCheck
+from schedulers.services.definitions.app import App, HealthCheck, ReadinessCheck, Volume
 from schedulers.services.errors import Invalid, located
 from schedulers.services.translation import scheduling, task_parts
 from schedulers.services.translation.blueprint import Blueprint, PublishedPort
@@ -98,7 +98,9 @@ def _refuse_unsupported(app: App) -> None:
 
 def _volumes(app: App, process: Process) -> tuple[VolumeSpec, ...]:
     volumes: list[VolumeSpec] = []
-    for index, each in enumerate(app.container.volumes if app.container else ()):
+    listed = app.container.volumes if app.container else ()
+    names = [each.container_path for each in listed if each.persistent]
+    for index, each in enumerate(listed):
         path, target = f"/container/volumes({index})", each.container_path
         refuse(each.external, f"{path}/external", "use a persistent volume or a host path")
         if [each.persistent, each.secret, each.host_path].count(None) != 2:
@@ -109,9 +111,28 @@ def _volumes(app: App, process: Process) -> tuple[VolumeSpec, ...]:
             add_persistent(volumes, each.persistent, target, path)
         elif each.secret is not None:
             process.mount_secret(each.secret, target, path)
-        elif each.host_path is not None:
+        elif each.host_path is not None and each.host_path not in names:
             process.mount_host_path(each.host_path, target, path, is_read_only=each.mode == "RO")
+    for index, each in enumerate(listed):
+        if each.host_path in names:
+            _mount_again(app, each, volumes, process, f"/container/volumes({index})")
     return tuple(volumes)
+
+
+def _mount_again(
+    app: App, volume: Volume, volumes: list[VolumeSpec], process: Process, path: str
+) -> None:
+    """Handle a volume whose `hostPath` is the name of a persistent volume."""
+    name, target = volume.host_path, volume.container_path
+    refuse(volume.mode == "RO", f"{path}/mode", "a persistent volume is mounted RW")
+    index = next((index for index, each in enumerate(volumes) if each.path == name), None)
+    if name is None or index is None:
+        raise Invalid(f"{path}/hostPath", "a persistent volume can have only one absolute path")
+    if not target.startswith("/"):
+        raise Invalid(f"{path}/containerPath", "it must be an absolute path in the image")
+    process.mount_in_image(volumes, index, target, f"{path}/containerPath")
+    if app.cmd:  # As in Marathon, the command also finds the volume in the sandbox.
+        process.link(volumes[index].path, name, path)
 
 
 def _ports(app: App) -> tuple[list[PortSpec], tuple[PublishedPort, ...]]:

@@ -72,7 +72,7 @@ class Process:
     def mount_host_path(self, source: str, target: str, path: str, *, is_read_only: bool) -> None:
         """Mount a path of the agent, which the agent must permit."""
         if not source.startswith("/"):
-            reason = "a host path must be absolute; reach a volume through $QUORATE_SANDBOX instead"
+            reason = "a host path must be absolute, or the containerPath of a persistent volume"
             raise Invalid(path, reason)
         source, place = posixpath.normpath(source), posixpath.normpath(target)
         if not target.startswith("/"):
@@ -80,6 +80,19 @@ class Process:
             place = source
         self._host_paths.append(values.HostPath(source, place, is_read_only))
         if error := validate_isolation(values.Isolation(host_paths=tuple(self._host_paths))):
+            raise Invalid(path, error)
+
+    def mount_in_image(self, volumes: list[VolumeSpec], index: int, target: str, path: str) -> None:
+        """Move a persistent volume from the sandbox to the absolute path `target` in the image."""
+        if not self._image:
+            raise Invalid(path, "an absolute path needs an image; use the volume in the sandbox")
+        volumes[index] = VolumeSpec(posixpath.normpath(target), volumes[index].size_bytes)
+        isolation = values.Isolation(host_paths=tuple(self._host_paths))
+        sample = values.TaskDescription(
+            volumes=tuple(values.Mount(each.path, each.path) for each in volumes),
+            container=values.Container(image=values.Image(self._image), isolation=isolation),
+        )
+        if error := validate_mount_paths(sample):
             raise Invalid(path, error)
 
     def link(self, source: str, target: str, path: str, *, creates_source: bool = False) -> None:

@@ -156,6 +156,6 @@ def add_port(
     if port.number and any(each.number == port.number for each in ports):
         raise Invalid(path, f"the host port {port.number} is listed twice")
     if "udp" in protocols:
-        port = replace(port, protocol="udp,tcp" if "tcp" in protocols else "udp")
+        port = replace(port, protocol="udp" if set(protocols) == {"udp"} else "udp,tcp")
     ports.append(port)
     return port
