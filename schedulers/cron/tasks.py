@@ -67,7 +67,7 @@ def make_container(job: Job) -> Container:
     if (container := job.container) is None:
         return Container()
     paths = tuple(
-        HostPath(each.host_path, each.container_path, each.mode == "RO")
+        HostPath(_trim(each.host_path), _trim(each.container_path), each.mode == "RO")
         for each in container.volumes
     )
     is_shell_command = bool(container.image and job.shell and job.command.strip())
@@ -90,6 +90,10 @@ def add_run(task: TaskDescription, run: Run) -> TaskDescription:
         environment=tuple(Variable(name, value) for name, value in variables.items()),
         labels=(start_by_label(round(run.start_by * 1e9)),) if run.start_by else (),
     )
+
+
+def _trim(path: str) -> str:
+    return path.rstrip("/") or path
 
 
 def _make_constraint(attribute: str, operator: str, value: str) -> Constraint:

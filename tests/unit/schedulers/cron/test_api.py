@@ -124,3 +124,11 @@ async def test_running_task_reports_progress(cluster):
     for _ in range(2):
         await cron.http.post(path, json={"numAdditionalElementsProcessed": 4})
     assert (await cron.get("/job/stat/a"))["taskStatHistory"][0]["numElementsProcessed"] == 8
+
+
+@scenario(agents=0)
+async def test_volume_paths_may_end_with_a_slash(cluster):
+    cron = await Cron.start(cluster)
+    container = {"volumes": [{"containerPath": "/var/log/", "hostPath": "/logs/"}]}
+    response = await cron.http.post("/iso8601", json=GOOD | {"container": container})
+    assert response.status_code == 204, response.text
