@@ -36,6 +36,20 @@ class ValueCodec:
         """
         return msgspec.msgpack.encode(self._to_tree(value, 0))
 
+    def encode_readable(self, value: object) -> bytes:
+        """Encode a value for the log, where one that cannot be decoded would stop every replica.
+
+        Raises: as `encode`; ValueError if a dataclass's constructor rejects the value.
+        """
+        content = self.encode(value)
+        try:
+            self.decode(content)
+        except Exception as error:
+            raise ValueError(
+                f"a dataclass's constructor must accept the values of its fields: {error}"
+            ) from error
+        return content
+
     def decode(self, content: bytes) -> Any:
         """Raises: ValueError if the content is malformed or names an unregistered class."""
         try:
@@ -79,7 +93,7 @@ class ValueCodec:
                 return int(digits, 16)
             case [str(tag), list(items)] if tag in _SEQUENCES:
                 return _SEQUENCES[tag](map(self._from_tree, items))
-            case ["deque", list(items), maxlen]:
+            case ["deque", list(items), int() | None as maxlen]:
                 return deque(map(self._from_tree, items), maxlen)
             case ["dict", list(keys), list(values)]:
                 pairs = zip(map(self._from_tree, keys), map(self._from_tree, values), strict=True)
@@ -102,6 +116,7 @@ def _build_dataclass(kind: type, values: dict[str, object]) -> object:
     """Call the constructor, so that a field added since the value was written gets its default."""
     derived = {each.name for each in dataclasses.fields(kind) if not each.init}
     built = kind(**{name: value for name, value in values.items() if name not in derived})
-    for name in derived & values.keys():
-        object.__setattr__(built, name, values[name])  # the dataclass may be frozen
+    # All fields are set again, since `__post_init__` must not change a value a second time.
+    for name, value in values.items():
+        object.__setattr__(built, name, value)  # the dataclass may be frozen
     return built

@@ -109,7 +109,8 @@ class Consumers:
 
     def dump(self) -> bytes:
         """Return the state of all objects."""
-        return self._codec.encode({name: each._serialize() for name, each in self._objects.items()})
+        state = {name: each._serialize() for name, each in self._objects.items()}
+        return self._codec.encode_readable(state)
 
     def restore(self, content: bytes | None) -> None:
         """Replace the state of all objects. Anything absent from `content` gets its initial value.

@@ -154,7 +154,7 @@ class ObjectReplica:
             if self._error is not None:
                 raise self._error
             self._sequence += 1
-            record = self._codec.encode((self._id, self._sequence, call and tuple(call)))
+            record = self._codec.encode_readable((self._id, self._sequence, call and tuple(call)))
             if len(record) > CALL_BYTES_MAX:
                 raise ValueError(
                     f"the call takes {len(record)} bytes, more than {CALL_BYTES_MAX}; split it"

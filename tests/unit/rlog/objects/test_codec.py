@@ -75,3 +75,18 @@ def test_value_that_contains_itself_is_refused():
 def test_malformed_content_is_refused(content):
     with pytest.raises(ValueError, match=r"cannot be decoded|not known here"):
         ValueCodec([Point]).decode(content)
+
+
+@dataclass
+class Price:
+    cents: int
+
+    def __post_init__(self):
+        if self.cents < 0:
+            raise ArithmeticError("negative price")
+        self.cents *= 100
+
+
+def test_post_init_does_not_change_a_decoded_value_again():
+    codec = ValueCodec([Price])
+    assert codec.decode(codec.encode(Price(2))).cents == 200

@@ -11,6 +11,7 @@ from protocol.errors import TimedOut
 from rlog.client import Journal, StateClient, keeper
 from rlog.objects import ObjectReplica, ReplicationError
 from tests.unit.rlog.client.fake_leader import SpaceLeader
+from tests.unit.rlog.objects.test_codec import Price
 
 
 class Account(SyncObjConsumer):
@@ -230,3 +231,14 @@ async def test_short_lived_programs_shorten_the_journal_too(leader):
     page = await Journal(StateClient(leader, "s"), "j").page()
     assert counter.get() == 30
     assert page.next - page.first <= 12
+
+
+@in_loop
+async def test_argument_that_cannot_be_decoded_never_reaches_the_journal(leader):
+    items, price = ReplList(), Price(1)
+    price.cents = -1
+    async with ObjectReplica(StateClient(leader, "s"), "j", {"l": items}, types=[Price]) as first:
+        with pytest.raises(ValueError, match="negative price"):
+            await first.call(items.append, price)
+        await first.call(items.append, Price(1))
+    assert items.rawData() == [Price(1)]
