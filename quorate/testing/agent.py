@@ -102,14 +102,14 @@ def run_command(task: SimulatedTask) -> None:
     `sh -c`. Any other command runs until it is killed. All checks pass after one second.
     """
     command = task.description.command
-    match command[2].split() if command[1:2] == ("-c",) else list(command):
+    match " ".join(command[2:3]).split() if command[1:2] == ("-c",) else list(command):
         case ["true"]:
             task.after(0.01, task.exit)
         case ["false"]:
             task.after(0.01, lambda: task.exit(1))
-        case ["exit", code]:
+        case ["exit", code] if code.isdecimal():
             task.after(0.01, lambda: task.exit(int(code)))
-        case ["sleep", seconds]:
+        case ["sleep", seconds] if seconds.replace(".", "", 1).isdecimal():
             task.after(float(seconds), task.exit)
     task.after(CHECK_S, task.pass_checks)
 
@@ -196,8 +196,8 @@ class SimulatedAgent:
                 self._session.send_reports([wire.VolumeReport(each) for each in kept])
             case wire.RemoveVolumes(volumes):
                 gone = [replace(each, state=VolumeState.GONE) for each in volumes]
-                for each in gone:
-                    self.volumes.pop(each.id, None)
+                for volume in gone:
+                    self.volumes.pop(volume.id, None)
                 self._session.send_reports([wire.VolumeReport(each) for each in gone])
 
     def _start(self, launch: wire.Launch) -> SimulatedTask:

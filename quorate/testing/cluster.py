@@ -111,7 +111,7 @@ class SimulatedCluster:
         return self.replicas[-1]
 
     def spawn(self, host: str, program: Coroutine[Any, Any, object]) -> None:
-        """Run a coroutine, such as `Driver.run()`, as a new process. Its exception fails the test."""
+        """Run a coroutine, such as `Driver.run()`, as a process. Its exception fails the test."""
         self._loop.spawn(self._new_process(host), program).add_done_callback(self._ended)
 
     def start_master(self, host: str) -> None:
@@ -177,7 +177,7 @@ class SimulatedCluster:
 
     def kill(self, host: str) -> None:
         """End a process as SIGKILL does. A killed agent takes its tasks with it, silently."""
-        self._loop.kill(self._processes[host])
+        self._loop.kill(self._process_of(host))
         if master := self._daemons.pop(host, None):
             master._log.abandon()
         for agent in self.agents:
@@ -186,10 +186,11 @@ class SimulatedCluster:
 
     def pause(self, host: str, duration_s: float) -> None:
         """Stop a process for a while, as SIGSTOP does."""
-        self._loop.pause(self._processes[host], duration_s)
+        self._loop.pause(self._process_of(host), duration_s)
 
     def isolate(self, host: str) -> None:
         """Cut a host off from all others, except the scenario itself, until `heal`."""
+        self._process_of(host)
         for other in self._processes:
             if other not in (host, "test"):
                 self._loop.network.block(host, other)
@@ -198,6 +199,11 @@ class SimulatedCluster:
     def heal(self) -> None:
         """End all partitions."""
         self._loop.network.heal()
+
+    def _process_of(self, host: str) -> Process:
+        if host not in self._processes:
+            raise ValueError(f"there is no host {host!r}; use one of {', '.join(self._processes)}")
+        return self._processes[host]
 
     def _new_process(self, host: str) -> Process:
         if host in self._processes and not self._processes[host].is_dead:
@@ -250,6 +256,8 @@ def simulate(
     8 GiB of memory, 100 GiB of disk and 1,000 ports. `seed` determines all delays, and `epoch_s` is
     the wall clock at the start. Call this from synchronous code.
     """
+    if masters < 1:
+        raise ValueError(f"masters is {masters}; a cluster needs at least one")
     loop = VirtualLoop(random.Random(seed))
     in_memory = "/dev/shm" if os.path.isdir("/dev/shm") else None  # noqa: S108 - a private folder
     with tempfile.TemporaryDirectory(prefix="quorate-", dir=in_memory) as directory, _no_logs():
