@@ -142,8 +142,13 @@ class Runner:
     def _begin_attempt(self, job: Job, run: Run) -> Run:
         serial = self._counters["instances"] = self._counters.get("instances", 0) + 1
         name = f"{job.name}.{serial}"
+        try:
+            self._instances.declare(name, tasks.make_spec(job, run.arguments), group=run.key)
+        except ValueError as error:  # A stored job outlives a change of the scheduler's roles.
+            run = outcomes.end(run, "missed", str(error), self._term.now())
+            self.save(run)
+            return run
         run = replace(run, state="pending", instance=name, retry_at=0, started_at=0)
-        self._instances.declare(name, tasks.make_spec(job, run.arguments), group=run.key)
         self._runs.put(run)
         return run
 

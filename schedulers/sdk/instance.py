@@ -4,7 +4,7 @@ from typing import Literal
 
 import msgspec
 
-from protocol.messages.values import Attribute, TaskState, TaskStatus
+from protocol.messages.values import Attribute, TaskReason, TaskState, TaskStatus
 from protocol.model.task import is_ended
 from schedulers.sdk.specs import Record
 
@@ -24,13 +24,13 @@ class Launch(Record, frozen=True):
     available_at: float = 0  # Since when it is running, healthy and ready. 0: it is not.
     unreachable_at: float = 0
     kill_at: float = 0  # The earliest time of the kill signal. 0: it is not being stopped.
+    is_superseded: bool = False  # It belongs to an earlier declaration, so its end is no result.
 
     @property
     def status(self) -> TaskStatus | None:
-        """The status that describes the launch best: a failed task's, or else the first task's."""
+        """The status that describes the launch best: a failed task's, or an unfinished task's."""
         known = [self.statuses[each] for each in self.task_ids if each in self.statuses]
-        failed = (each for each in known if each.state in (TaskState.FAILED, TaskState.ERROR))
-        return next(failed, known[0] if known else None)
+        return min(known, key=_rank, default=None)
 
     @property
     def has_ended(self) -> bool:
@@ -41,9 +41,7 @@ class Launch(Record, frozen=True):
 
     def value_of(self, attribute: str) -> str | None:
         """Return the agent's value of an attribute, including `hostname` and `agent`."""
-        implicit = {"hostname": self.hostname, "agent": self.agent_id}
-        values = (each.value for each in self.attributes if each.name == attribute)
-        return implicit.get(attribute) or next(values, None)
+        return _agent_value(self, attribute)
 
 
 class Home(Record, frozen=True):
@@ -53,6 +51,11 @@ class Home(Record, frozen=True):
     hostname: str
     reservation: str
     role: str
+    attributes: tuple[Attribute, ...] = ()
+
+    def value_of(self, attribute: str) -> str | None:
+        """Return the agent's value of an attribute, including `hostname` and `agent`."""
+        return _agent_value(self, attribute)
 
 
 class Instance(Record, frozen=True):
@@ -81,3 +84,17 @@ class Instance(Record, frozen=True):
     def is_available(self) -> bool:
         """Whether it is running, healthy and ready, and not being stopped."""
         return self.launch is not None and self.launch.available_at > 0 and not self.is_stopping
+
+
+def _agent_value(place: Launch | Home, attribute: str) -> str | None:
+    """Return an attribute of the agent that holds a launch or volumes."""
+    implicit = {"hostname": place.hostname, "agent": place.agent_id}
+    values = (each.value for each in place.attributes if each.name == attribute)
+    return implicit.get(attribute) or next(values, None)
+
+
+def _rank(status: TaskStatus) -> int:
+    """Order the statuses of a group's tasks, with the cause of the group's end first."""
+    if status.state in (TaskState.FAILED, TaskState.ERROR) or status.reason == TaskReason.UNHEALTHY:
+        return 0
+    return 2 if status.state == TaskState.FINISHED or status.reason == TaskReason.GROUP_ENDED else 1

@@ -1,5 +1,7 @@
 """The declared instances of a scheduler, and their life cycle: launch, failure, back-off, stop."""
 
+import contextlib
+from collections import deque
 from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 from typing import Literal, Protocol
@@ -10,10 +12,14 @@ from protocol.messages.values import TaskReason, TaskState, TaskStatus, Verdict
 from protocol.model.task import is_ended
 from schedulers.sdk.context import Term
 from schedulers.sdk.instance import Home, Instance, Launch
+from schedulers.sdk.reconciliation import Reconciliation
 from schedulers.sdk.specs import InstanceSpec
+from schedulers.sdk.validation import check_name, checked_spec
 
 # Ends that say nothing about the instance's own health, and so cause no back-off.
 BLAMELESS = frozenset({TaskState.GONE, TaskState.DROPPED, TaskState.UNREACHABLE, TaskState.KILLED})
+# Reasons that count as a failure in any state, since the next launch would probably end likewise.
+AT_FAULT = frozenset({TaskReason.UNHEALTHY, TaskReason.LAUNCH_FAILED})
 
 
 class InstanceListener(Protocol):
@@ -31,10 +37,13 @@ class Instances(Mapping[str, Instance]):
 
     def __init__(self, term: Term) -> None:
         self._term = term
-        self._instances = term.store.table("sdk.instances", Instance)
-        self._specs = term.store.table("sdk.specs", InstanceSpec)
+        self._instances = term.store.table("sdk.instances", Instance, is_checked=False)
+        self._specs = term.store.table("sdk.specs", InstanceSpec, is_checked=False)
         self._groups: dict[str, dict[str, None]] = {}
         self._by_task: dict[str, str] = {}
+        self._changes: deque[tuple[Instance | None, Instance | None]] = deque()
+        self._is_batching = False
+        self.reconciliation = Reconciliation(term)
         self.listeners: list[InstanceListener] = []
         self.explain: Callable[[Instance], str] = lambda instance: ""
         for instance in self._instances.values():
@@ -75,19 +84,20 @@ class Instances(Mapping[str, Instance]):
     def declare(self, name: str, spec: InstanceSpec, group: str = "") -> None:
         """Make the instance `name` run this spec. A different version restarts it in place.
 
-        Declaring the same spec again changes nothing.
+        Declaring the same spec again changes nothing. An instance that is being removed starts
+        afresh, with new volumes.
+
+        Raises: TypeError or ValueError if an argument is not valid, or if the volumes differ from
+        those that the instance has. Nothing is stored then.
         """
-        spec_id = self.store_spec(spec)
-        version, old = spec.version or spec_id, self._instances.get(name)
-        if old is None:
-            self._put(Instance(name, group, spec_id, version, self._term.now()))
-            return
-        new = replace(old, group=group, spec_id=spec_id, version=version, goal="run")
-        if version != old.version:
-            new = replace(new, launch=self._stopping(old), last=None, is_finished=False)
-            new = replace(new, failures=0, not_before=0)
-        if new != old:
-            self._put(new)
+        check_name(name, "an instance")
+        if group != "":
+            check_name(group, "a group")
+        spec, old = checked_spec(spec, self._term.framework.roles), self._instances.get(name)
+        has_volumes = old is not None and old.home is not None and old.goal != "remove"
+        if old and has_volumes and self._specs[old.spec_id].volumes != spec.volumes:
+            raise ValueError(f"the volumes of {name} cannot change; remove it, or use a new name")
+        self.assign(name, self.store_spec(spec), group)
 
     def restart(self, name: str) -> None:
         """Stop the current launch. The instance then launches again, if its spec restarts."""
@@ -108,6 +118,42 @@ class Instances(Mapping[str, Instance]):
         self._put(replace(self._instances[name], failures=0, not_before=0))
 
     # The rest of the SDK calls the following methods. A scheduler does not.
+
+    def assign(self, name: str, spec_id: str, group: str) -> None:
+        """Internal: declare an instance with a stored spec."""
+        spec, old = self._specs[spec_id], self._instances.get(name)
+        version = spec.version or spec_id
+        if old is None:
+            self._put(Instance(name, group, spec_id, version, self._term.now()))
+            return
+        new = replace(old, group=group, spec_id=spec_id, version=version, goal="run")
+        if version != old.version or old.goal == "remove":
+            launch = (stopping := self._stopping(old)) and replace(stopping, is_superseded=True)
+            home = None if old.goal == "remove" else old.home
+            new = replace(new, launch=launch, last=None, is_finished=False, home=home)
+            new = replace(new, failures=0, not_before=0)
+        elif spec.restarts:
+            new = replace(new, is_finished=False)
+        if new != old:
+            self._put(new)
+
+    @contextlib.contextmanager
+    def batch(self) -> Iterator[None]:
+        """Internal: tell the listeners about the block's changes only at its end.
+
+        A change that a listener makes waits in the same queue, so every listener sees all changes
+        in their order.
+        """
+        if self._is_batching:
+            yield
+            return
+        self._is_batching = True
+        try:
+            yield
+            while self._changes:
+                self._notify(*self._changes.popleft())
+        finally:
+            self._is_batching = False
 
     def store_spec(self, spec: InstanceSpec) -> str:
         """Internal: store a spec once for all of its instances, and return its id."""
@@ -135,23 +181,21 @@ class Instances(Mapping[str, Instance]):
         """Internal: forget a launch that the masters certainly did not make."""
         instance = self._instances[name]
         assert instance.launch is not None
-        is_finished = instance.is_stopping and not self._specs[instance.spec_id].restarts
         # The first launch creates the volumes, and their reservation is named after its task.
         is_first = instance.home and instance.home.reservation == instance.launch.task_ids[0]
-        home = None if is_first else instance.home
-        self._put(replace(instance, launch=None, home=home, is_finished=is_finished))
+        self._put(replace(instance, launch=None, home=None if is_first else instance.home))
 
     def reject_launch(self, name: str, message: str) -> None:
         """Internal: count a launch that the masters refused as invalid as a failure."""
         launch = self._instances[name].launch
         assert launch is not None
-        self.undo_launch(name)
         state, reason = TaskState.ERROR, TaskReason.INVALID_TASK
         statuses = {
             each: TaskStatus(task_id=each, state=state, reason=reason, message=message)
             for each in launch.task_ids
         }
-        if name in self._instances:
+        with self.batch():
+            self.undo_launch(name)
             self._end(self._instances[name], replace(launch, statuses=statuses))
 
     def update(self, instance: Instance, status: TaskStatus) -> None:
@@ -198,7 +242,7 @@ class Instances(Mapping[str, Instance]):
     def _end(self, instance: Instance, launch: Launch) -> None:
         spec, now = self._specs[instance.spec_id], self._term.now()
         ended = replace(instance, launch=None, last=replace(launch, available_at=0))
-        if not spec.restarts:
+        if not spec.restarts and not launch.is_superseded:
             ended = replace(ended, is_finished=True)
         elif is_failure(launch):
             was_stable = 0 < launch.started_at < now - spec.backoff.max_s
@@ -209,26 +253,39 @@ class Instances(Mapping[str, Instance]):
 
     def _abandon(self, name: str) -> None:
         """End an unreachable launch. If its tasks return, they are killed as strays."""
-        instance = self._instances[name]
-        assert instance.launch is not None
-        self._end(instance, instance.launch)
+        instance = self._instances.get(name)
+        if instance is None or instance.launch is None or not instance.launch.unreachable_at:
+            return
+        key, again = ("sdk.unreachable", name), partial(self._abandon, name)
+        if (at := self._abandon_at(instance)) is None:
+            return
+        if at > self._term.now():
+            self._term.timers.set(key, at, again)
+        elif not self.reconciliation.is_done:
+            self.reconciliation.defer(key, again)
+        else:
+            self._end(instance, instance.launch)
 
     def _put(self, instance: Instance) -> None:
         before = self._instances.get(instance.name)
         self._instances[instance.name] = instance
         self._index(before, instance)
-        is_gone = instance.goal == "remove" and instance.launch is None
+        with self.batch():
+            self._changes.append((before, instance))
+
+    def _notify(self, before: Instance | None, after: Instance | None) -> None:
         for listener in self.listeners:
-            listener(before, instance)
-        if is_gone and self._instances.get(instance.name) is instance:
-            del self._instances[instance.name]
-            self._index(instance, None)
-            for listener in self.listeners:
-                listener(instance, None)
+            listener(before, after)
+        if after is None or after.goal != "remove" or after.launch is not None:
+            return
+        if self._instances.get(after.name) is after:
+            del self._instances[after.name]
+            self._index(after, None)
+            self._changes.append((after, None))
 
     def _index(self, before: Instance | None, after: Instance | None) -> None:
         if before is not None:
-            self._term.timers.cancel(("unreachable", before.name))
+            self._term.timers.cancel(("sdk.unreachable", before.name))
             for task_id in before.launch.task_ids if before.launch else ():
                 del self._by_task[task_id]
             if after is None or after.group != before.group:
@@ -241,7 +298,7 @@ class Instances(Mapping[str, Instance]):
         if after.launch is not None:
             self._by_task.update(dict.fromkeys(after.launch.task_ids, after.name))
             if after.launch.unreachable_at and (at := self._abandon_at(after)) is not None:
-                key = ("unreachable", after.name)
+                key = ("sdk.unreachable", after.name)
                 self._term.timers.set(key, at, partial(self._abandon, after.name))
 
     def _abandon_at(self, instance: Instance) -> float | None:
@@ -259,7 +316,7 @@ def is_failure(launch: Launch) -> bool:
     status = launch.status
     if launch.kill_at or status is None:
         return False
-    return status.state not in BLAMELESS or status.reason == TaskReason.UNHEALTHY
+    return status.state not in BLAMELESS or status.reason in AT_FAULT
 
 
 def _is_repeated(status: TaskStatus, known: TaskStatus) -> bool:

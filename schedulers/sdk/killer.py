@@ -44,13 +44,13 @@ class Killer:
     def _start_delay(self, task_ids: tuple[str, ...], delay_s: float) -> None:
         """Start the delay when clients can see the decision: at its commit or after a failover."""
         queue = partial(self._queue, task_ids)
-        self._term.timers.ensure(("kill", task_ids[0]), self._term.now() + delay_s, queue)
+        self._term.timers.ensure(("sdk.kill", task_ids[0]), self._term.now() + delay_s, queue)
 
     def _instance_changed(self, before: Instance | None, after: Instance | None) -> None:
         if before is None or after is None or before.launch is None:
             return
         if after.launch is None:
-            self._term.timers.cancel(("kill", before.launch.task_ids[0]))
+            self._term.timers.cancel(("sdk.kill", before.launch.task_ids[0]))
             if before.launch.unreachable_at and after.last and not after.last.has_ended:
                 self.kill(before.launch.task_ids)
         elif not before.is_stopping:
@@ -58,14 +58,14 @@ class Killer:
 
     def _queue(self, task_ids: tuple[str, ...]) -> None:
         self._queued |= dict.fromkeys(task_ids)
-        self._term.timers.soon("kills", self._send)
+        self._term.timers.soon("sdk.kills", self._send)
 
     def _send(self) -> None:
         while batch := list(self._queued)[:KILLS_MAX]:
             try:
                 self._driver.kill(batch)
             except Overloaded:
-                self._term.timers.set("kills", self._term.now() + RETRY_S, self._send)
+                self._term.timers.set("sdk.kills", self._term.now() + RETRY_S, self._send)
                 return
             for task_id in batch:
                 del self._queued[task_id]

@@ -64,6 +64,7 @@ class Launcher:
         self._turn = 0
         pending.on_change = self._releases.on_change = self.request_soon
         term.agents.on_change = self._agents_changed
+        instances.listeners.append(self._instance_changed)
 
     def is_in_flight(self, instance: Instance) -> bool:
         """Return whether the masters may not have received the instance's launch yet."""
@@ -71,12 +72,12 @@ class Launcher:
 
     def request_soon(self) -> None:
         """Tell the masters what is needed, once for all changes of this loop iteration."""
-        self._term.timers.soon("request", self._request)
+        self._term.timers.soon("sdk.request", self._request)
 
     def offered(self, offers: Sequence[Offer]) -> None:
         """Place waiting instances on the offers, and decline the offers that none fits."""
         self._unmatched += offers
-        self._term.timers.soon("offers", self._match)
+        self._term.timers.soon("sdk.offers", self._match)
 
     def _match(self) -> None:
         unsuitable, matched = [], 0
@@ -96,7 +97,7 @@ class Launcher:
         if unsuitable:
             self._driver.decline(unsuitable, UNSUITABLE_FILTER_S)
         if self._unmatched:
-            self._term.timers.soon("offers", self._match)
+            self._term.timers.soon("sdk.offers", self._match)
 
     def done(self, call: int) -> None:
         """Handle the success of a call."""
@@ -112,6 +113,10 @@ class Launcher:
             self._undo(accept, reason, text)
         else:
             log.warning("the masters refused a call", reason=reason, text=text)
+
+    def _instance_changed(self, before: Instance | None, after: Instance | None) -> None:
+        if before is not None and after is None:
+            self._suspects.discard(before.name)
 
     def _agents_changed(self) -> None:
         if self._pending:
@@ -134,7 +139,7 @@ class Launcher:
             except Overloaded:
                 is_partial = True
             if is_partial:
-                self._term.timers.ensure("turn", self._term.now() + TURN_S, self._next_turn)
+                self._term.timers.ensure("sdk.turn", self._term.now() + TURN_S, self._next_turn)
 
     def _next_turn(self) -> None:
         self._turn += 1

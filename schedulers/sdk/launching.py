@@ -30,7 +30,7 @@ def plan_launch(
         task_ids, offer.agent_id, offer.hostname, address, offer.attributes, ports, term.now()
     )
     if instance.home is None and spec.volumes:
-        return launch, Home(offer.agent_id, offer.hostname, first, offer.role)
+        return launch, Home(offer.agent_id, offer.hostname, first, offer.role, offer.attributes)
     return launch, instance.home
 
 

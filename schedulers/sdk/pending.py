@@ -41,7 +41,9 @@ class PendingQueue:
             yield self._instances[next(iter(names))], len(names)
 
     def role_of(self, instance: Instance) -> str:
-        """Return the role whose offers the instance uses."""
+        """Return the role whose offers the instance uses. Volumes keep their reservation's role."""
+        if instance.home is not None:
+            return instance.home.role
         return self._instances.spec_of(instance.spec_id).role or self._term.framework.roles[0]
 
     def need_of(self, instance: Instance) -> Need:
@@ -56,11 +58,13 @@ class PendingQueue:
             peers = [
                 each
                 for each in self._instances.in_group(instance.group)
-                if each.version == instance.version
+                # An instance with volumes stays on its agent through restarts and updates.
+                if (each.version == instance.version or each.home is not None)
                 and each.goal == "run"
                 and not self._drains.is_draining(each)
             ]
-            placed = [each.launch for each in peers if each.launch and not each.is_stopping]
+            places = (each.home or (None if each.is_stopping else each.launch) for each in peers)
+            placed = [each for each in places if each is not None]
             added = rule_constraints(spec, placed, len(peers), self._term.agents.hosts or ())
         if spec.restarts and (agents := self._drains.agents):
             added += (Constraint("agent", agents, is_negated=True),)
@@ -75,11 +79,12 @@ class PendingQueue:
 
     def _explain(self, instance: Instance) -> str:
         hosts, home = self._term.agents.hosts, instance.home
+        if (role := self.role_of(instance)) not in self._term.framework.roles:
+            return f"the framework no longer has the role {role}"
         if hosts is None:
             return "waiting for a suitable offer"
         if home is not None and all(host.agent_id != home.agent_id for host in hosts):
             return f"its volumes are on {home.hostname}, which is unreachable or not active"
-        role = self.role_of(instance)
         return (
             explain_shortage(self.need_of(instance), hosts)
             or f"waiting for an offer; `quorate explain {role}` shows the role's quota and share"
@@ -87,12 +92,12 @@ class PendingQueue:
 
     def _instance_changed(self, before: Instance | None, after: Instance | None) -> None:
         name = (after or before).name  # type: ignore[union-attr]
-        self._term.timers.cancel(("backoff", name))
+        self._term.timers.cancel(("sdk.backoff", name))
         key = None
         if after and after.goal == "run" and not after.launch and not after.is_finished:
             if after.not_before > self._term.now():
                 self._term.timers.set(
-                    ("backoff", name), after.not_before, partial(self._wake, name)
+                    ("sdk.backoff", name), after.not_before, partial(self._wake, name)
                 )
             else:
                 key = self._key_of(after)

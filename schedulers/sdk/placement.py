@@ -8,7 +8,7 @@ from protocol.constraints import format_constraint, is_admitted
 from protocol.messages.values import Attribute, Constraint
 from protocol.resources import Resources, format_amount, format_resources
 from schedulers.matching import pick_ports
-from schedulers.sdk.instance import Launch
+from schedulers.sdk.instance import Home, Launch
 from schedulers.sdk.specs import InstanceSpec, PlacementRule
 
 
@@ -58,7 +58,7 @@ class Need:
 
 
 def rule_constraints(
-    spec: InstanceSpec, placed: Sequence[Launch | Host], total: int, hosts: Sequence[Host]
+    spec: InstanceSpec, placed: Sequence[Launch | Home | Host], total: int, hosts: Sequence[Host]
 ) -> tuple[Constraint, ...]:
     """Return the constraints that the rules put on the next instance of `total`, after `placed`."""
     constraints: list[Constraint] = []

@@ -15,9 +15,13 @@ from schedulers.sdk.instance import Instance
 from schedulers.sdk.instances import Instances, is_failure
 from schedulers.sdk.specs import InstanceSpec, Record
 from schedulers.sdk.updates import Member, Step, UpdatePolicy, plan_step
+from schedulers.sdk.validation import as_stored, check_name, checked_policy, checked_spec
 
 State = Literal["updating", "canary", "paused", "rolling_back", "done", "rolled_back", "failed"]
 IN_PROGRESS = ("updating", "rolling_back")
+HELD = ("canary", "paused", "failed")  # No instance is replaced because of its version.
+COUNT_MAX = 1_000_000
+INVERSE_OFFERS_S = 1.0  # The masters repeat their inverse offers this soon after a subscription.
 
 
 class Revision(Record, frozen=True):
@@ -56,7 +60,7 @@ class ReplicaSets(Mapping[str, ReplicaSet]):
     def __init__(self, term: Term, instances: Instances, drains: Drains) -> None:
         self.on_change: Callable[[ReplicaSet | None, ReplicaSet | None], None] = lambda *_: None
         self._term, self._instances, self._drains = term, instances, drains
-        self._sets = term.store.table("sdk.replica_sets", ReplicaSet)
+        self._sets = term.store.table("sdk.replica_sets", ReplicaSet, is_checked=False)
         instances.listeners.append(self._instance_changed)
         drains.on_change = self._drains_changed
         for name in self._sets:
@@ -79,17 +83,26 @@ class ReplicaSets(Mapping[str, ReplicaSet]):
         policy: UpdatePolicy | None = None,
         *,
         stops_oldest: bool = False,
+        allows_any_role: bool = False,
     ) -> None:
         """Keep `count` instances of `spec` running, and replace instances of other versions.
 
         A call during an update supersedes that update. Applying the same target again has no
-        effect, unless its update failed or is paused.
+        effect, unless its update failed or is paused. With `allows_any_role`, instances wait for a
+        role that the framework lacks, which suits definitions that were stored with other roles.
 
-        Raises: ValueError if the count is negative, or if the volumes differ from the current ones.
+        Raises: TypeError or ValueError if an argument is not valid, or if the volumes differ from
+        the current ones. Nothing is stored then.
         """
-        if count < 0:
-            raise ValueError(f"the count of {name} is {count}; it must not be negative")
-        old, policy = self._sets.get(name), policy or UpdatePolicy()
+        check_name(name, "a replica set")
+        if type(count) is not int:
+            raise TypeError(f"the count of {name} must be an int, not a {type(count).__name__}")
+        if not 0 <= count <= COUNT_MAX:
+            raise ValueError(f"the count of {name} is {count}; it must be 0 to {COUNT_MAX}")
+        spec = checked_spec(spec, None if allows_any_role else self._term.framework.roles)
+        if not spec.restarts:
+            raise ValueError(f"the spec of {name} must restart; use instances.declare to run once")
+        old, policy = self._sets.get(name), checked_policy(policy)
         if old and not old.is_removed and self._spec(old).volumes != spec.volumes:
             raise ValueError(f"the volumes of {name} cannot change; remove it, or use a new name")
         spec_id = self._instances.store_spec(spec)
@@ -97,11 +110,17 @@ class ReplicaSets(Mapping[str, ReplicaSet]):
         new = ReplicaSet(name, target, policy, "updating", self._term.now())
         if old is not None and not old.is_removed:
             if old.target == target and old.state not in ("paused", "failed"):
-                new = replace(old, policy=policy)
+                is_resumed = old.state == "canary" and policy.canaries != old.policy.canaries
+                new = replace(new, previous=old.previous) if is_resumed else old
             else:
                 is_reached = old.state in ("done", "rolled_back")
-                new = replace(new, previous=old.target if is_reached else old.previous)
-        self._put(replace(new, stops_oldest=stops_oldest))
+                previous = old.target if is_reached else old.previous
+                # Neither scaling a promoted update nor a return to the last version needs canaries.
+                is_promoted = (previous is not None and previous.version == target.version) or (
+                    old.is_promoted and old.target.version == target.version
+                )
+                new = replace(new, previous=previous, is_promoted=is_promoted)
+        self._put(replace(new, policy=policy, stops_oldest=bool(stops_oldest)))
 
     def obstacle(
         self,
@@ -122,7 +141,7 @@ class ReplicaSets(Mapping[str, ReplicaSet]):
             hosts = hosts_without(hosts, [(e, self._instances.spec_of(e.spec_id)) for e in gone])
         running = [each for each in self._instances.in_group(name) if each.goal != "remove"]
         members = [(each, self._instances.spec_of(each.spec_id)) for each in running]
-        policy = policy or UpdatePolicy()
+        spec, policy = as_stored(spec, InstanceSpec), checked_policy(policy)
         return "" if hosts is None else explain_obstacle(spec, count, policy, members, hosts)
 
     def spec_of(self, name: str) -> InstanceSpec:
@@ -146,18 +165,18 @@ class ReplicaSets(Mapping[str, ReplicaSet]):
     def roll_back(self, name: str, message: str = "") -> None:
         """Return to the last target that was reached. Raises: ValueError if there is none."""
         old = self._sets[name]
-        if old.previous is None:
-            raise ValueError(f"{name} has no earlier version to roll back to")
-        self._enter(
-            replace(old, target=old.previous, previous=None, message=message), "rolling_back"
-        )
+        if old.is_removed:
+            raise ValueError(f"{name} is being removed; apply it again instead")
+        self._roll_back(old, str(message))
 
     def remove(self, name: str) -> None:
         """Stop all instances, delete their volumes, and then forget the set."""
         old = self._sets[name]
-        self._enter(replace(old, target=replace(old.target, count=0), is_removed=True), "updating")
-        for instance in self._instances.in_group(name):
-            self._instances.remove(instance.name)
+        removed = replace(old, target=replace(old.target, count=0), is_removed=True)
+        with self._instances.batch():
+            for instance in self._instances.in_group(name):
+                self._instances.remove(instance.name)
+            self._enter(removed, "updating")
 
     def spec_ids(self) -> set[str]:
         """Internal: return the specs that the sets refer to."""
@@ -166,6 +185,12 @@ class ReplicaSets(Mapping[str, ReplicaSet]):
 
     def _spec(self, replica_set: ReplicaSet) -> InstanceSpec:
         return self._instances.spec_of(replica_set.target.spec_id)
+
+    def _roll_back(self, replica_set: ReplicaSet, message: str) -> None:
+        """`previous` stays set until the rollback ends, for an update that supersedes it."""
+        if (previous := replica_set.previous) is None:
+            raise ValueError(f"{replica_set.name} has no earlier version to roll back to")
+        self._enter(replace(replica_set, target=previous, message=message), "rolling_back")
 
     def _enter(self, replica_set: ReplicaSet, state: State) -> None:
         self._put(replace(replica_set, state=state, changed_at=self._term.now()))
@@ -178,7 +203,7 @@ class ReplicaSets(Mapping[str, ReplicaSet]):
             self.on_change(before, replica_set)
 
     def _step_soon(self, name: str) -> None:
-        self._term.timers.soon(("step", name), partial(self._step, name))
+        self._term.timers.soon(("sdk.step", name), partial(self._step, name))
 
     def _drains_changed(self, task_ids: Iterable[str]) -> None:
         for instance in filter(None, map(self._instances.of_task, task_ids)):
@@ -209,8 +234,7 @@ class ReplicaSets(Mapping[str, ReplicaSet]):
 
     def _fail(self, replica_set: ReplicaSet, message: str) -> None:
         if replica_set.policy.rollback and replica_set.previous is not None:
-            self._put(replica_set)
-            self.roll_back(replica_set.name, message)
+            self._roll_back(replica_set, message)
         else:
             self._enter(replace(replica_set, message=message), "failed")
 
@@ -223,11 +247,14 @@ class ReplicaSets(Mapping[str, ReplicaSet]):
                 del self._sets[name]
                 self.on_change(replica_set, None)
             return
+        if group and self._postpone(replica_set, group):
+            return
         spec, target, policy = self._spec(replica_set), replica_set.target, replica_set.policy
         running = _stop_order([each for each in group if each.goal == "run"], spec, replica_set)
+        running.sort(key=lambda each: not self._drains.is_draining(each))
         members = [self._member_of(each, replica_set) for each in running]
         is_canary = (
-            replica_set.state in ("updating", "canary")
+            replica_set.state == "updating"
             and 0 < policy.canaries < target.count
             and not replica_set.is_promoted
             and any(each.version != target.version for each in running)
@@ -237,54 +264,107 @@ class ReplicaSets(Mapping[str, ReplicaSet]):
             target.count,
             policy.canaries if is_canary else target.count,
             policy,
-            stopping=sum(each.goal != "run" and each.launch is not None for each in group),
+            stopping=sum(map(_is_leaving, group)),
             has_volumes=bool(spec.volumes),
         )
-        self._perform(step, name, spec, group)
-        for instance in running:  # A change within one version needs no restart.
-            is_stale = instance.version == target.version and instance.spec_id != target.spec_id
-            if is_stale and instance.name not in step.stop:
-                self._instances.declare(instance.name, spec, name)
+        with self._instances.batch():  # A hook that changes the set must not interrupt the step.
+            self._perform(step, replica_set, group, is_canary=is_canary)
+            for instance in running:  # A change within one version needs no restart.
+                is_stale = instance.version == target.version and instance.spec_id != target.spec_id
+                if is_stale and instance.name not in step.stop:
+                    self._instances.assign(instance.name, target.spec_id, name)
         if self._sets.get(name) is replica_set and replica_set.state in IN_PROGRESS:
             self._advance(replica_set, step, is_canary=is_canary)
 
+    def _postpone(self, replica_set: ReplicaSet, group: list[Instance]) -> bool:
+        """Repeat the step later and return True, if a new subscription lacks some of its inputs."""
+        reconciliation, name = self._instances.reconciliation, replica_set.name
+        key, step = ("sdk.step", name), partial(self._step, name)
+        if not reconciliation.is_done:
+            reconciliation.defer(key, step)
+            return True
+        # Until the drains are known again, the replacement of a moving instance looks surplus.
+        at = reconciliation.done_at + INVERSE_OFFERS_S
+        is_early = replica_set.state not in IN_PROGRESS and self._term.now() < at
+        if is_early and sum(each.goal == "run" for each in group) > replica_set.target.count:
+            self._term.timers.set(key, at, step)
+            return True
+        return False
+
     def _member_of(self, instance: Instance, replica_set: ReplicaSet) -> Member:
         is_target = instance.version == replica_set.target.version
-        is_frozen = replica_set.state in ("paused", "failed")
-        is_current = (is_target or is_frozen) and not self._drains.is_draining(instance)
+        is_held = replica_set.state in HELD
+        is_current = (is_target or is_held) and not self._drains.is_draining(instance)
         is_available = instance.is_available
-        if instance.launch and is_available and is_target and replica_set.state in IN_PROGRESS:
+        if instance.launch and is_available and is_target and is_current:
             ready_at = instance.launch.available_at + replica_set.policy.min_ready_s
             if ready_at > self._term.now():
                 is_available = False
                 step = partial(self._step_soon, replica_set.name)
-                self._term.timers.ensure(("ready", replica_set.name), ready_at, step)
+                self._term.timers.ensure(("sdk.ready", replica_set.name), ready_at, step)
         return Member(instance.name, is_current, is_available)
 
-    def _perform(self, step: Step, name: str, spec: InstanceSpec, group: list[Instance]) -> None:
+    def _perform(
+        self, step: Step, replica_set: ReplicaSet, group: list[Instance], *, is_canary: bool
+    ) -> None:
+        name, spec = replica_set.name, self._spec(replica_set)
         for each in step.stop:
             (self._instances.stop if spec.volumes else self._instances.remove)(each)
         for each in step.replace:
-            self._instances.declare(each, spec, name)
+            self._instances.assign(each, replica_set.target.spec_id, name)
         # Stopped instances go first, so that scaling up finds their volumes again.
         stopped = [each.name for each in group if each.goal == "stop"]
         numbered = (f"{name}.{number}" for number in itertools.count())
         unused = (each for each in numbered if each not in self._instances)
-        for each in itertools.islice(itertools.chain(stopped, unused), step.start):
-            self._instances.declare(each, spec, name)
+        names = itertools.islice(itertools.chain(stopped, unused), step.start)
+        spec_ids = self._specs_to_start(replica_set, is_canary=is_canary)
+        for each, spec_id in zip(names, spec_ids, strict=False):
+            self._instances.assign(each, spec_id, name)
+
+    def _specs_to_start(self, replica_set: ReplicaSet, *, is_canary: bool) -> Iterator[str]:
+        """Yield the spec of each added instance. An update that is held does not spread further."""
+        target, previous = replica_set.target, replica_set.previous
+        group = self._instances.in_group(replica_set.name)
+        # Volumes may hold data that the target has written, and that the old version cannot read.
+        if (
+            previous is None
+            or previous.version == target.version
+            or self._spec(replica_set).volumes
+        ):
+            yield from itertools.repeat(target.spec_id)
+        elif is_canary or replica_set.state == "canary":
+            canaries = sum(
+                each.version == target.version
+                and each.goal == "run"
+                and not self._drains.is_draining(each)
+                for each in group
+            )
+            yield from itertools.repeat(target.spec_id, replica_set.policy.canaries - canaries)
+            yield from itertools.repeat(previous.spec_id)
+        else:
+            has_old = any(each.version == previous.version for each in group)
+            is_held = replica_set.state in HELD and has_old
+            yield from itertools.repeat((previous if is_held else target).spec_id)
 
     def _advance(self, replica_set: ReplicaSet, step: Step, *, is_canary: bool) -> None:
         name, deadline_s = replica_set.name, replica_set.policy.deadline_s
-        if step.is_settled:
-            done: State = "done" if replica_set.state == "updating" else "rolled_back"
-            self._enter(replica_set, "canary" if is_canary else done)
+        if step.is_settled and replica_set.state == "rolling_back":
+            self._enter(replace(replica_set, previous=None), "rolled_back")
+        elif step.is_settled:
+            self._enter(replica_set, "canary" if is_canary else "done")
         elif replica_set.state == "updating" and deadline_s is not None:
             if (at := replica_set.changed_at + deadline_s) > self._term.now():
-                self._term.timers.set(("deadline", name), at, partial(self._step_soon, name))
+                self._term.timers.set(("sdk.deadline", name), at, partial(self._step_soon, name))
                 return
             reasons = (self._instances.why_pending(e.name) for e in self._instances.in_group(name))
             cause = next(filter(None, reasons), "its instances did not become available")
             self._fail(replica_set, f"the update did not finish within {deadline_s:g} s: {cause}")
+
+
+def _is_leaving(instance: Instance) -> bool:
+    """Return whether a surplus instance still has to end. An unreachable one may never do so."""
+    launch = instance.launch
+    return instance.goal != "run" and launch is not None and not launch.unreachable_at
 
 
 def _stop_order(

@@ -28,7 +28,7 @@ class Session(Scheduler):
         # The scheduler's hook comes last, because it may change instances itself.
         instances.listeners.append(scheduler.instance_changed)
         scheduler.replica_sets.on_change = scheduler.replica_set_changed
-        term.timers.set("sweep", term.now() + SWEEP_S, self._sweep)
+        term.timers.set("sdk.sweep", term.now() + SWEEP_S, self._sweep)
 
     def subscribed(self, driver: Driver, tasks: Sequence[TaskStatus]) -> None:
         self._scheduler.framework_id, self._scheduler.is_subscribed = driver.framework_id, True
@@ -43,9 +43,11 @@ class Session(Scheduler):
                 self._killer.schedule(instance)
         for start in range(0, len(doubtful), RECONCILE_MAX):
             driver.reconcile(doubtful[start : start + RECONCILE_MAX])
+        self._instances.reconciliation.begin(doubtful)
         self._launcher.request_soon()
 
     def disconnected(self, driver: Driver) -> None:
+        self._instances.reconciliation.interrupt()
         self._scheduler.is_subscribed = False
         self._scheduler.drains.remove()
 
@@ -60,6 +62,7 @@ class Session(Scheduler):
 
     def updated(self, driver: Driver, status: TaskStatus) -> None:
         self._apply(status)
+        self._instances.reconciliation.answered(status.task_id)
         if status.sequence and is_ended(status.state):
             driver.defer_acknowledgement(self._term.store.flush())
 
@@ -86,4 +89,4 @@ class Session(Scheduler):
 
     def _sweep(self) -> None:
         self._instances.drop_unused_specs(self._scheduler.replica_sets.spec_ids())
-        self._term.timers.set("sweep", self._term.now() + SWEEP_S, self._sweep)
+        self._term.timers.set("sdk.sweep", self._term.now() + SWEEP_S, self._sweep)

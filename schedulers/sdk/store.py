@@ -31,7 +31,13 @@ Changes = list[tuple[str, str, bytes | None]]
 class Table(MutableMapping[str, V], Generic[V]):
     """A dictionary whose changes are stored. Assign a value again after changing it in place."""
 
-    def __init__(self, rows: dict[str, V], mark_dirty: Callable[[str], None]) -> None:
+    def __init__(
+        self,
+        rows: dict[str, V],
+        mark_dirty: Callable[[str], None],
+        check: Callable[[str, V], None] | None = None,
+    ) -> None:
+        self._check = check
         self._rows = rows
         self._mark_dirty = mark_dirty
 
@@ -39,6 +45,8 @@ class Table(MutableMapping[str, V], Generic[V]):
         return self._rows[key]
 
     def __setitem__(self, key: str, value: V) -> None:
+        if self._check is not None:
+            self._check(key, value)
         self._rows[key] = value
         self._mark_dirty(key)
 
@@ -98,13 +106,17 @@ class Store:
             if kind in (WHOLE, LAST):
                 self._apply(msgspec.msgpack.decode(zlib.decompress(b"".join(parts)), type=Changes))
 
-    def table(self, name: str, kind: type[V]) -> Table[V]:
+    def table(self, name: str, kind: type[V], *, is_checked: bool = True) -> Table[V]:
         """Return the table with this name. `kind` is any type that msgspec can encode.
 
-        Field names are stored, so never rename one, and give each new field a default.
+        Field names are stored, so never rename one, and give each new field a default. An
+        assignment raises TypeError if the next leader could not read it back as `kind`.
+        `is_checked=False` saves that encoding and decoding for values that are known to be valid.
         """
+        if not isinstance(name, str):
+            raise TypeError(f"the name of a table must be a str, not a {type(name).__name__}")
+        decode = msgspec.msgpack.Decoder(kind).decode
         if name not in self._tables:
-            decode = msgspec.msgpack.Decoder(kind).decode
             stored = self._committed.get(name, {})
             self._tables[name] = {key: decode(value) for key, value in stored.items()}
 
@@ -112,7 +124,17 @@ class Store:
             self._dirty[name, key] = None
             self._has_work.set()
 
-        return Table(self._tables[name], mark_dirty)
+        def check(key: str, value: V) -> None:
+            try:
+                str.encode(key)
+                decode(msgspec.msgpack.encode(value))
+            except (msgspec.MsgspecError, TypeError, ValueError, OverflowError) as error:
+                raise TypeError(
+                    f"cannot store {key!r} in the table {name}, which maps str to "
+                    f"{getattr(kind, '__name__', kind)}: {error}"
+                ) from None
+
+        return Table(self._tables[name], mark_dirty, check if is_checked else None)
 
     def after_commit(self, callback: Callable[[], None]) -> None:
         """Call `callback` once all changes made so far are durable; never, if the commit fails."""

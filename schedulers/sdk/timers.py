@@ -11,7 +11,10 @@ BATCH_MAX = 500  # timers per iteration of the event loop, so that the lease is 
 
 
 class Timers:
-    """At most one timer per key. Times are seconds since the epoch."""
+    """At most one timer per key. Times are seconds since the epoch.
+
+    The SDK's own keys start with `sdk.`, or are tuples whose first item does.
+    """
 
     def __init__(self, now: Callable[[], float]) -> None:
         self._now = now

@@ -186,7 +186,14 @@ class Deployments:
         if current is not None and self._sets.spec_of(service_id).volumes != spec.volumes:
             self._sets.remove(service_id)  # The id was deleted and reused before its stop began.
         count, policy = definition.instances, blueprint.policy
-        self._sets.apply(service_id, spec, count, policy, stops_oldest=blueprint.stops_oldest)
+        self._sets.apply(
+            service_id,
+            spec,
+            count,
+            policy,
+            stops_oldest=blueprint.stops_oldest,
+            allows_any_role=True,  # Stored services outlive a change of the scheduler's roles.
+        )
         if (
             self._running[self._locks[service_id]].rollback_of
             and self._sets[service_id].state == "updating"

@@ -5,6 +5,8 @@ from dataclasses import dataclass, field
 
 from msgspec.structs import replace
 
+from schedulers.sdk import InstanceSpec
+from schedulers.sdk.validation import checked_spec
 from schedulers.services.catalog import Catalog
 from schedulers.services.change import Change, scaled
 from schedulers.services.definitions import ids
@@ -40,6 +42,14 @@ class Plan:
         return all(read_extensions(each.definition.labels).rollback for each in present)
 
 
+def _check_spec(spec: InstanceSpec) -> None:
+    """Refuse now what the SDK would refuse in a later step, such as an excessive sum of sizes."""
+    try:
+        checked_spec(spec, None)
+    except ValueError as error:
+        raise Invalid("", str(error)) from None
+
+
 def translate(definition: App | Pod, roles: Sequence[str]) -> Blueprint:
     """Return the blueprint of an app or a pod. Raises: Invalid."""
     if isinstance(definition, App):
@@ -73,6 +83,7 @@ class Planner:
                 if is_restart or not is_same or self._is_interrupted(service_id):
                     blueprint = plan.blueprints[service_id] = translate(definition, self._roles)
                     self._check_role(blueprint.spec.role)
+                    _check_spec(blueprint.spec)
                     new = self._next(old, definition, blueprint, version, is_restart=is_restart)
                     plan.services[service_id] = new
         for group_id, dependencies in change.groups.items():

@@ -7,6 +7,7 @@ from itertools import pairwise
 import pytest
 
 from schedulers.cron import history
+from schedulers.cron.scheduler import CronScheduler
 from tests.unit.schedulers.cron.harness import NEVER, Cron, started_jobs, variables
 from tests.unit.schedulers.sdk.harness import scenario
 
@@ -183,3 +184,14 @@ async def test_manual_runs_queue_and_the_history_is_bounded(cluster, monkeypatch
     assert [run.number for run in cron.runs("a")] == [3, 4, 5]
     assert cluster.launches[0].description.command[2:] == ("sleep 1", "a", "x y", "$(z)")
     assert (await cron.get("/stats/median"))[0]["time"] == pytest.approx(1)
+
+
+@scenario(agents=1)
+async def test_run_is_missed_if_the_scheduler_no_longer_has_the_role_of_its_job(cluster):
+    cluster.start_replica(CronScheduler, cluster.framework(roles=("default", "old")))
+    cron = Cron(cluster, await cluster.leading_replica())
+    await cron.apply({"name": "a", "schedule": "R1/2026-01-01T00:00:20Z/PT1H", "role": "old"})
+    cluster.kill(cron.host)
+    cron = await Cron.start(cluster)
+    await cron.reaches("a", "missed")
+    assert "lacks the role 'old'" in cron.runs("a")[0].message

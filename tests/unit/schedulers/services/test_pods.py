@@ -63,3 +63,12 @@ async def test_a_pod_is_not_an_app(cluster):
         == len(cluster.tasks)
         == 2
     )
+
+
+@scenario(agents=0)
+async def test_a_pod_whose_sizes_add_up_to_too_much_is_refused(cluster):
+    api = await started(cluster)
+    huge = pod_of(1)["containers"][0] | {"resources": {"cpus": 1, "mem": 10**9}}
+    pod = {"id": "/pod", "containers": [huge | {"name": f"c{n}"} for n in range(9)]}
+    await api.call("POST", "/v2/pods?force=true", pod, status=422)
+    assert await api.get("/v2/pods") == []
