@@ -133,8 +133,14 @@ async def roll_back_service(scheduler: ServicesScheduler, request: Request) -> R
             return Change(
                 {service_id: find_version(scheduler.catalog, service_id, version).definition}
             )
+        rejected = {
+            each.version
+            for each in scheduler.deployments.ended.values()
+            if each.outcome == "failed" or each.rollback_id
+        }
         for each in versions_of(scheduler.catalog, service_id):
-            if (earlier := scaled(each.definition, current.instances)) != current:
+            earlier = scaled(each.definition, current.instances)
+            if earlier != current and each.version not in rejected:
                 return Change({service_id: earlier})
         raise Conflict(f"{service_id} has no earlier configuration to roll back to")
 

@@ -151,6 +151,17 @@ async def test_a_failing_deployment_rolls_all_its_apps_back(cluster):
 
 
 @scenario()
+async def test_a_manual_rollback_skips_a_version_that_failed(cluster):
+    api = await started(cluster)
+    await api.apply(app_of(cmd="serve v1"))
+    await api.apply(app_of(cmd="serve v2"))
+    failed = await api.outcome(await api.start("PUT", "/v2/apps/web", {"cmd": "exit 3"}))
+    await api.outcome(failed["rollbackId"])
+    await api.deploy("POST", "/v2/quorate/services/web/rollback")
+    assert commands(cluster) == ["serve v1"]
+
+
+@scenario()
 async def test_a_failing_new_app_stays_for_inspection(cluster):
     api = await started(cluster)
     apps = [app_of(cmd="false", healthChecks=[]), app_of("/later", dependencies=["/web"])]
