@@ -311,8 +311,8 @@ def run(
         typer.Option(
             "--volume",
             metavar="VOLUME:PATH",
-            help="Mount a persistent volume of the role at PATH in the sandbox. Append `:ro` to "
-            "mount it read-only. Repeatable.",
+            help="Mount a persistent volume of the role at PATH in the sandbox, or at an absolute "
+            "PATH in the image. Append `:ro` to mount it read-only. Repeatable.",
             rich_help_panel=PANEL_RESOURCES,
         ),
     ] = None,
@@ -327,11 +327,13 @@ def run(
         ),
     ] = None,
     tty: Annotated[
-        bool, typer.Option("--tty", help="Allocate a terminal for use with `quorate attach`.")
+        bool, typer.Option("--tty", help="Allocate a terminal for use with `quorate task attach`.")
     ] = False,
     stdin: Annotated[
         bool,
-        typer.Option("--stdin", help="Keep standard input open for use with `quorate attach`."),
+        typer.Option(
+            "--stdin", help="Keep standard input open for use with `quorate task attach`."
+        ),
     ] = False,
     checks: Annotated[
         list[str] | None,

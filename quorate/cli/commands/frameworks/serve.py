@@ -2,7 +2,6 @@
 
 import asyncio
 import contextlib
-import signal
 from collections.abc import Callable, Coroutine, Sequence
 from typing import Any, TypeVar
 
@@ -10,6 +9,7 @@ import uvloop
 
 from observability import logs
 from protocol.errors import Denied
+from protocol.support.stop_signals import handle_stop_signals
 from quorate.cli.commands.frameworks.options import ServeOptions
 from quorate.cli.target import CommandError, MisuseError
 from rlog.client import Refusal
@@ -35,7 +35,10 @@ def run_scheduler(
     try:
         uvloop.run(_serve(options, make_scheduler, routes, companions))
     except (Denied, Refusal) as error:
-        raise CommandError(f"the masters refused the scheduler {options.name}: {error}") from None
+        message = f"the masters refused the scheduler {options.name}: {error}"
+        if isinstance(error, Refusal) and error.reason == "OTHER_OWNER":
+            message += "; pass the owner as --principal, or choose another --name"
+        raise CommandError(message) from None
 
 
 async def _serve(
@@ -60,8 +63,7 @@ async def _serve(
     except ValueError as error:
         raise MisuseError(str(error)) from None
     stop = asyncio.Event()
-    for number in (signal.SIGTERM, signal.SIGINT):
-        asyncio.get_running_loop().add_signal_handler(number, stop.set)
+    handle_stop_signals(lambda _: stop.set())
     serving = serve_replica(replica, routes, listener, authenticates=options.authenticates)
     coroutines = (serving, stop.wait(), *(each(replica) for each in companions))
     tasks = [asyncio.ensure_future(each) for each in coroutines]
