@@ -155,6 +155,7 @@ def test_client_follows_a_failover_and_sigterm_exits_cleanly(replicas):
     client.request("PUT", "/notes/kept", NOTE, is_idempotent=True)
     events = client.events("/events")
     assert [next(events), next(events)] == [("", None), ("hello", {"number": 1})]
+    replicas.processes[leader].send_signal(signal.SIGHUP)  # It must not kill the replica.
     replicas.processes[leader].terminate()
     assert replicas.processes[leader].wait() == 0
     assert next(events) == ("", None)

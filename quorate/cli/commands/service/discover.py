@@ -4,7 +4,6 @@ import asyncio
 import contextlib
 import ipaddress
 import os
-import signal
 import socket
 import subprocess
 import sys
@@ -19,6 +18,7 @@ import msgspec
 from dns.exception import DNSException
 
 from protocol.errors import Unavailable
+from protocol.support.stop_signals import handle_stop_signals
 from protocol.transport.reconnecting_client import parse_address
 from quorate.cli.commands.frameworks.client import SchedulerClient
 from quorate.cli.commands.frameworks.options import SchedulerTarget
@@ -120,8 +120,7 @@ async def _serve(
     address: tuple[str, int] | None, zone: Callable[[], Zone], follow: Callable[[], None]
 ) -> None:
     stop = asyncio.Event()
-    for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
-        asyncio.get_running_loop().add_signal_handler(number, stop.set)
+    handle_stop_signals(lambda _: stop.set())
     follower = threading.Thread(target=follow, daemon=True)  # The HTTP client blocks.
     async with serving_dns(*address, zone) if address else contextlib.nullcontext():
         follower.start()
