@@ -45,6 +45,8 @@ def test_example_pipeline(cluster):
     assert (run["state"], run["trigger"]) == ("succeeded", "parents")
     assert cluster.quorate("logs", run["taskId"]).stdout == "the report is ready\n"
     assert "30 2 * * * Europe/Berlin" in cron(cluster, "list")
+    assert {"extract", "report"} < set(cron(cluster, "list", "-o", "name").splitlines())
+    assert "30 2 * * * Europe/Berlin" in cron(cluster, "list", "-o", "wide")
     assert "succeeded, 0 failed, 0 missed" in cron(cluster, "status", "count-words")
     assert cron(cluster, "graph").splitlines()[-1].split()[:2] == ["3", "report"]
     assert "--children" in cron(cluster, "remove", "extract", status=1)

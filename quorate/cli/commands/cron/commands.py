@@ -8,6 +8,7 @@ import typer
 
 from quorate.cli.commands.frameworks.options import (
     DefinitionFile,
+    ListOutput,
     SchedulerTarget,
     ServeOptions,
     on_scheduler,
@@ -82,7 +83,7 @@ def apply(scheduler: SchedulerTarget, file: DefinitionFile) -> None:
 
 @app.command("list")
 @on_cron
-def list_jobs(scheduler: SchedulerTarget, output: Output = "table") -> None:
+def list_jobs(scheduler: SchedulerTarget, output: ListOutput = "table") -> None:
     """List jobs with their state and their next run."""
     from quorate.cli.commands.cron import listings
 

@@ -7,10 +7,11 @@ from typing import Any
 
 import typer
 
-from protocol.support.tables import Column, print_table
+from protocol.support.tables import Column
 from protocol.support.text import escape
 from quorate.cli.commands.cron.changes import API
 from quorate.cli.commands.frameworks.client import SchedulerClient
+from quorate.cli.commands.frameworks.lists import print_list
 from quorate.cli.commands.frameworks.options import SchedulerTarget
 
 LATEST_RUNS = 5
@@ -124,7 +125,4 @@ def show_graph(scheduler: SchedulerTarget, output: str) -> None:
 
 
 def _show(columns: Sequence[Column], items: Sequence[Json], output: str) -> None:
-    if output == "json":
-        typer.echo(json.dumps(items, indent=2))
-        return
-    print_table(columns, items, styles=STYLES)
+    print_list(columns, items, output, STYLES)

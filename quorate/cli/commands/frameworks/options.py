@@ -67,6 +67,12 @@ Url = Annotated[
         show_default="found through the masters",
     ),
 ]
+ListOutput = Annotated[
+    Literal["table", "wide", "json", "name"],
+    typer.Option(
+        "-o", "--output", help="Output format. `wide` shortens nothing, and `name` prints only IDs."
+    ),
+]
 DefinitionFile = Annotated[
     str, typer.Argument(metavar="FILE", help="A JSON, YAML or TOML file, or - for stdin.")
 ]

@@ -7,6 +7,7 @@ import typer
 from protocol.support.flags import Yes, confirm
 from quorate.cli.commands.frameworks.options import (
     DefinitionFile,
+    ListOutput,
     SchedulerTarget,
     ServeOptions,
     on_scheduler,
@@ -64,7 +65,7 @@ def plan(scheduler: SchedulerTarget, file: DefinitionFile, output: Output = "tab
 
 @app.command("list")
 @on_services
-def list_services(scheduler: SchedulerTarget, output: Output = "table") -> None:
+def list_services(scheduler: SchedulerTarget, output: ListOutput = "table") -> None:
     """List services with their states and numbers of instances."""
     from quorate.cli.commands.service import listings
 

@@ -4,9 +4,10 @@ import json
 
 import typer
 
-from protocol.support.tables import Column, print_table
+from protocol.support.tables import Column
 from protocol.support.text import escape
 from quorate.cli.commands.frameworks.client import SchedulerClient
+from quorate.cli.commands.frameworks.lists import print_list
 from quorate.cli.commands.frameworks.options import SchedulerTarget
 from quorate.cli.commands.service.paths import API, Json, service_path
 
@@ -91,9 +92,7 @@ def show_status(scheduler: SchedulerTarget, name: str, form: str) -> None:
 
 
 def _print(columns: tuple[Column, ...], rows: list[Json], form: str, if_empty: str) -> None:
-    if form == "json":
-        typer.echo(json.dumps(rows, indent=2))
-    elif rows:
-        print_table(columns, rows, styles=STYLES)
+    if rows or form in ("json", "name"):
+        print_list(columns, rows, form, STYLES)
     else:
         typer.echo(if_empty)
