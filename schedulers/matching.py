@@ -121,7 +121,7 @@ def explain_shortage(offers: Sequence[Offer], demand: Demand) -> str:
     admitted = [offer for offer in admitted if has_volumes(offer, demand)]
     if not admitted:
         names = ", ".join(demand.volumes)
-        return f"no agent offers volume {names}; `quorate volume` shows which tasks use it"
+        return f"no agent offers volume {names}; `quorate volume list` shows which tasks use it"
     for name, amount in demand.resources.scalars.items():
         most = max(offer.resources.scalars.get(name, 0) for offer in admitted)
         if most < amount:

@@ -272,7 +272,8 @@ class EffectSender:
 def _log_guard_state(effect: LogGuardState) -> None:
     for zone in effect.zones:
         log.warning(
-            "mass-failure guard tripped: agents are not marked unreachable; see `quorate agents`",
+            "mass-failure guard tripped: agents are not marked unreachable; "
+            "see `quorate agent list`",
             zone="(all)" if zone.is_all else zone.name or "(none)",
             silent=zone.absent,
             agents=zone.known,

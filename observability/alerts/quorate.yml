@@ -8,7 +8,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: The cluster has no leader
-          description: Tasks keep running, but none can be launched or killed. A quorum of masters must reach each other. See `quorate masters`.
+          description: Tasks keep running, but none can be launched or killed. A quorum of masters must reach each other. See `quorate master list`.
       - alert: QuorateTwoLeaders
         expr: sum(quorate_log_is_leader) > 1
         for: 30s
@@ -49,7 +49,7 @@ groups:
         labels: {severity: warn}
         annotations:
           summary: "{{ $value }} agents are unreachable"
-          description: Their tasks may still run. `quorate agents` names them.
+          description: Their tasks may still run. `quorate agent list` names them.
       - alert: QuorateManyAgentsUnreachable
         expr: max(quorate_agents{state="unreachable"}) > 0.2 * sum(max by (state) (quorate_agents))
         for: 1m
@@ -72,7 +72,7 @@ groups:
         labels: {severity: warn}
         annotations:
           summary: Roles' weighted shares differ by more than a factor of 3 for half an hour
-          description: A role holds resources with long tasks, or another declines its offers. See `quorate roles`.
+          description: A role holds resources with long tasks, or another declines its offers. See `quorate role list`.
       - alert: QuorateCapacityShort
         expr: max by (resource) (quorate_resources_allocated) > 0.9 * max by (resource) (quorate_resources_capacity)
         for: 15m

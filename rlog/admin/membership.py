@@ -78,7 +78,7 @@ class MembershipManager:
         while raft.committed < index:
             self._check_term(term)
             self._check_time(
-                until_s, f"`{verb} {name}` is not committed yet; see `quorate masters`"
+                until_s, f"`{verb} {name}` is not committed yet; see `quorate master list`"
             )
             await asyncio.sleep(POLL_S)
         if raft.storage.term_at(index) not in (None, term):
@@ -102,7 +102,7 @@ class MembershipManager:
             raft.is_transferring = False
             self._log.kick()
         while raft.leader != name:
-            self._check_time(until_s, f"{name} is not the leader yet; see `quorate masters`")
+            self._check_time(until_s, f"{name} is not the leader yet; see `quorate master list`")
             await asyncio.sleep(POLL_S)
 
     def _explained(self, refusal: ChangeRefused, name: str) -> ChangeRefused:

@@ -255,9 +255,7 @@ class RequestClient:
             f"{name} ({reason})" for name, reason in self._connections.silent.items()
         )
         if not silent:
-            return (
-                "no leader, although all members are reachable; run `quorate masters` for details"
-            )
+            return "no leader, although all members are reachable; run `quorate master list`"
         return f"no leader; unreachable: {silent}"
 
     def _fail_all(self, error: QuorateError) -> None:

@@ -19,8 +19,8 @@ from schedulers.run.log_follower import Source
 REQUEST_TIMEOUT_S = 3.0  # The timeout for connecting and for each response.
 # The findings that explain a delay, best first, each with a hint. A job that needs specific ports
 # sends no request, so the masters report only the last two for it.
-QUOTA_HINT = "`quorate quota` shows the quotas"
-AGENTS_HINT = "`quorate agents` shows the available resources"
+QUOTA_HINT = "`quorate quota list` shows the quotas"
+AGENTS_HINT = "`quorate agent list` shows the available resources"
 DELAYS = {
     "QUOTA_BLOCKS": QUOTA_HINT,
     "SHORTAGE": AGENTS_HINT,
@@ -28,7 +28,7 @@ DELAYS = {
     "LIMIT_REACHED": QUOTA_HINT,
     "KEPT_BY_QUOTAS": QUOTA_HINT,
 }
-VOLUME_HINT = "`quorate volume` lists the volumes, and `quorate volume create` creates one"
+VOLUME_HINT = "`quorate volume list` shows the volumes, and `quorate volume create` creates one"
 
 
 async def find_agent(masters: tuple[str, ...], identity: LinkIdentity, source: Source) -> str:

@@ -207,7 +207,9 @@ class Runner:
             return  # The run ended in the meantime and cancelled the readers.
         for each in missing:
             if isinstance(each, str) and each:
-                self._progress.warn(f"not all output could be read: {each}; try `quorate logs`")
+                self._progress.warn(
+                    f"not all output could be read: {each}; try `quorate task logs`"
+                )
         is_broken = any(isinstance(each, BrokenPipeError) for each in missing)
         status = self._scheduler.exit_status
         for each in missing:
@@ -334,7 +336,7 @@ async def run_job(
         progress.print_result(names, {"framework": framework_id, "tasks": names})
         progress.say(
             f"detached; the tasks run for at most {DETACHED_FAILOVER_S / 86_400:.0f} days; "
-            f"`quorate teardown {framework_id}` stops them"
+            f"`quorate framework teardown {framework_id}` stops them"
         )
 
     runner = Runner(job, framework, reader, progress, options, on_detached=print_detached)

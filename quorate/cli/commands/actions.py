@@ -74,7 +74,7 @@ async def find_task(client: OperatorClient, name: str, *, is_all: bool) -> TaskV
         views = living
     if not views:
         kind = "task" if is_all else "running task"
-        raise CommandError(f"no {kind} {name}; see `quorate ps{' -a' if is_all else ''}`")
+        raise CommandError(f"no {kind} {name}; see `quorate task list{' -a' if is_all else ''}`")
     keys = {f"{view.status.framework_id}/{view.status.task_id}": None for view in views}
     if len(keys) > 1:
         listed = "\n".join(f"  {key}" for key in list(keys)[:CANDIDATES_MAX])
@@ -154,7 +154,7 @@ async def _find_framework(target: Target, name: str, show_plan: bool) -> Framewo
             view for view in views if name == view.name
         ]
         if not found:
-            raise CommandError(f"no framework {name}; see `quorate frameworks`")
+            raise CommandError(f"no framework {name}; see `quorate framework list`")
         if len(found) > 1:
             listed = "\n".join(f"  {view.framework_id}" for view in found[:CANDIDATES_MAX])
             raise CommandError(

@@ -59,8 +59,8 @@ async def _resolve_request(client: OperatorClient, name: str) -> Explain:
         return Explain(role=name)
     if not await list_all(client, ListTasks(task=name)):
         raise CommandError(
-            f"no framework, role or task is named {name}; see `quorate frameworks`, "
-            "`quorate roles` and `quorate ps -a`"
+            f"no framework, role or task is named {name}; see `quorate framework list`, "
+            "`quorate role list` and `quorate task list -a`"
         )
     status = (await find_task(client, name, is_all=True)).status
     return Explain(framework_id=status.framework_id, task_id=status.task_id)

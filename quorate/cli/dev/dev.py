@@ -94,7 +94,7 @@ cron (Chronos API):      http://{cron}/v1/scheduler/jobs
 
 In your other terminals, `quorate` finds this cluster automatically:
   quorate run -- echo hello
-  quorate ps -a
+  quorate task list -a
   quorate service apply FILE
   quorate cron apply FILE
 For other programs:

@@ -300,9 +300,9 @@ def test_logs_of_a_name_used_before_are_those_of_who_lives(cluster: Cluster) -> 
 @pytest.mark.parametrize(
     ("arguments", "text"),
     [
-        (("kill", "nobody"), "no running task nobody; see `quorate ps`"),
-        (("logs", "nobody"), "no task nobody; see `quorate ps -a`"),
-        (("teardown", "nobody"), "no framework nobody; see `quorate frameworks`"),
+        (("kill", "nobody"), "no running task nobody; see `quorate task list`"),
+        (("logs", "nobody"), "no task nobody; see `quorate task list -a`"),
+        (("teardown", "nobody"), "no framework nobody; see `quorate framework list`"),
     ],
 )
 def test_unknown_names_are_said_to_be_so(

@@ -241,7 +241,7 @@ def test_command_line_plans_promotes_and_reports_a_rollback(services):
     assert "/instanses" in services.do("apply", services.write(app | {"instanses": 1}), status=1)
     slow = app | {"cmd": "exit 7", "labels": fast | {"QUORATE_MIN_READY_SECONDS": "60"}}
     failed = services.do("apply", services.write(slow), status=1)
-    assert "code 7" in failed and "the rollback succeeded; see `quorate logs idle." in failed
+    assert "code 7" in failed and "the rollback succeeded; see `quorate task logs idle." in failed
     canary = app | {"cmd": "sleep 2000", "labels": fast | {"QUORATE_CANARIES": "1"}}
     assert "quorate service promote /idle" in services.do("apply", services.write(canary))
     assert "canary" in services.do("list")

@@ -13,7 +13,7 @@ tests:
           - exp_labels: {severity: page}
             exp_annotations:
               summary: The cluster has no leader
-              description: Tasks keep running, but none can be launched or killed. A quorum of masters must reach each other. See `quorate masters`.
+              description: Tasks keep running, but none can be launched or killed. A quorum of masters must reach each other. See `quorate master list`.
   - interval: 15s
     input_series:
       - {series: 'quorate_log_is_leader{instance="m1"}', values: '1x10'}
@@ -46,7 +46,7 @@ tests:
           - exp_labels: {severity: warn}
             exp_annotations:
               summary: "3 agents are unreachable"
-              description: Their tasks may still run. `quorate agents` names them.
+              description: Their tasks may still run. `quorate agent list` names them.
   - interval: 1m
     input_series:
       - {series: 'quorate_agents_held{instance="m1"}', values: '0 0 12 12'}

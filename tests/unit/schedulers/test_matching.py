@@ -173,4 +173,4 @@ def test_a_volume_is_one_tasks_unless_it_is_shared() -> None:
 def test_shortage_names_the_volume_that_is_not_offered() -> None:
     demand = Demand("d", parse_resources("cpus:1"), volumes=("data",))
     text = explain_shortage([Offer("o1", resources=parse_resources("cpus:8"))], demand)
-    assert text == "no agent offers volume data; `quorate volume` shows which tasks use it"
+    assert text == "no agent offers volume data; `quorate volume list` shows which tasks use it"

@@ -304,7 +304,7 @@ async def find_agent(client: OperatorClient, name: str) -> AgentView:
         view for view in views if view.hostname == name
     ]
     if not found:
-        raise CommandError(f"no agent {name}; see `quorate agents`")
+        raise CommandError(f"no agent {name}; see `quorate agent list`")
     if len(found) > 1:
         listed = "\n".join(f"  {view.agent_id}" for view in found[:LISTED_MAX])
         raise CommandError(f"{name} is the hostname of {len(found)} agents; name one of\n{listed}")

@@ -42,7 +42,9 @@ def run(scheduler: SchedulerTarget, job: str, arguments: list[str] | None, *, wa
         line = escape(f"{job} run {number} {found['state']}: {found['message']}").rstrip(": ")
         if found["ended"] and found["state"] != "succeeded":
             task = found["taskId"]
-            raise CommandError(line + (f"; see `quorate logs {task} --stderr`" if task else ""))
+            raise CommandError(
+                line + (f"; see `quorate task logs {task} --stderr`" if task else "")
+            )
         if line != shown:
             typer.echo(shown := line)
         if found["ended"]:

@@ -152,7 +152,7 @@ async def _ask_and_wait(target: Any, change: "ChangeVolume") -> None:
                 raise CommandError(
                     f"{change.agent_id} {name}: the agent has not responded for {WAIT_S_MAX:.0f} "
                     "s; "
-                    f"it is {state}, and the masters keep retrying: see `quorate volume`"
+                    f"it is {state}, and the masters keep retrying: see `quorate volume list`"
                 )
             await asyncio.sleep(POLL_S)
         sys.stdout.write(f"{text}\n")

@@ -53,7 +53,7 @@ def _logs_hint(client: SchedulerClient, deployment: Json) -> str:
         with contextlib.suppress(ApiError):
             failure = client.get(service_path(service))["lastFailure"]
             if failure and failure["at"] >= deployment["version"]:
-                return f"; see `quorate logs {failure['taskId']} --stderr`"
+                return f"; see `quorate task logs {failure['taskId']} --stderr`"
     return ""
 
 

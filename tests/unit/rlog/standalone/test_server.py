@@ -301,7 +301,7 @@ def test_client_that_reaches_all_though_nobody_leads_says_where_to_look(place: P
     async def act() -> None:
         said = ""
         async with place.running(), place.connect(deadline_s=0.1) as log:
-            while "all members are reachable; run `quorate masters`" not in said:
+            while "all members are reachable; run `quorate master list`" not in said:
                 with pytest.raises(TimedOut) as raised:
                     await log.space("s").names()
                 said = str(raised.value)

@@ -15,9 +15,9 @@ LIMIT = Finding("web", "LIMIT_REACHED", "web has cpus:1 of its limit of cpus:1")
 @pytest.mark.parametrize(
     ("findings", "expected"),
     [
-        ((SHORTAGE, QUOTA, LIMIT), f"{QUOTA.text}; `quorate quota` shows the quotas"),
-        ((LIMIT,), f"{LIMIT.text}; `quorate quota` shows the quotas"),
-        ((SHORTAGE,), f"{SHORTAGE.text}; `quorate agents` shows the available resources"),
+        ((SHORTAGE, QUOTA, LIMIT), f"{QUOTA.text}; `quorate quota list` shows the quotas"),
+        ((LIMIT,), f"{LIMIT.text}; `quorate quota list` shows the quotas"),
+        ((SHORTAGE,), f"{SHORTAGE.text}; `quorate agent list` shows the available resources"),
         ((Finding("web", "TURN", "position 1"),), ""),
     ],
 )
