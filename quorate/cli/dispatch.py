@@ -35,7 +35,7 @@ def exec_daemon(name: str, arguments: list[str]) -> NoReturn:
         name,
         *arguments,
     ]
-    os.execve(sys.executable, command, os.environ)  # noqa: S606 - The name is one of DAEMONS.
+    os.execve(sys.executable, command, os.environ)  # noqa: S606 - One of DAEMONS.
 
 
 class DaemonGroup(TyperGroup):
