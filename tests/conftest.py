@@ -1,6 +1,7 @@
 """Options and fixtures for all tests. Property-based tests are seeded."""
 
 import os
+import signal
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
@@ -28,6 +29,9 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 def pytest_configure(config: pytest.Config) -> None:
     """Apply `--long`, and give each parallel worker its own range of ports."""
+    # A shell starts background jobs with SIGINT ignored, and child processes inherit that.
+    if signal.getsignal(signal.SIGINT) == signal.SIG_IGN:
+        signal.signal(signal.SIGINT, signal.default_int_handler)
     if config.getoption("--long"):
         os.environ[effort.VARIABLE] = "1"
     if beside := getattr(config, "workerinput", None):
@@ -37,7 +41,7 @@ def pytest_configure(config: pytest.Config) -> None:
 
 @pytest.fixture(scope="module")
 def shelf() -> Iterator[Path]:
-    """A directory whose files everybody may read, as tasks do: pytest's are for its user alone."""
+    """A directory that tasks can read. Only pytest's own user can read `tmp_path`."""
     with tempfile.TemporaryDirectory(prefix="quorate-") as path:
         Path(path).chmod(0o755)
         yield Path(path)
@@ -45,7 +49,7 @@ def shelf() -> Iterator[Path]:
 
 @pytest.fixture(autouse=True)
 def unchanged_logging() -> Iterator[None]:
-    """What a test or the program under test makes of logging ends with it."""
+    """Reset the logging configuration before and after each test."""
     structlog.reset_defaults()
     yield
     structlog.reset_defaults()

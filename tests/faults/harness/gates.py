@@ -1,5 +1,7 @@
 """Tasks that exit when the test releases them, whichever daemons run at that time."""
 
+import errno
+import os
 from pathlib import Path
 
 from tests.support.clusters import wait_for
@@ -16,11 +18,24 @@ class Gates:
         return f"mkfifo gate-{number}; read word < gate-{number}; exit {exit_code}"
 
     def open(self, number: int) -> None:
-        """Let the newest task with this gate go, once it waits; it must have begun."""
+        """Wait until a task reads from this gate, and let that task exit."""
 
-        def look() -> list[Path]:
-            return list(self._directory.glob(f"a*/sandboxes/*/*/gate-{number}"))
+        def release() -> bool:
+            gates = self._directory.glob(f"a*/sandboxes/*/*/gate-{number}")
+            newest = max(gates, key=lambda path: path.stat().st_mtime_ns, default=None)
+            return newest is not None and _write_line(newest)
 
-        newest = max(wait_for(look, f"gate {number}"), key=lambda path: path.stat().st_mtime_ns)
-        with newest.open("w") as gate:
-            gate.write("go\n")
+        wait_for(release, f"gate {number}")
+
+
+def _write_line(gate: Path) -> bool:
+    """Write to a pipe if it has a reader. The pipe of an earlier task has none."""
+    try:
+        descriptor = os.open(gate, os.O_WRONLY | os.O_NONBLOCK)
+    except OSError as error:
+        if error.errno != errno.ENXIO:
+            raise
+        return False
+    with os.fdopen(descriptor, "w") as pipe:
+        pipe.write("go\n")
+    return True

@@ -21,6 +21,7 @@ from quorate.cli.commands.log.log_types import MASTERS
 from quorate.cli.commands.log.replay import LISTS, replay
 from quorate.cli.commands.log.sources import LogSource
 from quorate.cli.output.json_views import PLAIN
+from rlog.kv.reads import SpaceView
 from rlog.log import Committed
 from tests.unit.master.core.test_machine import F1, keep_spaces
 from tests.unit.master.leader import Leader, description, offers_of, registration, subscription
@@ -49,7 +50,8 @@ def full_log() -> LogSource:
 
 
 def test_state_has_one_list_of_each_kind(capsys: pytest.CaptureFixture[str]) -> None:
-    assert {kind for kind, _ in LISTS.values()} == PLAIN.keys() - {MasterView, OfferView}
+    listed = {kind for kind, _ in LISTS.values()}
+    assert listed == PLAIN.keys() - {MasterView, OfferView} | {SpaceView}
     replay(full_log(), "", 0, "json")
     state = json.loads(capsys.readouterr().out)
     assert {name: len(state[name]) for name in LISTS} == {

@@ -156,5 +156,5 @@ def test_list_of_more_than_the_message_holds_is_refused_unread(element_words: in
     launch_tasks = (0x0001_0000 << 32).to_bytes(8, "little")  # LaunchTasks: one pointer
     arm = (6).to_bytes(8, "little")
     body = root + arm + launch_tasks + claim + tag + content
-    with pytest.raises(Malformed, match=r"limit|room"):
+    with pytest.raises(Malformed, match=r"limit|more data than it contains"):
         decode_agent_message((len(body) // 8 << 32).to_bytes(8, "little") + body)
