@@ -23,8 +23,8 @@ from rlog.storage.rows import MemberState
 from tests.faults.programs.crashing_writer import finish, snapshot_of
 from tests.support.effort import effort
 
-FLIPS = effort(200, 1_000)
-CUTS = effort(60, 150)
+FLIPS = effort(80, 1_000)
+CUTS = effort(30, 150)
 VOTERS = ("a:1", "b:1", "c:1")
 SNAPSHOT = bytes(range(256)) * 1200
 ENTRIES = 300

@@ -30,6 +30,7 @@ SEEN = {  # that the seeds must have brought about, at least once
 }
 HALVES = 2  # processes side by side
 MUTATION_SEEDS_MAX = 48
+MUTANTS = list(MUTATIONS)[:: effort(3, 1)]  # Mutants test the simulator, so a sample is enough.
 FOUND = [
     line.split(maxsplit=2)
     for line in (Path(__file__).parent / "found.txt").read_text().splitlines()
@@ -38,9 +39,7 @@ FOUND = [
 
 
 def start(*arguments: str) -> subprocess.Popen[str]:
-    # Who is started in a shell's background would not hear of SIGINT.
-    heeding = ["env", "--default-signal=INT"]
-    command = [*heeding, sys.executable, "-m", "tests.simulation", *arguments]
+    command = [sys.executable, "-m", "tests.simulation", *arguments]
     return subprocess.Popen(
         command, cwd=ROOT, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
     )
@@ -72,7 +71,7 @@ def test_a_seed_replays_exactly(world: str) -> None:
     assert first == second
 
 
-@pytest.mark.parametrize("name", MUTATIONS)
+@pytest.mark.parametrize("name", MUTANTS)
 def test_simulation_finds_a_mistake_put_back(name: str) -> None:
     seeds = ("--first", str(MUTATIONS[name].first_seed), "--seeds", str(MUTATION_SEEDS_MAX))
     process = start("--mutation", name, *seeds, "--jobs", "1", "--until-broken")

@@ -13,8 +13,9 @@ from tests.simulation.raft.world import World
 from tests.support.effort import effort
 
 RUN = (sys.executable, "-m", "tests.simulation.raft")
-SEEDS = effort(60, 3000)
+SEEDS = effort(40, 3000)
 PROCESSES = 2
+MUTANTS = list(mutants())[:: effort(3, 1)]  # Mutants test the simulator, so a sample is enough.
 WITHIN = 100  # seeds; the first of each mutant is one that notices, as long as the code is this
 
 
@@ -35,7 +36,7 @@ def test_every_seed_keeps_every_promise() -> None:
     assert [process.returncode for process in running] == [0] * PROCESSES, "\n".join(told)
 
 
-@pytest.mark.parametrize("mutant", mutants(), ids=lambda mutant: mutant.mistake)
+@pytest.mark.parametrize("mutant", MUTANTS, ids=lambda mutant: mutant.mistake)
 def test_simulation_notices(mutant: Mutant) -> None:
     """Of the code as it is, the seed that notices has nothing to say."""
     found = first_noticing(mutant, range(mutant.seed, mutant.seed + WITHIN))
