@@ -190,7 +190,7 @@ def test_master_with_the_data_directory_of_another_ends(cluster: EmbeddedCluster
         (("run", "--ports", "-1", "--", "true"), "--ports -1"),
         (("agent", "--insecure", "--resources", "cpus:nan;mem:1GiB"), "nan"),
         (("agent", "--insecure", "--resources", "cpus:-2;mem:1GiB"), "-2"),
-        (("agent", "--insecure", "--resources", "cpus:1;ports:[9-1]"), "9-1"),
+        (("agent", "--insecure", "--resources", "cpus:1;ports:[9-1]"), "from 9 down to 1"),
     ],
 )
 def test_amounts_that_are_none_are_refused(

@@ -102,7 +102,7 @@ def test_common_commands_import_no_slow_library(cluster, line):
         ("ag", "agent agents"),
         ("agent d", "drain deactivate"),
         ("master --data", "--data-dir"),
-        ("run --mem", "--mem --mem-limit"),
+        ("run --mem", "--mem --mem-limit --memory"),
         ("state pu", "put"),
         ("ps -o w", "wide"),
         ("task logs web", "web-0 web-1"),

@@ -177,7 +177,7 @@ def test_lost_supervisor_and_task_are_found_lost(tmp_path: Path, backend: str) -
         assert adopted.was_lost
 
     if backend == "process":
-        pytest.skip("without cgroups, nobody knows the other sessions of a lost supervisor")
+        pytest.skip("without cgroups, the agent cannot find other sessions")
     run_containers(tmp_path, backend, body)
 
 
