@@ -69,7 +69,8 @@ def test_tasks_of_the_release_are_adopted_with_output_and_exit_status(
     release_source, tmp_path, backend
 ):
     command = [sys.executable, "-c", LAUNCH, tmp_path, backend, SCRIPT, *TASKS]
-    old_launcher = int(subprocess.check_output(command, cwd=release_source, timeout=120))
+    output = subprocess.check_output(command, cwd=release_source, timeout=120)
+    old_launcher = int(output.splitlines()[-1])  # The release may print log lines before the pid.
     records = {name: runtime_dir.read_pid(f"{tmp_path}/containers/{name}") for name in TASKS}
     has_monitors = backend == "native" and os.uname().machine in ("x86_64", "aarch64")
     if has_monitors:
