@@ -59,7 +59,7 @@ $(VENV)/installed: pyproject.toml | $(VENV)/bin/python
 
 $(VENV)/installed-dev: pyproject.toml | $(VENV)/installed
 	@echo "installing the tools of the checks and tests into $(VENV)"
-	@$(BIN)/python -m pip -q --disable-pip-version-check install -e '.[dev]'
+	@$(BIN)/python -m pip -q --disable-pip-version-check install -e '.[dev,capacity]'
 	@touch $@
 
 # promtool checks the alert rules; linux.uml is a guest kernel with cgroup v2 and quotas; mkfs.btrfs and mkfs.xfs make disks

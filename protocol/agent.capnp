@@ -22,6 +22,9 @@ struct RegisterAgent {
   # The ports that programs outside the agent's tasks hold. The master does not offer them.
   busyPorts @15 :V.Resources;
   instance @16 :UInt64;           # A random number that identifies the agent's process, or 0.
+  # The random key with which the leader signs grants for this agent. It is sent only over TLS.
+  grantKey @17 :Data;
+  clockNs @18 :Int64;             # The clock reading against which the agent checks grant expiry.
 }
 struct AgentRegistered { agentId @0 :Text; }
 struct AgentRefused { reason @0 :Text; text @1 :Text; }

@@ -238,6 +238,65 @@ struct AskMember { call @0 :UInt64; question @1 :Data; }
 struct ToldByMember { call @0 :UInt64; answer @1 :Data; master @2 :Text; index @3 :UInt64; stampNs @4 :Int64; }
 struct Failed { call @0 :UInt64; reason @1 :Text; text @2 :Text; leader @3 :Text; }
 
+# Add a principal. The client derives the verifier, so the secret never reaches a master. A principal
+# with an empty verifier can authenticate only with Kerberos.
+struct AddUser { call @0 :UInt64; name @1 :Text; verifier @2 :V.SecretVerifier; groups @3 :List(Text); }
+# Replace a principal's verifier. The previous secret stays valid for `overlapNs`, which requires
+# that the new verifier has the same salt and iterations.
+struct RotateUser { call @0 :UInt64; name @1 :Text; verifier @2 :V.SecretVerifier; overlapNs @3 :Int64; }
+# Remove a principal with its rules, and close its connections.
+struct RemoveUser { call @0 :UInt64; name @1 :Text; }
+# Replace the groups of a principal.
+struct SetGroups { call @0 :UInt64; name @1 :Text; groups @2 :List(Text); }
+# List principals. `name` selects one.
+struct ListUsers { call @0 :UInt64; after @1 :Text; name @2 :Text; }
+# A principal, whose `kind` is user, agent or file (an entry of the master's credentials file).
+struct UserView {
+  name @0 :Text; kind @1 :Text; groups @2 :List(Text); createdNs @3 :Int64; rotatedNs @4 :Int64;
+  overlapUntilNs @5 :Int64; salt @6 :Data; iterations @7 :UInt32;
+}
+struct Users { call @0 :UInt64; users @1 :List(UserView); isMore @2 :Bool; }
+# Add the rule's actions and operating-system users to those that its subject has in its role.
+struct GrantAccess { call @0 :UInt64; rule @1 :V.AccessRule; }
+# Remove the rule's actions and operating-system users. If it names neither, remove the whole rule.
+struct RevokeAccess { call @0 :UInt64; rule @1 :V.AccessRule; }
+# Choose whether the rules also apply to the principals of the masters' credentials files.
+struct EnforceRules { call @0 :UInt64; isEnforced @1 :Bool; }
+# List access rules. `after` is the subject and the role of the last rule, separated by a space.
+struct ListRules { call @0 :UInt64; after @1 :Text; }
+struct Rules { call @0 :UInt64; rules @1 :List(V.AccessRule); isMore @2 :Bool; isEnforced @3 :Bool; }
+# One permission. An empty `role` is the whole cluster. `osUser` accompanies the action `run`.
+struct Permission { action @0 :Text; role @1 :Text; osUser @2 :Text; }
+# Check permissions of `principal`, or of the caller if it is empty.
+struct CheckAccess { call @0 :UInt64; principal @1 :Text; permissions @2 :List(Permission); }
+# `text` names the rule that allows the action, or the missing permission.
+struct Verdict { isAllowed @0 :Bool; text @1 :Text; }
+# The response to `CheckAccess`, with one verdict per permission.
+struct Verdicts { call @0 :UInt64; principal @1 :Text; groups @2 :List(Text); verdicts @3 :List(Verdict); }
+# Create a token with which up to `usesMax` agents (0: any number) can join during `ttlNs`.
+struct CreateJoinToken { call @0 :UInt64; tokenId @1 :Text; verifier @2 :V.SecretVerifier; ttlNs @3 :Int64; usesMax @4 :UInt32; }
+struct RemoveJoinToken { call @0 :UInt64; tokenId @1 :Text; }
+struct ListJoinTokens { call @0 :UInt64; after @1 :Text; }
+struct JoinTokenView { tokenId @0 :Text; by @1 :Text; expiresNs @2 :Int64; uses @3 :UInt32; usesMax @4 :UInt32; }
+struct JoinTokens { call @0 :UInt64; tokens @1 :List(JoinTokenView); isMore @2 :Bool; }
+# Create an agent's own principal. It is the only request that a join token may send.
+struct JoinAgent { call @0 :UInt64; agentId @1 :Text; verifier @2 :V.SecretVerifier; }
+# Request a grant for `action` (logs, exec or view) on one task. For view, `agentId` instead of a
+# task requests the usage of that agent's tasks that the caller may see. `detail` is recorded in
+# the audit trail.
+struct IssueGrant { call @0 :UInt64; action @1 :Text; frameworkId @2 :Text; taskId @3 :Text; agentId @4 :Text; detail @5 :Text; }
+# A grant. The client presents `ticket` to the agent and proves that it knows `secret`. Both are
+# empty if the agent does not support grants.
+struct TaskGrant { call @0 :UInt64; ticket @1 :Data; secret @2 :Text; agentAddress @3 :Text; ttlNs @4 :Int64; }
+# List audit records, oldest first. `after` is a record's number.
+struct ListAudit { call @0 :UInt64; after @1 :Text; principal @2 :Text; sinceNs @3 :Int64; }
+struct AuditView { number @0 :UInt64; stampNs @1 :Int64; principal @2 :Text; action @3 :Text; role @4 :Text; text @5 :Text; }
+struct AuditRecords { call @0 :UInt64; records @1 :List(AuditView); isMore @2 :Bool; }
+# Record in the audit trail a change that a scheduler made for `principal`.
+struct RecordAudit { call @0 :UInt64; principal @1 :Text; action @2 :Text; role @3 :Text; text @4 :Text; }
+# Raise the log to the newest version that all masters support. Older releases cannot read it then.
+struct UpgradeLog { call @0 :UInt64; }
+
 struct OperatorMessage { union {
   unset @0 :Void;
   listMasters @1 :ListMasters; listAgents @2 :ListAgents; listFrameworks @3 :ListFrameworks; listTasks @4 :ListTasks;
@@ -265,4 +324,13 @@ struct OperatorMessage { union {
   askMember @69 :AskMember; toldByMember @70 :ToldByMember;
   attachToTask @71 :AttachToTask; showNeed @72 :ShowNeed; changeOnce @73 :ChangeOnce;
   listOperations @74 :ListOperations; operations @75 :Operations;
+  addUser @76 :AddUser; rotateUser @77 :RotateUser; removeUser @78 :RemoveUser; setGroups @79 :SetGroups;
+  listUsers @80 :ListUsers; users @81 :Users;
+  grantAccess @82 :GrantAccess; revokeAccess @83 :RevokeAccess; enforceRules @84 :EnforceRules;
+  listRules @85 :ListRules; rules @86 :Rules; checkAccess @87 :CheckAccess; verdicts @88 :Verdicts;
+  createJoinToken @89 :CreateJoinToken; removeJoinToken @90 :RemoveJoinToken;
+  listJoinTokens @91 :ListJoinTokens; joinTokens @92 :JoinTokens; joinAgent @93 :JoinAgent;
+  issueGrant @94 :IssueGrant; taskGrant @95 :TaskGrant;
+  listAudit @96 :ListAudit; auditRecords @97 :AuditRecords; recordAudit @98 :RecordAudit;
+  upgradeLog @99 :UpgradeLog;
 } }

@@ -337,3 +337,10 @@ struct ContainerUsage {
   # The number of the container's processes that the kernel killed for lack of memory.
   oomKills @26 :UInt64;
 }
+
+# A salted SCRAM-SHA-256 verifier. It can check a secret but cannot be used in place of one.
+struct SecretVerifier { salt @0 :Data; iterations @1 :UInt32; stored @2 :Data; server @3 :Data; }
+# An access rule. `subject` is a principal or `group:NAME`. It may perform `actions` in `role` and
+# its descendants, or in the whole cluster if `role` is empty. `osUsers` are the operating-system
+# users that its tasks may run as.
+struct AccessRule { subject @0 :Text; actions @1 :List(Text); role @2 :Text; osUsers @3 :List(Text); }

@@ -71,6 +71,8 @@ _REGISTER_AGENT__ESTIMATES = _REGISTER_AGENT["estimates"]
 _REGISTER_AGENT__KEEPS_VOLUMES = _REGISTER_AGENT["keepsVolumes"]
 _REGISTER_AGENT__BUSY_PORTS = _REGISTER_AGENT["busyPorts"]
 _REGISTER_AGENT__INSTANCE = _REGISTER_AGENT["instance"]
+_REGISTER_AGENT__GRANT_KEY = _REGISTER_AGENT["grantKey"]
+_REGISTER_AGENT__CLOCK_NS = _REGISTER_AGENT["clockNs"]
 
 
 def read_register_agent(reader: Any) -> RegisterAgent:
@@ -93,6 +95,8 @@ def read_register_agent(reader: Any) -> RegisterAgent:
         get(_REGISTER_AGENT__KEEPS_VOLUMES),
         read_resources(get(_REGISTER_AGENT__BUSY_PORTS)),
         get(_REGISTER_AGENT__INSTANCE),
+        get(_REGISTER_AGENT__GRANT_KEY),
+        get(_REGISTER_AGENT__CLOCK_NS),
     )
 
 
@@ -136,6 +140,10 @@ def write_register_agent(message: RegisterAgent, builder: Any) -> None:
         write_resources(message.busy_ports, builder._init_by_field(_REGISTER_AGENT__BUSY_PORTS))
     if message.instance:
         put(_REGISTER_AGENT__INSTANCE, message.instance)
+    if message.grant_key:
+        put(_REGISTER_AGENT__GRANT_KEY, message.grant_key)
+    if message.clock_ns:
+        put(_REGISTER_AGENT__CLOCK_NS, message.clock_ns)
 
 
 _AGENT_REGISTERED = _AGENT.AgentRegistered.schema.fields
@@ -576,7 +584,7 @@ _AGENT_MESSAGE__RESIZE_TASKS = _AGENT_MESSAGE["resizeTasks"]
 _AGENT_MESSAGE__PASSED_NOTE = _AGENT_MESSAGE["passedNote"]
 
 _AGENT_MESSAGE_READERS: dict[str, loader.Arm[AgentMessage]] = {
-    "registerAgent": (_AGENT_MESSAGE__REGISTER_AGENT, read_register_agent, 20),
+    "registerAgent": (_AGENT_MESSAGE__REGISTER_AGENT, read_register_agent, 22),
     "agentRegistered": (_AGENT_MESSAGE__AGENT_REGISTERED, read_agent_registered, 1),
     "agentRefused": (_AGENT_MESSAGE__AGENT_REFUSED, read_agent_refused, 2),
     "statusUpdates": (_AGENT_MESSAGE__STATUS_UPDATES, read_status_updates, 1),

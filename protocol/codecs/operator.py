@@ -7,6 +7,7 @@ from typing import Any
 from protocol.codecs import loader
 from protocol.codecs.resources import read_resources, write_resources
 from protocol.codecs.values import (
+    read_access_rule,
     read_attribute,
     read_booking,
     read_container_usage,
@@ -14,9 +15,11 @@ from protocol.codecs.values import (
     read_operation_status,
     read_quantity,
     read_reservation,
+    read_secret_verifier,
     read_task_description,
     read_task_status,
     read_volume,
+    write_access_rule,
     write_attribute,
     write_booking,
     write_container_usage,
@@ -24,6 +27,7 @@ from protocol.codecs.values import (
     write_operation_status,
     write_quantity,
     write_reservation,
+    write_secret_verifier,
     write_task_description,
     write_task_status,
     write_volume,
@@ -31,20 +35,26 @@ from protocol.codecs.values import (
 from protocol.messages.operator import (
     ActivateAgent,
     AddMaster,
+    AddUser,
     Agents,
     AgentView,
     AskMember,
     AttachToTask,
+    AuditRecords,
+    AuditView,
     Bookings,
     BookingView,
     ChangeOnce,
     ChangeVolume,
+    CheckAccess,
     CompactLog,
+    CreateJoinToken,
     DeactivateAgent,
     DeclareGone,
     Done,
     DrainAgent,
     EndWindow,
+    EnforceRules,
     EntriesPart,
     ExecInTask,
     Explain,
@@ -56,13 +66,20 @@ from protocol.messages.operator import (
     Finding,
     Frameworks,
     FrameworkView,
+    GrantAccess,
     GuardView,
+    IssueGrant,
+    JoinAgent,
+    JoinTokens,
+    JoinTokenView,
     KillTaskByOperator,
     LiftGuard,
     ListAgents,
+    ListAudit,
     ListBookings,
     ListFiles,
     ListFrameworks,
+    ListJoinTokens,
     ListMasters,
     ListOffers,
     ListOperations,
@@ -70,8 +87,10 @@ from protocol.messages.operator import (
     ListQuotas,
     ListReservations,
     ListRoles,
+    ListRules,
     ListTasks,
     ListUsage,
+    ListUsers,
     ListVolumes,
     ListWindows,
     LogCompacted,
@@ -83,6 +102,7 @@ from protocol.messages.operator import (
     Operations,
     OperationView,
     OperatorMessage,
+    Permission,
     Policies,
     PolicyView,
     PromoteMaster,
@@ -91,18 +111,25 @@ from protocol.messages.operator import (
     ReadEntries,
     ReadFile,
     ReadSnapshot,
+    RecordAudit,
     RemoveBooking,
     RemoveFramework,
+    RemoveJoinToken,
     RemoveMaster,
+    RemoveUser,
     Reservations,
     ReservationView,
     ReserveByOperator,
     ResizeTaskByOperator,
+    RevokeAccess,
     RoleQuota,
     Roles,
     RoleView,
+    RotateUser,
+    Rules,
     ScheduleWindow,
     SetBooking,
+    SetGroups,
     SetPolicy,
     SetQuota,
     SetWeight,
@@ -112,13 +139,19 @@ from protocol.messages.operator import (
     StreamEnded,
     StreamInput,
     StreamOutput,
+    TaskGrant,
     Tasks,
     TaskUsage,
     TaskView,
     ToldByMember,
     TransferLeadership,
     UnreserveByOperator,
+    UpgradeLog,
     Usages,
+    Users,
+    UserView,
+    Verdict,
+    Verdicts,
     Volumes,
     VolumeView,
     Windows,
@@ -126,10 +159,12 @@ from protocol.messages.operator import (
     ZoneView,
 )
 from protocol.messages.values import (
+    ACCESS_RULE_UNSET,
     BOOKING_UNSET,
     CONTAINER_USAGE_UNSET,
     OPERATION_STATUS_UNSET,
     RESERVATION_UNSET,
+    SECRET_VERIFIER_UNSET,
     TASK_DESCRIPTION_UNSET,
     TASK_STATUS_UNSET,
     VOLUME_UNSET,
@@ -3102,6 +3137,809 @@ def write_failed(message: Failed, builder: Any) -> None:
         put(_FAILED__LEADER, message.leader)
 
 
+_ADD_USER = _OPERATOR.AddUser.schema.fields
+_ADD_USER__CALL = _ADD_USER["call"]
+_ADD_USER__NAME = _ADD_USER["name"]
+_ADD_USER__VERIFIER = _ADD_USER["verifier"]
+_ADD_USER__GROUPS = _ADD_USER["groups"]
+
+
+def read_add_user(reader: Any) -> AddUser:
+    get = reader._get_by_field
+    has = reader._has_by_field
+    return AddUser(
+        get(_ADD_USER__CALL),
+        get(_ADD_USER__NAME),
+        read_secret_verifier(get(_ADD_USER__VERIFIER))
+        if has(_ADD_USER__VERIFIER)
+        else SECRET_VERIFIER_UNSET,
+        tuple(get(_ADD_USER__GROUPS)),
+    )
+
+
+def write_add_user(message: AddUser, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.call:
+        put(_ADD_USER__CALL, message.call)
+    if message.name:
+        put(_ADD_USER__NAME, message.name)
+    if message.verifier is not SECRET_VERIFIER_UNSET:
+        write_secret_verifier(message.verifier, builder._init_by_field(_ADD_USER__VERIFIER))
+    if message.groups:
+        loader.write_values(builder, _ADD_USER__GROUPS, message.groups)
+
+
+_ROTATE_USER = _OPERATOR.RotateUser.schema.fields
+_ROTATE_USER__CALL = _ROTATE_USER["call"]
+_ROTATE_USER__NAME = _ROTATE_USER["name"]
+_ROTATE_USER__VERIFIER = _ROTATE_USER["verifier"]
+_ROTATE_USER__OVERLAP_NS = _ROTATE_USER["overlapNs"]
+
+
+def read_rotate_user(reader: Any) -> RotateUser:
+    get = reader._get_by_field
+    has = reader._has_by_field
+    return RotateUser(
+        get(_ROTATE_USER__CALL),
+        get(_ROTATE_USER__NAME),
+        read_secret_verifier(get(_ROTATE_USER__VERIFIER))
+        if has(_ROTATE_USER__VERIFIER)
+        else SECRET_VERIFIER_UNSET,
+        get(_ROTATE_USER__OVERLAP_NS),
+    )
+
+
+def write_rotate_user(message: RotateUser, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.call:
+        put(_ROTATE_USER__CALL, message.call)
+    if message.name:
+        put(_ROTATE_USER__NAME, message.name)
+    if message.verifier is not SECRET_VERIFIER_UNSET:
+        write_secret_verifier(message.verifier, builder._init_by_field(_ROTATE_USER__VERIFIER))
+    if message.overlap_ns:
+        put(_ROTATE_USER__OVERLAP_NS, message.overlap_ns)
+
+
+_REMOVE_USER = _OPERATOR.RemoveUser.schema.fields
+_REMOVE_USER__CALL = _REMOVE_USER["call"]
+_REMOVE_USER__NAME = _REMOVE_USER["name"]
+
+
+def read_remove_user(reader: Any) -> RemoveUser:
+    get = reader._get_by_field
+    return RemoveUser(
+        get(_REMOVE_USER__CALL),
+        get(_REMOVE_USER__NAME),
+    )
+
+
+def write_remove_user(message: RemoveUser, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.call:
+        put(_REMOVE_USER__CALL, message.call)
+    if message.name:
+        put(_REMOVE_USER__NAME, message.name)
+
+
+_SET_GROUPS = _OPERATOR.SetGroups.schema.fields
+_SET_GROUPS__CALL = _SET_GROUPS["call"]
+_SET_GROUPS__NAME = _SET_GROUPS["name"]
+_SET_GROUPS__GROUPS = _SET_GROUPS["groups"]
+
+
+def read_set_groups(reader: Any) -> SetGroups:
+    get = reader._get_by_field
+    return SetGroups(
+        get(_SET_GROUPS__CALL),
+        get(_SET_GROUPS__NAME),
+        tuple(get(_SET_GROUPS__GROUPS)),
+    )
+
+
+def write_set_groups(message: SetGroups, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.call:
+        put(_SET_GROUPS__CALL, message.call)
+    if message.name:
+        put(_SET_GROUPS__NAME, message.name)
+    if message.groups:
+        loader.write_values(builder, _SET_GROUPS__GROUPS, message.groups)
+
+
+_LIST_USERS = _OPERATOR.ListUsers.schema.fields
+_LIST_USERS__CALL = _LIST_USERS["call"]
+_LIST_USERS__AFTER = _LIST_USERS["after"]
+_LIST_USERS__NAME = _LIST_USERS["name"]
+
+
+def read_list_users(reader: Any) -> ListUsers:
+    get = reader._get_by_field
+    return ListUsers(
+        get(_LIST_USERS__CALL),
+        get(_LIST_USERS__AFTER),
+        get(_LIST_USERS__NAME),
+    )
+
+
+def write_list_users(message: ListUsers, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.call:
+        put(_LIST_USERS__CALL, message.call)
+    if message.after:
+        put(_LIST_USERS__AFTER, message.after)
+    if message.name:
+        put(_LIST_USERS__NAME, message.name)
+
+
+_USER_VIEW = _OPERATOR.UserView.schema.fields
+_USER_VIEW__NAME = _USER_VIEW["name"]
+_USER_VIEW__KIND = _USER_VIEW["kind"]
+_USER_VIEW__GROUPS = _USER_VIEW["groups"]
+_USER_VIEW__CREATED_NS = _USER_VIEW["createdNs"]
+_USER_VIEW__ROTATED_NS = _USER_VIEW["rotatedNs"]
+_USER_VIEW__OVERLAP_UNTIL_NS = _USER_VIEW["overlapUntilNs"]
+_USER_VIEW__SALT = _USER_VIEW["salt"]
+_USER_VIEW__ITERATIONS = _USER_VIEW["iterations"]
+
+
+def read_user_view(reader: Any) -> UserView:
+    get = reader._get_by_field
+    return UserView(
+        get(_USER_VIEW__NAME),
+        get(_USER_VIEW__KIND),
+        tuple(get(_USER_VIEW__GROUPS)),
+        get(_USER_VIEW__CREATED_NS),
+        get(_USER_VIEW__ROTATED_NS),
+        get(_USER_VIEW__OVERLAP_UNTIL_NS),
+        get(_USER_VIEW__SALT),
+        get(_USER_VIEW__ITERATIONS),
+    )
+
+
+def write_user_view(message: UserView, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.name:
+        put(_USER_VIEW__NAME, message.name)
+    if message.kind:
+        put(_USER_VIEW__KIND, message.kind)
+    if message.groups:
+        loader.write_values(builder, _USER_VIEW__GROUPS, message.groups)
+    if message.created_ns:
+        put(_USER_VIEW__CREATED_NS, message.created_ns)
+    if message.rotated_ns:
+        put(_USER_VIEW__ROTATED_NS, message.rotated_ns)
+    if message.overlap_until_ns:
+        put(_USER_VIEW__OVERLAP_UNTIL_NS, message.overlap_until_ns)
+    if message.salt:
+        put(_USER_VIEW__SALT, message.salt)
+    if message.iterations:
+        put(_USER_VIEW__ITERATIONS, message.iterations)
+
+
+_USERS = _OPERATOR.Users.schema.fields
+_USERS__CALL = _USERS["call"]
+_USERS__USERS = _USERS["users"]
+_USERS__IS_MORE = _USERS["isMore"]
+
+
+def read_users(reader: Any) -> Users:
+    get = reader._get_by_field
+    return Users(
+        get(_USERS__CALL),
+        loader.read_structs(get(_USERS__USERS), read_user_view, 8),
+        get(_USERS__IS_MORE),
+    )
+
+
+def write_users(message: Users, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.call:
+        put(_USERS__CALL, message.call)
+    if message.users:
+        loader.write_structs(builder, _USERS__USERS, message.users, write_user_view)
+    if message.is_more:
+        put(_USERS__IS_MORE, message.is_more)
+
+
+_GRANT_ACCESS = _OPERATOR.GrantAccess.schema.fields
+_GRANT_ACCESS__CALL = _GRANT_ACCESS["call"]
+_GRANT_ACCESS__RULE = _GRANT_ACCESS["rule"]
+
+
+def read_grant_access(reader: Any) -> GrantAccess:
+    get = reader._get_by_field
+    has = reader._has_by_field
+    return GrantAccess(
+        get(_GRANT_ACCESS__CALL),
+        read_access_rule(get(_GRANT_ACCESS__RULE))
+        if has(_GRANT_ACCESS__RULE)
+        else ACCESS_RULE_UNSET,
+    )
+
+
+def write_grant_access(message: GrantAccess, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.call:
+        put(_GRANT_ACCESS__CALL, message.call)
+    if message.rule is not ACCESS_RULE_UNSET:
+        write_access_rule(message.rule, builder._init_by_field(_GRANT_ACCESS__RULE))
+
+
+_REVOKE_ACCESS = _OPERATOR.RevokeAccess.schema.fields
+_REVOKE_ACCESS__CALL = _REVOKE_ACCESS["call"]
+_REVOKE_ACCESS__RULE = _REVOKE_ACCESS["rule"]
+
+
+def read_revoke_access(reader: Any) -> RevokeAccess:
+    get = reader._get_by_field
+    has = reader._has_by_field
+    return RevokeAccess(
+        get(_REVOKE_ACCESS__CALL),
+        read_access_rule(get(_REVOKE_ACCESS__RULE))
+        if has(_REVOKE_ACCESS__RULE)
+        else ACCESS_RULE_UNSET,
+    )
+
+
+def write_revoke_access(message: RevokeAccess, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.call:
+        put(_REVOKE_ACCESS__CALL, message.call)
+    if message.rule is not ACCESS_RULE_UNSET:
+        write_access_rule(message.rule, builder._init_by_field(_REVOKE_ACCESS__RULE))
+
+
+_ENFORCE_RULES = _OPERATOR.EnforceRules.schema.fields
+_ENFORCE_RULES__CALL = _ENFORCE_RULES["call"]
+_ENFORCE_RULES__IS_ENFORCED = _ENFORCE_RULES["isEnforced"]
+
+
+def read_enforce_rules(reader: Any) -> EnforceRules:
+    get = reader._get_by_field
+    return EnforceRules(
+        get(_ENFORCE_RULES__CALL),
+        get(_ENFORCE_RULES__IS_ENFORCED),
+    )
+
+
+def write_enforce_rules(message: EnforceRules, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.call:
+        put(_ENFORCE_RULES__CALL, message.call)
+    if message.is_enforced:
+        put(_ENFORCE_RULES__IS_ENFORCED, message.is_enforced)
+
+
+_LIST_RULES = _OPERATOR.ListRules.schema.fields
+_LIST_RULES__CALL = _LIST_RULES["call"]
+_LIST_RULES__AFTER = _LIST_RULES["after"]
+
+
+def read_list_rules(reader: Any) -> ListRules:
+    get = reader._get_by_field
+    return ListRules(
+        get(_LIST_RULES__CALL),
+        get(_LIST_RULES__AFTER),
+    )
+
+
+def write_list_rules(message: ListRules, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.call:
+        put(_LIST_RULES__CALL, message.call)
+    if message.after:
+        put(_LIST_RULES__AFTER, message.after)
+
+
+_RULES = _OPERATOR.Rules.schema.fields
+_RULES__CALL = _RULES["call"]
+_RULES__RULES = _RULES["rules"]
+_RULES__IS_MORE = _RULES["isMore"]
+_RULES__IS_ENFORCED = _RULES["isEnforced"]
+
+
+def read_rules(reader: Any) -> Rules:
+    get = reader._get_by_field
+    return Rules(
+        get(_RULES__CALL),
+        loader.read_structs(get(_RULES__RULES), read_access_rule, 4),
+        get(_RULES__IS_MORE),
+        get(_RULES__IS_ENFORCED),
+    )
+
+
+def write_rules(message: Rules, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.call:
+        put(_RULES__CALL, message.call)
+    if message.rules:
+        loader.write_structs(builder, _RULES__RULES, message.rules, write_access_rule)
+    if message.is_more:
+        put(_RULES__IS_MORE, message.is_more)
+    if message.is_enforced:
+        put(_RULES__IS_ENFORCED, message.is_enforced)
+
+
+_PERMISSION = _OPERATOR.Permission.schema.fields
+_PERMISSION__ACTION = _PERMISSION["action"]
+_PERMISSION__ROLE = _PERMISSION["role"]
+_PERMISSION__OS_USER = _PERMISSION["osUser"]
+
+
+def read_permission(reader: Any) -> Permission:
+    get = reader._get_by_field
+    return Permission(
+        get(_PERMISSION__ACTION),
+        get(_PERMISSION__ROLE),
+        get(_PERMISSION__OS_USER),
+    )
+
+
+def write_permission(message: Permission, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.action:
+        put(_PERMISSION__ACTION, message.action)
+    if message.role:
+        put(_PERMISSION__ROLE, message.role)
+    if message.os_user:
+        put(_PERMISSION__OS_USER, message.os_user)
+
+
+_CHECK_ACCESS = _OPERATOR.CheckAccess.schema.fields
+_CHECK_ACCESS__CALL = _CHECK_ACCESS["call"]
+_CHECK_ACCESS__PRINCIPAL = _CHECK_ACCESS["principal"]
+_CHECK_ACCESS__PERMISSIONS = _CHECK_ACCESS["permissions"]
+
+
+def read_check_access(reader: Any) -> CheckAccess:
+    get = reader._get_by_field
+    return CheckAccess(
+        get(_CHECK_ACCESS__CALL),
+        get(_CHECK_ACCESS__PRINCIPAL),
+        loader.read_structs(get(_CHECK_ACCESS__PERMISSIONS), read_permission, 3),
+    )
+
+
+def write_check_access(message: CheckAccess, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.call:
+        put(_CHECK_ACCESS__CALL, message.call)
+    if message.principal:
+        put(_CHECK_ACCESS__PRINCIPAL, message.principal)
+    if message.permissions:
+        loader.write_structs(
+            builder, _CHECK_ACCESS__PERMISSIONS, message.permissions, write_permission
+        )
+
+
+_VERDICT = _OPERATOR.Verdict.schema.fields
+_VERDICT__IS_ALLOWED = _VERDICT["isAllowed"]
+_VERDICT__TEXT = _VERDICT["text"]
+
+
+def read_verdict(reader: Any) -> Verdict:
+    get = reader._get_by_field
+    return Verdict(
+        get(_VERDICT__IS_ALLOWED),
+        get(_VERDICT__TEXT),
+    )
+
+
+def write_verdict(message: Verdict, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.is_allowed:
+        put(_VERDICT__IS_ALLOWED, message.is_allowed)
+    if message.text:
+        put(_VERDICT__TEXT, message.text)
+
+
+_VERDICTS = _OPERATOR.Verdicts.schema.fields
+_VERDICTS__CALL = _VERDICTS["call"]
+_VERDICTS__PRINCIPAL = _VERDICTS["principal"]
+_VERDICTS__GROUPS = _VERDICTS["groups"]
+_VERDICTS__VERDICTS = _VERDICTS["verdicts"]
+
+
+def read_verdicts(reader: Any) -> Verdicts:
+    get = reader._get_by_field
+    return Verdicts(
+        get(_VERDICTS__CALL),
+        get(_VERDICTS__PRINCIPAL),
+        tuple(get(_VERDICTS__GROUPS)),
+        loader.read_structs(get(_VERDICTS__VERDICTS), read_verdict, 2),
+    )
+
+
+def write_verdicts(message: Verdicts, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.call:
+        put(_VERDICTS__CALL, message.call)
+    if message.principal:
+        put(_VERDICTS__PRINCIPAL, message.principal)
+    if message.groups:
+        loader.write_values(builder, _VERDICTS__GROUPS, message.groups)
+    if message.verdicts:
+        loader.write_structs(builder, _VERDICTS__VERDICTS, message.verdicts, write_verdict)
+
+
+_CREATE_JOIN_TOKEN = _OPERATOR.CreateJoinToken.schema.fields
+_CREATE_JOIN_TOKEN__CALL = _CREATE_JOIN_TOKEN["call"]
+_CREATE_JOIN_TOKEN__TOKEN_ID = _CREATE_JOIN_TOKEN["tokenId"]
+_CREATE_JOIN_TOKEN__VERIFIER = _CREATE_JOIN_TOKEN["verifier"]
+_CREATE_JOIN_TOKEN__TTL_NS = _CREATE_JOIN_TOKEN["ttlNs"]
+_CREATE_JOIN_TOKEN__USES_MAX = _CREATE_JOIN_TOKEN["usesMax"]
+
+
+def read_create_join_token(reader: Any) -> CreateJoinToken:
+    get = reader._get_by_field
+    has = reader._has_by_field
+    return CreateJoinToken(
+        get(_CREATE_JOIN_TOKEN__CALL),
+        get(_CREATE_JOIN_TOKEN__TOKEN_ID),
+        read_secret_verifier(get(_CREATE_JOIN_TOKEN__VERIFIER))
+        if has(_CREATE_JOIN_TOKEN__VERIFIER)
+        else SECRET_VERIFIER_UNSET,
+        get(_CREATE_JOIN_TOKEN__TTL_NS),
+        get(_CREATE_JOIN_TOKEN__USES_MAX),
+    )
+
+
+def write_create_join_token(message: CreateJoinToken, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.call:
+        put(_CREATE_JOIN_TOKEN__CALL, message.call)
+    if message.token_id:
+        put(_CREATE_JOIN_TOKEN__TOKEN_ID, message.token_id)
+    if message.verifier is not SECRET_VERIFIER_UNSET:
+        write_secret_verifier(
+            message.verifier, builder._init_by_field(_CREATE_JOIN_TOKEN__VERIFIER)
+        )
+    if message.ttl_ns:
+        put(_CREATE_JOIN_TOKEN__TTL_NS, message.ttl_ns)
+    if message.uses_max:
+        put(_CREATE_JOIN_TOKEN__USES_MAX, message.uses_max)
+
+
+_REMOVE_JOIN_TOKEN = _OPERATOR.RemoveJoinToken.schema.fields
+_REMOVE_JOIN_TOKEN__CALL = _REMOVE_JOIN_TOKEN["call"]
+_REMOVE_JOIN_TOKEN__TOKEN_ID = _REMOVE_JOIN_TOKEN["tokenId"]
+
+
+def read_remove_join_token(reader: Any) -> RemoveJoinToken:
+    get = reader._get_by_field
+    return RemoveJoinToken(
+        get(_REMOVE_JOIN_TOKEN__CALL),
+        get(_REMOVE_JOIN_TOKEN__TOKEN_ID),
+    )
+
+
+def write_remove_join_token(message: RemoveJoinToken, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.call:
+        put(_REMOVE_JOIN_TOKEN__CALL, message.call)
+    if message.token_id:
+        put(_REMOVE_JOIN_TOKEN__TOKEN_ID, message.token_id)
+
+
+_LIST_JOIN_TOKENS = _OPERATOR.ListJoinTokens.schema.fields
+_LIST_JOIN_TOKENS__CALL = _LIST_JOIN_TOKENS["call"]
+_LIST_JOIN_TOKENS__AFTER = _LIST_JOIN_TOKENS["after"]
+
+
+def read_list_join_tokens(reader: Any) -> ListJoinTokens:
+    get = reader._get_by_field
+    return ListJoinTokens(
+        get(_LIST_JOIN_TOKENS__CALL),
+        get(_LIST_JOIN_TOKENS__AFTER),
+    )
+
+
+def write_list_join_tokens(message: ListJoinTokens, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.call:
+        put(_LIST_JOIN_TOKENS__CALL, message.call)
+    if message.after:
+        put(_LIST_JOIN_TOKENS__AFTER, message.after)
+
+
+_JOIN_TOKEN_VIEW = _OPERATOR.JoinTokenView.schema.fields
+_JOIN_TOKEN_VIEW__TOKEN_ID = _JOIN_TOKEN_VIEW["tokenId"]
+_JOIN_TOKEN_VIEW__BY = _JOIN_TOKEN_VIEW["by"]
+_JOIN_TOKEN_VIEW__EXPIRES_NS = _JOIN_TOKEN_VIEW["expiresNs"]
+_JOIN_TOKEN_VIEW__USES = _JOIN_TOKEN_VIEW["uses"]
+_JOIN_TOKEN_VIEW__USES_MAX = _JOIN_TOKEN_VIEW["usesMax"]
+
+
+def read_join_token_view(reader: Any) -> JoinTokenView:
+    get = reader._get_by_field
+    return JoinTokenView(
+        get(_JOIN_TOKEN_VIEW__TOKEN_ID),
+        get(_JOIN_TOKEN_VIEW__BY),
+        get(_JOIN_TOKEN_VIEW__EXPIRES_NS),
+        get(_JOIN_TOKEN_VIEW__USES),
+        get(_JOIN_TOKEN_VIEW__USES_MAX),
+    )
+
+
+def write_join_token_view(message: JoinTokenView, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.token_id:
+        put(_JOIN_TOKEN_VIEW__TOKEN_ID, message.token_id)
+    if message.by:
+        put(_JOIN_TOKEN_VIEW__BY, message.by)
+    if message.expires_ns:
+        put(_JOIN_TOKEN_VIEW__EXPIRES_NS, message.expires_ns)
+    if message.uses:
+        put(_JOIN_TOKEN_VIEW__USES, message.uses)
+    if message.uses_max:
+        put(_JOIN_TOKEN_VIEW__USES_MAX, message.uses_max)
+
+
+_JOIN_TOKENS = _OPERATOR.JoinTokens.schema.fields
+_JOIN_TOKENS__CALL = _JOIN_TOKENS["call"]
+_JOIN_TOKENS__TOKENS = _JOIN_TOKENS["tokens"]
+_JOIN_TOKENS__IS_MORE = _JOIN_TOKENS["isMore"]
+
+
+def read_join_tokens(reader: Any) -> JoinTokens:
+    get = reader._get_by_field
+    return JoinTokens(
+        get(_JOIN_TOKENS__CALL),
+        loader.read_structs(get(_JOIN_TOKENS__TOKENS), read_join_token_view, 4),
+        get(_JOIN_TOKENS__IS_MORE),
+    )
+
+
+def write_join_tokens(message: JoinTokens, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.call:
+        put(_JOIN_TOKENS__CALL, message.call)
+    if message.tokens:
+        loader.write_structs(builder, _JOIN_TOKENS__TOKENS, message.tokens, write_join_token_view)
+    if message.is_more:
+        put(_JOIN_TOKENS__IS_MORE, message.is_more)
+
+
+_JOIN_AGENT = _OPERATOR.JoinAgent.schema.fields
+_JOIN_AGENT__CALL = _JOIN_AGENT["call"]
+_JOIN_AGENT__AGENT_ID = _JOIN_AGENT["agentId"]
+_JOIN_AGENT__VERIFIER = _JOIN_AGENT["verifier"]
+
+
+def read_join_agent(reader: Any) -> JoinAgent:
+    get = reader._get_by_field
+    has = reader._has_by_field
+    return JoinAgent(
+        get(_JOIN_AGENT__CALL),
+        get(_JOIN_AGENT__AGENT_ID),
+        read_secret_verifier(get(_JOIN_AGENT__VERIFIER))
+        if has(_JOIN_AGENT__VERIFIER)
+        else SECRET_VERIFIER_UNSET,
+    )
+
+
+def write_join_agent(message: JoinAgent, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.call:
+        put(_JOIN_AGENT__CALL, message.call)
+    if message.agent_id:
+        put(_JOIN_AGENT__AGENT_ID, message.agent_id)
+    if message.verifier is not SECRET_VERIFIER_UNSET:
+        write_secret_verifier(message.verifier, builder._init_by_field(_JOIN_AGENT__VERIFIER))
+
+
+_ISSUE_GRANT = _OPERATOR.IssueGrant.schema.fields
+_ISSUE_GRANT__CALL = _ISSUE_GRANT["call"]
+_ISSUE_GRANT__ACTION = _ISSUE_GRANT["action"]
+_ISSUE_GRANT__FRAMEWORK_ID = _ISSUE_GRANT["frameworkId"]
+_ISSUE_GRANT__TASK_ID = _ISSUE_GRANT["taskId"]
+_ISSUE_GRANT__AGENT_ID = _ISSUE_GRANT["agentId"]
+_ISSUE_GRANT__DETAIL = _ISSUE_GRANT["detail"]
+
+
+def read_issue_grant(reader: Any) -> IssueGrant:
+    get = reader._get_by_field
+    return IssueGrant(
+        get(_ISSUE_GRANT__CALL),
+        get(_ISSUE_GRANT__ACTION),
+        get(_ISSUE_GRANT__FRAMEWORK_ID),
+        get(_ISSUE_GRANT__TASK_ID),
+        get(_ISSUE_GRANT__AGENT_ID),
+        get(_ISSUE_GRANT__DETAIL),
+    )
+
+
+def write_issue_grant(message: IssueGrant, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.call:
+        put(_ISSUE_GRANT__CALL, message.call)
+    if message.action:
+        put(_ISSUE_GRANT__ACTION, message.action)
+    if message.framework_id:
+        put(_ISSUE_GRANT__FRAMEWORK_ID, message.framework_id)
+    if message.task_id:
+        put(_ISSUE_GRANT__TASK_ID, message.task_id)
+    if message.agent_id:
+        put(_ISSUE_GRANT__AGENT_ID, message.agent_id)
+    if message.detail:
+        put(_ISSUE_GRANT__DETAIL, message.detail)
+
+
+_TASK_GRANT = _OPERATOR.TaskGrant.schema.fields
+_TASK_GRANT__CALL = _TASK_GRANT["call"]
+_TASK_GRANT__TICKET = _TASK_GRANT["ticket"]
+_TASK_GRANT__SECRET = _TASK_GRANT["secret"]
+_TASK_GRANT__AGENT_ADDRESS = _TASK_GRANT["agentAddress"]
+_TASK_GRANT__TTL_NS = _TASK_GRANT["ttlNs"]
+
+
+def read_task_grant(reader: Any) -> TaskGrant:
+    get = reader._get_by_field
+    return TaskGrant(
+        get(_TASK_GRANT__CALL),
+        get(_TASK_GRANT__TICKET),
+        get(_TASK_GRANT__SECRET),
+        get(_TASK_GRANT__AGENT_ADDRESS),
+        get(_TASK_GRANT__TTL_NS),
+    )
+
+
+def write_task_grant(message: TaskGrant, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.call:
+        put(_TASK_GRANT__CALL, message.call)
+    if message.ticket:
+        put(_TASK_GRANT__TICKET, message.ticket)
+    if message.secret:
+        put(_TASK_GRANT__SECRET, message.secret)
+    if message.agent_address:
+        put(_TASK_GRANT__AGENT_ADDRESS, message.agent_address)
+    if message.ttl_ns:
+        put(_TASK_GRANT__TTL_NS, message.ttl_ns)
+
+
+_LIST_AUDIT = _OPERATOR.ListAudit.schema.fields
+_LIST_AUDIT__CALL = _LIST_AUDIT["call"]
+_LIST_AUDIT__AFTER = _LIST_AUDIT["after"]
+_LIST_AUDIT__PRINCIPAL = _LIST_AUDIT["principal"]
+_LIST_AUDIT__SINCE_NS = _LIST_AUDIT["sinceNs"]
+
+
+def read_list_audit(reader: Any) -> ListAudit:
+    get = reader._get_by_field
+    return ListAudit(
+        get(_LIST_AUDIT__CALL),
+        get(_LIST_AUDIT__AFTER),
+        get(_LIST_AUDIT__PRINCIPAL),
+        get(_LIST_AUDIT__SINCE_NS),
+    )
+
+
+def write_list_audit(message: ListAudit, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.call:
+        put(_LIST_AUDIT__CALL, message.call)
+    if message.after:
+        put(_LIST_AUDIT__AFTER, message.after)
+    if message.principal:
+        put(_LIST_AUDIT__PRINCIPAL, message.principal)
+    if message.since_ns:
+        put(_LIST_AUDIT__SINCE_NS, message.since_ns)
+
+
+_AUDIT_VIEW = _OPERATOR.AuditView.schema.fields
+_AUDIT_VIEW__NUMBER = _AUDIT_VIEW["number"]
+_AUDIT_VIEW__STAMP_NS = _AUDIT_VIEW["stampNs"]
+_AUDIT_VIEW__PRINCIPAL = _AUDIT_VIEW["principal"]
+_AUDIT_VIEW__ACTION = _AUDIT_VIEW["action"]
+_AUDIT_VIEW__ROLE = _AUDIT_VIEW["role"]
+_AUDIT_VIEW__TEXT = _AUDIT_VIEW["text"]
+
+
+def read_audit_view(reader: Any) -> AuditView:
+    get = reader._get_by_field
+    return AuditView(
+        get(_AUDIT_VIEW__NUMBER),
+        get(_AUDIT_VIEW__STAMP_NS),
+        get(_AUDIT_VIEW__PRINCIPAL),
+        get(_AUDIT_VIEW__ACTION),
+        get(_AUDIT_VIEW__ROLE),
+        get(_AUDIT_VIEW__TEXT),
+    )
+
+
+def write_audit_view(message: AuditView, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.number:
+        put(_AUDIT_VIEW__NUMBER, message.number)
+    if message.stamp_ns:
+        put(_AUDIT_VIEW__STAMP_NS, message.stamp_ns)
+    if message.principal:
+        put(_AUDIT_VIEW__PRINCIPAL, message.principal)
+    if message.action:
+        put(_AUDIT_VIEW__ACTION, message.action)
+    if message.role:
+        put(_AUDIT_VIEW__ROLE, message.role)
+    if message.text:
+        put(_AUDIT_VIEW__TEXT, message.text)
+
+
+_AUDIT_RECORDS = _OPERATOR.AuditRecords.schema.fields
+_AUDIT_RECORDS__CALL = _AUDIT_RECORDS["call"]
+_AUDIT_RECORDS__RECORDS = _AUDIT_RECORDS["records"]
+_AUDIT_RECORDS__IS_MORE = _AUDIT_RECORDS["isMore"]
+
+
+def read_audit_records(reader: Any) -> AuditRecords:
+    get = reader._get_by_field
+    return AuditRecords(
+        get(_AUDIT_RECORDS__CALL),
+        loader.read_structs(get(_AUDIT_RECORDS__RECORDS), read_audit_view, 6),
+        get(_AUDIT_RECORDS__IS_MORE),
+    )
+
+
+def write_audit_records(message: AuditRecords, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.call:
+        put(_AUDIT_RECORDS__CALL, message.call)
+    if message.records:
+        loader.write_structs(builder, _AUDIT_RECORDS__RECORDS, message.records, write_audit_view)
+    if message.is_more:
+        put(_AUDIT_RECORDS__IS_MORE, message.is_more)
+
+
+_RECORD_AUDIT = _OPERATOR.RecordAudit.schema.fields
+_RECORD_AUDIT__CALL = _RECORD_AUDIT["call"]
+_RECORD_AUDIT__PRINCIPAL = _RECORD_AUDIT["principal"]
+_RECORD_AUDIT__ACTION = _RECORD_AUDIT["action"]
+_RECORD_AUDIT__ROLE = _RECORD_AUDIT["role"]
+_RECORD_AUDIT__TEXT = _RECORD_AUDIT["text"]
+
+
+def read_record_audit(reader: Any) -> RecordAudit:
+    get = reader._get_by_field
+    return RecordAudit(
+        get(_RECORD_AUDIT__CALL),
+        get(_RECORD_AUDIT__PRINCIPAL),
+        get(_RECORD_AUDIT__ACTION),
+        get(_RECORD_AUDIT__ROLE),
+        get(_RECORD_AUDIT__TEXT),
+    )
+
+
+def write_record_audit(message: RecordAudit, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.call:
+        put(_RECORD_AUDIT__CALL, message.call)
+    if message.principal:
+        put(_RECORD_AUDIT__PRINCIPAL, message.principal)
+    if message.action:
+        put(_RECORD_AUDIT__ACTION, message.action)
+    if message.role:
+        put(_RECORD_AUDIT__ROLE, message.role)
+    if message.text:
+        put(_RECORD_AUDIT__TEXT, message.text)
+
+
+_UPGRADE_LOG = _OPERATOR.UpgradeLog.schema.fields
+_UPGRADE_LOG__CALL = _UPGRADE_LOG["call"]
+
+
+def read_upgrade_log(reader: Any) -> UpgradeLog:
+    get = reader._get_by_field
+    return UpgradeLog(
+        get(_UPGRADE_LOG__CALL),
+    )
+
+
+def write_upgrade_log(message: UpgradeLog, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.call:
+        put(_UPGRADE_LOG__CALL, message.call)
+
+
 _OPERATOR_MESSAGE = _OPERATOR.OperatorMessage.schema.fields
 _OPERATOR_MESSAGE__LIST_MASTERS = _OPERATOR_MESSAGE["listMasters"]
 _OPERATOR_MESSAGE__LIST_AGENTS = _OPERATOR_MESSAGE["listAgents"]
@@ -3178,6 +4016,30 @@ _OPERATOR_MESSAGE__SHOW_NEED = _OPERATOR_MESSAGE["showNeed"]
 _OPERATOR_MESSAGE__CHANGE_ONCE = _OPERATOR_MESSAGE["changeOnce"]
 _OPERATOR_MESSAGE__LIST_OPERATIONS = _OPERATOR_MESSAGE["listOperations"]
 _OPERATOR_MESSAGE__OPERATIONS = _OPERATOR_MESSAGE["operations"]
+_OPERATOR_MESSAGE__ADD_USER = _OPERATOR_MESSAGE["addUser"]
+_OPERATOR_MESSAGE__ROTATE_USER = _OPERATOR_MESSAGE["rotateUser"]
+_OPERATOR_MESSAGE__REMOVE_USER = _OPERATOR_MESSAGE["removeUser"]
+_OPERATOR_MESSAGE__SET_GROUPS = _OPERATOR_MESSAGE["setGroups"]
+_OPERATOR_MESSAGE__LIST_USERS = _OPERATOR_MESSAGE["listUsers"]
+_OPERATOR_MESSAGE__USERS = _OPERATOR_MESSAGE["users"]
+_OPERATOR_MESSAGE__GRANT_ACCESS = _OPERATOR_MESSAGE["grantAccess"]
+_OPERATOR_MESSAGE__REVOKE_ACCESS = _OPERATOR_MESSAGE["revokeAccess"]
+_OPERATOR_MESSAGE__ENFORCE_RULES = _OPERATOR_MESSAGE["enforceRules"]
+_OPERATOR_MESSAGE__LIST_RULES = _OPERATOR_MESSAGE["listRules"]
+_OPERATOR_MESSAGE__RULES = _OPERATOR_MESSAGE["rules"]
+_OPERATOR_MESSAGE__CHECK_ACCESS = _OPERATOR_MESSAGE["checkAccess"]
+_OPERATOR_MESSAGE__VERDICTS = _OPERATOR_MESSAGE["verdicts"]
+_OPERATOR_MESSAGE__CREATE_JOIN_TOKEN = _OPERATOR_MESSAGE["createJoinToken"]
+_OPERATOR_MESSAGE__REMOVE_JOIN_TOKEN = _OPERATOR_MESSAGE["removeJoinToken"]
+_OPERATOR_MESSAGE__LIST_JOIN_TOKENS = _OPERATOR_MESSAGE["listJoinTokens"]
+_OPERATOR_MESSAGE__JOIN_TOKENS = _OPERATOR_MESSAGE["joinTokens"]
+_OPERATOR_MESSAGE__JOIN_AGENT = _OPERATOR_MESSAGE["joinAgent"]
+_OPERATOR_MESSAGE__ISSUE_GRANT = _OPERATOR_MESSAGE["issueGrant"]
+_OPERATOR_MESSAGE__TASK_GRANT = _OPERATOR_MESSAGE["taskGrant"]
+_OPERATOR_MESSAGE__LIST_AUDIT = _OPERATOR_MESSAGE["listAudit"]
+_OPERATOR_MESSAGE__AUDIT_RECORDS = _OPERATOR_MESSAGE["auditRecords"]
+_OPERATOR_MESSAGE__RECORD_AUDIT = _OPERATOR_MESSAGE["recordAudit"]
+_OPERATOR_MESSAGE__UPGRADE_LOG = _OPERATOR_MESSAGE["upgradeLog"]
 
 _OPERATOR_MESSAGE_READERS: dict[str, loader.Arm[OperatorMessage]] = {
     "listMasters": (_OPERATOR_MESSAGE__LIST_MASTERS, read_list_masters, 1),
@@ -3263,6 +4125,30 @@ _OPERATOR_MESSAGE_READERS: dict[str, loader.Arm[OperatorMessage]] = {
     "changeOnce": (_OPERATOR_MESSAGE__CHANGE_ONCE, read_change_once, 3),
     "listOperations": (_OPERATOR_MESSAGE__LIST_OPERATIONS, read_list_operations, 2),
     "operations": (_OPERATOR_MESSAGE__OPERATIONS, read_operations, 3),
+    "addUser": (_OPERATOR_MESSAGE__ADD_USER, read_add_user, 8),
+    "rotateUser": (_OPERATOR_MESSAGE__ROTATE_USER, read_rotate_user, 8),
+    "removeUser": (_OPERATOR_MESSAGE__REMOVE_USER, read_remove_user, 2),
+    "setGroups": (_OPERATOR_MESSAGE__SET_GROUPS, read_set_groups, 3),
+    "listUsers": (_OPERATOR_MESSAGE__LIST_USERS, read_list_users, 3),
+    "users": (_OPERATOR_MESSAGE__USERS, read_users, 3),
+    "grantAccess": (_OPERATOR_MESSAGE__GRANT_ACCESS, read_grant_access, 6),
+    "revokeAccess": (_OPERATOR_MESSAGE__REVOKE_ACCESS, read_revoke_access, 6),
+    "enforceRules": (_OPERATOR_MESSAGE__ENFORCE_RULES, read_enforce_rules, 2),
+    "listRules": (_OPERATOR_MESSAGE__LIST_RULES, read_list_rules, 2),
+    "rules": (_OPERATOR_MESSAGE__RULES, read_rules, 3),
+    "checkAccess": (_OPERATOR_MESSAGE__CHECK_ACCESS, read_check_access, 3),
+    "verdicts": (_OPERATOR_MESSAGE__VERDICTS, read_verdicts, 4),
+    "createJoinToken": (_OPERATOR_MESSAGE__CREATE_JOIN_TOKEN, read_create_join_token, 9),
+    "removeJoinToken": (_OPERATOR_MESSAGE__REMOVE_JOIN_TOKEN, read_remove_join_token, 2),
+    "listJoinTokens": (_OPERATOR_MESSAGE__LIST_JOIN_TOKENS, read_list_join_tokens, 2),
+    "joinTokens": (_OPERATOR_MESSAGE__JOIN_TOKENS, read_join_tokens, 3),
+    "joinAgent": (_OPERATOR_MESSAGE__JOIN_AGENT, read_join_agent, 7),
+    "issueGrant": (_OPERATOR_MESSAGE__ISSUE_GRANT, read_issue_grant, 6),
+    "taskGrant": (_OPERATOR_MESSAGE__TASK_GRANT, read_task_grant, 5),
+    "listAudit": (_OPERATOR_MESSAGE__LIST_AUDIT, read_list_audit, 4),
+    "auditRecords": (_OPERATOR_MESSAGE__AUDIT_RECORDS, read_audit_records, 3),
+    "recordAudit": (_OPERATOR_MESSAGE__RECORD_AUDIT, read_record_audit, 5),
+    "upgradeLog": (_OPERATOR_MESSAGE__UPGRADE_LOG, read_upgrade_log, 1),
 }
 _OPERATOR_MESSAGE_WRITERS: dict[type, tuple[Any, Callable[[Any, Any], None]]] = {
     ListMasters: (_OPERATOR_MESSAGE__LIST_MASTERS, write_list_masters),
@@ -3343,6 +4229,30 @@ _OPERATOR_MESSAGE_WRITERS: dict[type, tuple[Any, Callable[[Any, Any], None]]] = 
     ChangeOnce: (_OPERATOR_MESSAGE__CHANGE_ONCE, write_change_once),
     ListOperations: (_OPERATOR_MESSAGE__LIST_OPERATIONS, write_list_operations),
     Operations: (_OPERATOR_MESSAGE__OPERATIONS, write_operations),
+    AddUser: (_OPERATOR_MESSAGE__ADD_USER, write_add_user),
+    RotateUser: (_OPERATOR_MESSAGE__ROTATE_USER, write_rotate_user),
+    RemoveUser: (_OPERATOR_MESSAGE__REMOVE_USER, write_remove_user),
+    SetGroups: (_OPERATOR_MESSAGE__SET_GROUPS, write_set_groups),
+    ListUsers: (_OPERATOR_MESSAGE__LIST_USERS, write_list_users),
+    Users: (_OPERATOR_MESSAGE__USERS, write_users),
+    GrantAccess: (_OPERATOR_MESSAGE__GRANT_ACCESS, write_grant_access),
+    RevokeAccess: (_OPERATOR_MESSAGE__REVOKE_ACCESS, write_revoke_access),
+    EnforceRules: (_OPERATOR_MESSAGE__ENFORCE_RULES, write_enforce_rules),
+    ListRules: (_OPERATOR_MESSAGE__LIST_RULES, write_list_rules),
+    Rules: (_OPERATOR_MESSAGE__RULES, write_rules),
+    CheckAccess: (_OPERATOR_MESSAGE__CHECK_ACCESS, write_check_access),
+    Verdicts: (_OPERATOR_MESSAGE__VERDICTS, write_verdicts),
+    CreateJoinToken: (_OPERATOR_MESSAGE__CREATE_JOIN_TOKEN, write_create_join_token),
+    RemoveJoinToken: (_OPERATOR_MESSAGE__REMOVE_JOIN_TOKEN, write_remove_join_token),
+    ListJoinTokens: (_OPERATOR_MESSAGE__LIST_JOIN_TOKENS, write_list_join_tokens),
+    JoinTokens: (_OPERATOR_MESSAGE__JOIN_TOKENS, write_join_tokens),
+    JoinAgent: (_OPERATOR_MESSAGE__JOIN_AGENT, write_join_agent),
+    IssueGrant: (_OPERATOR_MESSAGE__ISSUE_GRANT, write_issue_grant),
+    TaskGrant: (_OPERATOR_MESSAGE__TASK_GRANT, write_task_grant),
+    ListAudit: (_OPERATOR_MESSAGE__LIST_AUDIT, write_list_audit),
+    AuditRecords: (_OPERATOR_MESSAGE__AUDIT_RECORDS, write_audit_records),
+    RecordAudit: (_OPERATOR_MESSAGE__RECORD_AUDIT, write_record_audit),
+    UpgradeLog: (_OPERATOR_MESSAGE__UPGRADE_LOG, write_upgrade_log),
 }
 
 

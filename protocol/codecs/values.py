@@ -14,6 +14,7 @@ from protocol.messages.values import (
     IMAGE_UNSET,
     ISOLATION_UNSET,
     NETWORK_UNSET,
+    AccessRule,
     Announcement,
     Attribute,
     Booking,
@@ -39,6 +40,7 @@ from protocol.messages.values import (
     PublishedPort,
     Quantity,
     Reservation,
+    SecretVerifier,
     ServicePort,
     StaticReservation,
     TaskDescription,
@@ -1251,3 +1253,61 @@ def write_container_usage(message: ContainerUsage, builder: Any) -> None:
         put(_CONTAINER_USAGE__DISK_BYTES, message.disk_bytes)
     if message.oom_kills:
         put(_CONTAINER_USAGE__OOM_KILLS, message.oom_kills)
+
+
+_SECRET_VERIFIER = _VALUES.SecretVerifier.schema.fields
+_SECRET_VERIFIER__SALT = _SECRET_VERIFIER["salt"]
+_SECRET_VERIFIER__ITERATIONS = _SECRET_VERIFIER["iterations"]
+_SECRET_VERIFIER__STORED = _SECRET_VERIFIER["stored"]
+_SECRET_VERIFIER__SERVER = _SECRET_VERIFIER["server"]
+
+
+def read_secret_verifier(reader: Any) -> SecretVerifier:
+    get = reader._get_by_field
+    return SecretVerifier(
+        get(_SECRET_VERIFIER__SALT),
+        get(_SECRET_VERIFIER__ITERATIONS),
+        get(_SECRET_VERIFIER__STORED),
+        get(_SECRET_VERIFIER__SERVER),
+    )
+
+
+def write_secret_verifier(message: SecretVerifier, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.salt:
+        put(_SECRET_VERIFIER__SALT, message.salt)
+    if message.iterations:
+        put(_SECRET_VERIFIER__ITERATIONS, message.iterations)
+    if message.stored:
+        put(_SECRET_VERIFIER__STORED, message.stored)
+    if message.server:
+        put(_SECRET_VERIFIER__SERVER, message.server)
+
+
+_ACCESS_RULE = _VALUES.AccessRule.schema.fields
+_ACCESS_RULE__SUBJECT = _ACCESS_RULE["subject"]
+_ACCESS_RULE__ACTIONS = _ACCESS_RULE["actions"]
+_ACCESS_RULE__ROLE = _ACCESS_RULE["role"]
+_ACCESS_RULE__OS_USERS = _ACCESS_RULE["osUsers"]
+
+
+def read_access_rule(reader: Any) -> AccessRule:
+    get = reader._get_by_field
+    return AccessRule(
+        get(_ACCESS_RULE__SUBJECT),
+        tuple(get(_ACCESS_RULE__ACTIONS)),
+        get(_ACCESS_RULE__ROLE),
+        tuple(get(_ACCESS_RULE__OS_USERS)),
+    )
+
+
+def write_access_rule(message: AccessRule, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.subject:
+        put(_ACCESS_RULE__SUBJECT, message.subject)
+    if message.actions:
+        loader.write_values(builder, _ACCESS_RULE__ACTIONS, message.actions)
+    if message.role:
+        put(_ACCESS_RULE__ROLE, message.role)
+    if message.os_users:
+        loader.write_values(builder, _ACCESS_RULE__OS_USERS, message.os_users)

@@ -35,6 +35,9 @@ class RegisterAgent:
     - `busy_ports`: The ports that programs outside the agent's tasks hold. The master does not
       offer them.
     - `instance`: A random number that identifies the agent's process, or 0.
+    - `grant_key`: The random key with which the leader signs grants for this agent. It is sent only
+      over TLS.
+    - `clock_ns`: The clock reading against which the agent checks grant expiry.
     """
 
     agent_id: str = ""
@@ -54,6 +57,8 @@ class RegisterAgent:
     keeps_volumes: bool = False
     busy_ports: Resources = EMPTY
     instance: int = 0
+    grant_key: bytes = b""
+    clock_ns: int = 0
 
 
 @record

@@ -4,13 +4,16 @@
 from typing import TypeAlias
 
 from protocol.messages.values import (
+    ACCESS_RULE_UNSET,
     BOOKING_UNSET,
     CONTAINER_USAGE_UNSET,
     OPERATION_STATUS_UNSET,
     RESERVATION_UNSET,
+    SECRET_VERIFIER_UNSET,
     TASK_DESCRIPTION_UNSET,
     TASK_STATUS_UNSET,
     VOLUME_UNSET,
+    AccessRule,
     Attribute,
     Booking,
     ContainerUsage,
@@ -18,6 +21,7 @@ from protocol.messages.values import (
     OperationStatus,
     Quantity,
     Reservation,
+    SecretVerifier,
     TaskDescription,
     TaskStatus,
     Volume,
@@ -1032,6 +1036,283 @@ class Failed:
     leader: str = ""
 
 
+@record
+class AddUser:
+    """Add a principal. The client derives the verifier, so the secret never reaches a master. A
+    principal with an empty verifier can authenticate only with Kerberos.
+    """
+
+    call: int = 0
+    name: str = ""
+    verifier: SecretVerifier = SECRET_VERIFIER_UNSET
+    groups: tuple[str, ...] = ()
+
+
+@record
+class RotateUser:
+    """Replace a principal's verifier. The previous secret stays valid for `overlap_ns`, which
+    requires that the new verifier has the same salt and iterations.
+    """
+
+    call: int = 0
+    name: str = ""
+    verifier: SecretVerifier = SECRET_VERIFIER_UNSET
+    overlap_ns: int = 0
+
+
+@record
+class RemoveUser:
+    """Remove a principal with its rules, and close its connections."""
+
+    call: int = 0
+    name: str = ""
+
+
+@record
+class SetGroups:
+    """Replace the groups of a principal."""
+
+    call: int = 0
+    name: str = ""
+    groups: tuple[str, ...] = ()
+
+
+@record
+class ListUsers:
+    """List principals. `name` selects one."""
+
+    call: int = 0
+    after: str = ""
+    name: str = ""
+
+
+@record
+class UserView:
+    """A principal, whose `kind` is user, agent or file (an entry of the master's credentials file)."""
+
+    name: str = ""
+    kind: str = ""
+    groups: tuple[str, ...] = ()
+    created_ns: int = 0
+    rotated_ns: int = 0
+    overlap_until_ns: int = 0
+    salt: bytes = b""
+    iterations: int = 0
+
+
+@record
+class Users:
+    call: int = 0
+    users: tuple[UserView, ...] = ()
+    is_more: bool = False
+
+
+@record
+class GrantAccess:
+    """Add the rule's actions and operating-system users to those that its subject has in its role."""
+
+    call: int = 0
+    rule: AccessRule = ACCESS_RULE_UNSET
+
+
+@record
+class RevokeAccess:
+    """Remove the rule's actions and operating-system users. If it names neither, remove the whole
+    rule.
+    """
+
+    call: int = 0
+    rule: AccessRule = ACCESS_RULE_UNSET
+
+
+@record
+class EnforceRules:
+    """Choose whether the rules also apply to the principals of the masters' credentials files."""
+
+    call: int = 0
+    is_enforced: bool = False
+
+
+@record
+class ListRules:
+    """List access rules. `after` is the subject and the role of the last rule, separated by a
+    space.
+    """
+
+    call: int = 0
+    after: str = ""
+
+
+@record
+class Rules:
+    call: int = 0
+    rules: tuple[AccessRule, ...] = ()
+    is_more: bool = False
+    is_enforced: bool = False
+
+
+@record
+class Permission:
+    """One permission. An empty `role` is the whole cluster. `os_user` accompanies the action `run`."""
+
+    action: str = ""
+    role: str = ""
+    os_user: str = ""
+
+
+@record
+class CheckAccess:
+    """Check permissions of `principal`, or of the caller if it is empty."""
+
+    call: int = 0
+    principal: str = ""
+    permissions: tuple[Permission, ...] = ()
+
+
+@record
+class Verdict:
+    """`text` names the rule that allows the action, or the missing permission."""
+
+    is_allowed: bool = False
+    text: str = ""
+
+
+VERDICT_UNSET = Verdict()
+
+
+@record
+class Verdicts:
+    """The response to `CheckAccess`, with one verdict per permission."""
+
+    call: int = 0
+    principal: str = ""
+    groups: tuple[str, ...] = ()
+    verdicts: tuple[Verdict, ...] = ()
+
+
+@record
+class CreateJoinToken:
+    """Create a token with which up to `uses_max` agents (0: any number) can join during `ttl_ns`."""
+
+    call: int = 0
+    token_id: str = ""
+    verifier: SecretVerifier = SECRET_VERIFIER_UNSET
+    ttl_ns: int = 0
+    uses_max: int = 0
+
+
+@record
+class RemoveJoinToken:
+    call: int = 0
+    token_id: str = ""
+
+
+@record
+class ListJoinTokens:
+    call: int = 0
+    after: str = ""
+
+
+@record
+class JoinTokenView:
+    token_id: str = ""
+    by: str = ""
+    expires_ns: int = 0
+    uses: int = 0
+    uses_max: int = 0
+
+
+@record
+class JoinTokens:
+    call: int = 0
+    tokens: tuple[JoinTokenView, ...] = ()
+    is_more: bool = False
+
+
+@record
+class JoinAgent:
+    """Create an agent's own principal. It is the only request that a join token may send."""
+
+    call: int = 0
+    agent_id: str = ""
+    verifier: SecretVerifier = SECRET_VERIFIER_UNSET
+
+
+@record
+class IssueGrant:
+    """Request a grant for `action` (logs, exec or view) on one task. For view, `agent_id` instead
+    of a task requests the usage of that agent's tasks that the caller may see. `detail` is recorded
+    in the audit trail.
+    """
+
+    call: int = 0
+    action: str = ""
+    framework_id: str = ""
+    task_id: str = ""
+    agent_id: str = ""
+    detail: str = ""
+
+
+@record
+class TaskGrant:
+    """A grant. The client presents `ticket` to the agent and proves that it knows `secret`. Both
+    are empty if the agent does not support grants.
+    """
+
+    call: int = 0
+    ticket: bytes = b""
+    secret: str = ""
+    agent_address: str = ""
+    ttl_ns: int = 0
+
+
+@record
+class ListAudit:
+    """List audit records, oldest first. `after` is a record's number."""
+
+    call: int = 0
+    after: str = ""
+    principal: str = ""
+    since_ns: int = 0
+
+
+@record
+class AuditView:
+    number: int = 0
+    stamp_ns: int = 0
+    principal: str = ""
+    action: str = ""
+    role: str = ""
+    text: str = ""
+
+
+@record
+class AuditRecords:
+    call: int = 0
+    records: tuple[AuditView, ...] = ()
+    is_more: bool = False
+
+
+@record
+class RecordAudit:
+    """Record in the audit trail a change that a scheduler made for `principal`."""
+
+    call: int = 0
+    principal: str = ""
+    action: str = ""
+    role: str = ""
+    text: str = ""
+
+
+@record
+class UpgradeLog:
+    """Raise the log to the newest version that all masters support. Older releases cannot read it
+    then.
+    """
+
+    call: int = 0
+
+
 OperatorMessage: TypeAlias = (
     ListMasters
     | ListAgents
@@ -1108,4 +1389,28 @@ OperatorMessage: TypeAlias = (
     | ChangeOnce
     | ListOperations
     | Operations
+    | AddUser
+    | RotateUser
+    | RemoveUser
+    | SetGroups
+    | ListUsers
+    | Users
+    | GrantAccess
+    | RevokeAccess
+    | EnforceRules
+    | ListRules
+    | Rules
+    | CheckAccess
+    | Verdicts
+    | CreateJoinToken
+    | RemoveJoinToken
+    | ListJoinTokens
+    | JoinTokens
+    | JoinAgent
+    | IssueGrant
+    | TaskGrant
+    | ListAudit
+    | AuditRecords
+    | RecordAudit
+    | UpgradeLog
 )

@@ -704,3 +704,32 @@ class ContainerUsage:
 
 
 CONTAINER_USAGE_UNSET = ContainerUsage()
+
+
+@record
+class SecretVerifier:
+    """A salted SCRAM-SHA-256 verifier. It can check a secret but cannot be used in place of one."""
+
+    salt: bytes = b""
+    iterations: int = 0
+    stored: bytes = b""
+    server: bytes = b""
+
+
+SECRET_VERIFIER_UNSET = SecretVerifier()
+
+
+@record
+class AccessRule:
+    """An access rule. `subject` is a principal or `group:NAME`. It may perform `actions` in `role`
+    and its descendants, or in the whole cluster if `role` is empty. `os_users` are the
+    operating-system users that its tasks may run as.
+    """
+
+    subject: str = ""
+    actions: tuple[str, ...] = ()
+    role: str = ""
+    os_users: tuple[str, ...] = ()
+
+
+ACCESS_RULE_UNSET = AccessRule()
