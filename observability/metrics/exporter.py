@@ -1,10 +1,12 @@
-"""The `/metrics` endpoint of a daemon, served on the daemon's event loop."""
+"""The HTTP listener of a daemon, for `/metrics` and further routes, on the daemon's event loop."""
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Iterator
+from collections.abc import Awaitable, Callable, Iterator, Mapping
+from typing import Any, NamedTuple, TypeAlias
+from urllib.parse import parse_qsl
 
 import structlog
 import uvicorn
@@ -19,6 +21,53 @@ SHUTDOWN_S_MAX = 1
 CONNECTIONS_MAX, PER_HOST_MAX = 64, 16  # far more than a few scrapers need
 CONNECTION_S_MAX = 10.0  # time allowed to send the request and read the response
 REQUEST_BYTES_MAX = 16 << 10
+
+
+class Response(NamedTuple):
+    """The response of a route."""
+
+    status: int
+    body: bytes
+    content_type: str = "text/plain; charset=utf-8"
+
+
+# A route receives the query parameters. It runs on the daemon's event loop and must not block.
+Route: TypeAlias = Callable[[Mapping[str, str]], Response]
+_Send: TypeAlias = Callable[[dict[str, Any]], Awaitable[None]]
+
+
+class _Router:
+    """An ASGI application that serves the routes, and the metrics at every other path."""
+
+    def __init__(self, registry: CollectorRegistry, routes: Mapping[str, Route]) -> None:
+        self._metrics = make_asgi_app(registry)
+        self._routes = routes
+
+    async def __call__(self, scope: dict[str, Any], receive: Any, send: _Send) -> None:
+        route = self._routes.get(scope["path"].removesuffix("/"))
+        if route is None:
+            await self._metrics(scope, receive, send)
+            return
+        response = route(dict(parse_qsl(scope["query_string"].decode("latin-1"))))
+        headers = [
+            (b"content-type", response.content_type.encode()),
+            (b"content-length", b"%d" % len(response.body)),
+            (b"x-content-type-options", b"nosniff"),
+        ]
+        await send({"type": "http.response.start", "status": response.status, "headers": headers})
+        await send({"type": "http.response.body", "body": response.body})
+
+
+def health_routes(explain_unready: Callable[[], str]) -> dict[str, Route]:
+    """Return `/health` and `/ready`. `explain_unready` returns "" while the daemon is ready."""
+
+    def ready(query: Mapping[str, str]) -> Response:
+        reason = explain_unready()
+        return (
+            Response(503, f"not ready: {reason}\n".encode()) if reason else Response(200, b"ok\n")
+        )
+
+    return {"/health": lambda query: Response(200, b"ok\n"), "/ready": ready}
 
 
 class _Connection(H11Protocol):
@@ -63,8 +112,10 @@ class Exporter:
         await self._serving
 
 
-async def serve(host: str, port: int, registry: CollectorRegistry) -> Exporter:
-    """Serve `registry` at http://host:port/metrics. Port 0 selects a free port.
+async def serve(
+    host: str, port: int, registry: CollectorRegistry, routes: Mapping[str, Route] | None = None
+) -> Exporter:
+    """Serve `registry` at /metrics, and each route at its path. Port 0 selects a free port.
 
     Raises: OSError, naming the address, if it cannot be bound.
     """
@@ -75,7 +126,8 @@ async def serve(host: str, port: int, registry: CollectorRegistry) -> Exporter:
         text = f"metrics address {format_address(host, port)} cannot be used: {error.strerror}"
         raise OSError(error.errno, text) from error
     config = uvicorn.Config(
-        make_asgi_app(registry),
+        _Router(registry, routes or {}),
+        interface="asgi3",
         log_config=None,
         access_log=False,
         lifespan="off",
