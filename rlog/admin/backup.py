@@ -100,7 +100,8 @@ class BackupWriter:
 
     def abandon(self) -> None:
         """Delete an unfinished backup."""
-        self._file.close()
+        with suppress(OSError):  # On a full disk, the buffered data cannot be written.
+            self._file.close()
         os.unlink(f"{self._path}.part")
 
     def _end_block(self) -> None:

@@ -18,6 +18,8 @@ class RaftFollower(RaftElection):
     _last_chunk: tuple[str, InstallSnapshot]  # The sender and message of the latest snapshot chunk.
     _restored: bytes | None = None  # An installed snapshot that the reader has not received yet.
 
+    leader_last = 0  # The leader's last index, as of its latest message.
+
     def _on_leader_message(self, name: str, message: AppendEntries | InstallSnapshot) -> None:
         """Accept the sender as the leader of the current term."""
         assert self.role != Role.LEADER, f"{name} leads term {self.term} too"
@@ -28,6 +30,7 @@ class RaftFollower(RaftElection):
                 # Only a new leader restarts a transfer; a slow chunk does not.
                 self._abort_snapshot()
         self._pre_term = 0
+        self.leader_last = message.last
         self.is_removed = False  # A leader soon stops sending to a member that really was removed.
         if self.is_recovering:
             self._set_recovery_target(name, message)
