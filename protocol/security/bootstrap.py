@@ -1,0 +1,85 @@
+"""The bootstrap file, which gives a cluster its first administrator and join token.
+
+The file is JSON and holds verifiers, not secrets. The masters apply it once, to a cluster that has
+never had access control, and enforce the rules from then on.
+"""
+
+import msgspec
+
+from protocol.messages.values import SecretVerifier
+from protocol.model.access import validate_name
+from protocol.parsing.text_files import FileError, expand_home, read_stream
+from protocol.security import scram
+from protocol.security.tokens import TTL_NS_MAX, is_token_id
+from protocol.support.settings import ConfigError
+
+BYTES_MAX = 64 << 10
+KEY_BYTES = 32  # The size of a SHA-256 digest.
+SALT_BYTES_MIN = 8
+SECOND_NS = 1_000_000_000
+
+
+class BootstrapToken(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """The first join token. Its lifetime begins when the masters apply the file."""
+
+    token_id: str
+    verifier: SecretVerifier
+    ttl_s: int = 86_400
+    uses_max: int = 0  # 0 allows any number of agents.
+
+
+class Bootstrap(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """The first administrator, which gets the set `admin` in the whole cluster."""
+
+    admin: str
+    verifier: SecretVerifier
+    join_token: BootstrapToken | None = None
+
+
+def format_bootstrap(bootstrap: Bootstrap) -> str:
+    """Return the text of a bootstrap file."""
+    return msgspec.json.format(msgspec.json.encode(bootstrap).decode()) + "\n"
+
+
+def load_bootstrap(path: str) -> Bootstrap:
+    """Read and validate a bootstrap file. Raises: ConfigError."""
+    try:
+        with open(expand_home(path), "rb") as file:
+            text = read_stream(file, path, BYTES_MAX)
+    except FileError as error:
+        raise ConfigError(f"bootstrap file {error}") from None
+    except OSError as error:
+        raise ConfigError(f"bootstrap file {path} cannot be read: {error.strerror}") from None
+    try:
+        bootstrap = msgspec.json.decode(text.removeprefix("\ufeff"), type=Bootstrap)
+        problem = _validate(bootstrap)
+    except (msgspec.DecodeError, RecursionError) as error:
+        problem = str(error)
+    if problem:
+        raise ConfigError(f"bootstrap file {path}: {problem}; `quorate init` writes a valid file")
+    return bootstrap
+
+
+def validate_verifier(verifier: SecretVerifier) -> str:
+    """Return an error message if no client could authenticate with the verifier, otherwise ""."""
+    if not SALT_BYTES_MIN <= len(verifier.salt) <= scram.NONCE_BYTES_MAX:
+        return f"the verifier's salt must have {SALT_BYTES_MIN} to {scram.NONCE_BYTES_MAX} bytes"
+    if not scram.ITERATIONS_MIN <= verifier.iterations <= scram.ITERATIONS_MAX:
+        return f"the verifier must have {scram.ITERATIONS_MIN} to {scram.ITERATIONS_MAX} iterations"
+    if len(verifier.stored) != KEY_BYTES or len(verifier.server) != KEY_BYTES:
+        return f"the verifier's keys must have {KEY_BYTES} bytes each"
+    return ""
+
+
+def _validate(bootstrap: Bootstrap) -> str:
+    problem = validate_name(bootstrap.admin) or validate_verifier(bootstrap.verifier)
+    token = bootstrap.join_token
+    if problem or token is None:
+        return problem
+    if not is_token_id(token.token_id):
+        return f"{token.token_id[:40]!r} is not the id of a join token"
+    if not 0 < token.ttl_s * SECOND_NS <= TTL_NS_MAX:
+        return f"ttl_s must be 1 to {TTL_NS_MAX // SECOND_NS}"
+    if not 0 <= token.uses_max < 2**32:
+        return "uses_max must be 0 or a positive 32-bit number"
+    return validate_verifier(token.verifier)
