@@ -11,7 +11,7 @@ struct Hello {
   # The client's name: an agent id, a scheduler's name or a replica's address.
   name @3 :Text;
   principal @4 :Text;             # The principal that owns the secret. Empty with mechanism NONE.
-  # SCRAM-SHA-256, or NONE if the server has authentication disabled.
+  # SCRAM-SHA-256, GSSAPI, or NONE if the server has authentication disabled.
   mechanism @5 :Text;
   nonce @6 :Data;
   cluster @7 :Text;               # The expected cluster name. Empty: any cluster.
@@ -19,9 +19,16 @@ struct Hello {
   clusterId @8 :Text;
   # Replicas only: the newest log version that the replica supports. 0 means 1.
   logVersion @9 :UInt16;
+  # A grant that the masters issued for one task. Only agents accept it.
+  ticket @10 :Data;
+  # The principal to act as. Only a principal with the role `replica` may set it.
+  actAs @11 :Text;
 }
 struct Challenge { nonce @0 :Data; salt @1 :Data; iterations @2 :UInt32; }
-struct Proof { proof @0 :Data; }
+struct Proof {
+  proof @0 :Data;
+  token @1 :Data;                 # GSSAPI only: the initial context token.
+}
 struct Welcome {
   protocol @0 :UInt16; heartbeatNs @1 :UInt64; frameBytesMax @2 :UInt32;
   signature @3 :Data;             # The server's proof that it knows the secret.

@@ -21,6 +21,8 @@ _HELLO__NONCE = _HELLO["nonce"]
 _HELLO__CLUSTER = _HELLO["cluster"]
 _HELLO__CLUSTER_ID = _HELLO["clusterId"]
 _HELLO__LOG_VERSION = _HELLO["logVersion"]
+_HELLO__TICKET = _HELLO["ticket"]
+_HELLO__ACT_AS = _HELLO["actAs"]
 
 
 def read_hello(reader: Any) -> Hello:
@@ -36,6 +38,8 @@ def read_hello(reader: Any) -> Hello:
         get(_HELLO__CLUSTER),
         get(_HELLO__CLUSTER_ID),
         get(_HELLO__LOG_VERSION),
+        get(_HELLO__TICKET),
+        get(_HELLO__ACT_AS),
     )
 
 
@@ -61,6 +65,10 @@ def write_hello(message: Hello, builder: Any) -> None:
         put(_HELLO__CLUSTER_ID, message.cluster_id)
     if message.log_version:
         put(_HELLO__LOG_VERSION, message.log_version)
+    if message.ticket:
+        put(_HELLO__TICKET, message.ticket)
+    if message.act_as:
+        put(_HELLO__ACT_AS, message.act_as)
 
 
 _CHALLENGE = _LINK.Challenge.schema.fields
@@ -90,12 +98,14 @@ def write_challenge(message: Challenge, builder: Any) -> None:
 
 _PROOF = _LINK.Proof.schema.fields
 _PROOF__PROOF = _PROOF["proof"]
+_PROOF__TOKEN = _PROOF["token"]
 
 
 def read_proof(reader: Any) -> Proof:
     get = reader._get_by_field
     return Proof(
         get(_PROOF__PROOF),
+        get(_PROOF__TOKEN),
     )
 
 
@@ -103,6 +113,8 @@ def write_proof(message: Proof, builder: Any) -> None:
     put = builder._set_by_field
     if message.proof:
         put(_PROOF__PROOF, message.proof)
+    if message.token:
+        put(_PROOF__TOKEN, message.token)
 
 
 _WELCOME = _LINK.Welcome.schema.fields

@@ -24,11 +24,13 @@ class Hello:
 
     - `name`: The client's name: an agent id, a scheduler's name or a replica's address.
     - `principal`: The principal that owns the secret. Empty with mechanism NONE.
-    - `mechanism`: SCRAM-SHA-256, or NONE if the server has authentication disabled.
+    - `mechanism`: SCRAM-SHA-256, GSSAPI, or NONE if the server has authentication disabled.
     - `cluster`: The expected cluster name. Empty: any cluster.
     - `cluster_id`: Replicas only: the random id chosen when the cluster was bootstrapped. Empty:
       not yet known.
     - `log_version`: Replicas only: the newest log version that the replica supports. 0 means 1.
+    - `ticket`: A grant that the masters issued for one task. Only agents accept it.
+    - `act_as`: The principal to act as. Only a principal with the role `replica` may set it.
     """
 
     protocol_min: int = 0
@@ -41,6 +43,8 @@ class Hello:
     cluster: str = ""
     cluster_id: str = ""
     log_version: int = 0
+    ticket: bytes = b""
+    act_as: str = ""
 
 
 @record
@@ -52,7 +56,13 @@ class Challenge:
 
 @record
 class Proof:
+    """The Proof message.
+
+    - `token`: GSSAPI only: the initial context token.
+    """
+
     proof: bytes = b""
+    token: bytes = b""
 
 
 @record
