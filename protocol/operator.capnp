@@ -267,8 +267,8 @@ struct ListRules { call @0 :UInt64; after @1 :Text; }
 struct Rules { call @0 :UInt64; rules @1 :List(V.AccessRule); isMore @2 :Bool; isEnforced @3 :Bool; }
 # One permission. An empty `role` is the whole cluster. `osUser` accompanies the action `run`.
 struct Permission { action @0 :Text; role @1 :Text; osUser @2 :Text; }
-# Check permissions of `principal`, or of the caller if it is empty.
-struct CheckAccess { call @0 :UInt64; principal @1 :Text; permissions @2 :List(Permission); }
+# Check permissions of `principal`, of the user of a `SchedulerToken`, or else of the caller.
+struct CheckAccess { call @0 :UInt64; principal @1 :Text; permissions @2 :List(Permission); token @3 :Text; }
 # `text` names the rule that allows the action, or the missing permission.
 struct Verdict { isAllowed @0 :Bool; text @1 :Text; }
 # The response to `CheckAccess`, with one verdict per permission.
@@ -293,7 +293,11 @@ struct ListAudit { call @0 :UInt64; after @1 :Text; principal @2 :Text; sinceNs 
 struct AuditView { number @0 :UInt64; stampNs @1 :Int64; principal @2 :Text; action @3 :Text; role @4 :Text; text @5 :Text; }
 struct AuditRecords { call @0 :UInt64; records @1 :List(AuditView); isMore @2 :Bool; }
 # Record in the audit trail a change that a scheduler made for `principal`.
-struct RecordAudit { call @0 :UInt64; principal @1 :Text; action @2 :Text; role @3 :Text; text @4 :Text; }
+struct RecordAudit { call @0 :UInt64; principal @1 :Text; action @2 :Text; role @3 :Text; text @4 :Text; token @5 :Text; }
+# Request a token with which the caller authenticates to the HTTP API of a framework's scheduler.
+struct IssueSchedulerToken { call @0 :UInt64; frameworkId @1 :Text; }
+# `isRequired`: the access rules apply to the caller, which must then not send its secret instead.
+struct SchedulerToken { call @0 :UInt64; token @1 :Text; isRequired @2 :Bool; }
 # Raise the log to the newest version that all masters support. Older releases cannot read it then.
 struct UpgradeLog { call @0 :UInt64; }
 
@@ -333,4 +337,5 @@ struct OperatorMessage { union {
   issueGrant @94 :IssueGrant; taskGrant @95 :TaskGrant;
   listAudit @96 :ListAudit; auditRecords @97 :AuditRecords; recordAudit @98 :RecordAudit;
   upgradeLog @99 :UpgradeLog;
+  issueSchedulerToken @100 :IssueSchedulerToken; schedulerToken @101 :SchedulerToken;
 } }

@@ -69,6 +69,7 @@ from protocol.messages.operator import (
     GrantAccess,
     GuardView,
     IssueGrant,
+    IssueSchedulerToken,
     JoinAgent,
     JoinTokens,
     JoinTokenView,
@@ -127,6 +128,7 @@ from protocol.messages.operator import (
     RoleView,
     RotateUser,
     Rules,
+    SchedulerToken,
     ScheduleWindow,
     SetBooking,
     SetGroups,
@@ -3490,6 +3492,7 @@ _CHECK_ACCESS = _OPERATOR.CheckAccess.schema.fields
 _CHECK_ACCESS__CALL = _CHECK_ACCESS["call"]
 _CHECK_ACCESS__PRINCIPAL = _CHECK_ACCESS["principal"]
 _CHECK_ACCESS__PERMISSIONS = _CHECK_ACCESS["permissions"]
+_CHECK_ACCESS__TOKEN = _CHECK_ACCESS["token"]
 
 
 def read_check_access(reader: Any) -> CheckAccess:
@@ -3498,6 +3501,7 @@ def read_check_access(reader: Any) -> CheckAccess:
         get(_CHECK_ACCESS__CALL),
         get(_CHECK_ACCESS__PRINCIPAL),
         loader.read_structs(get(_CHECK_ACCESS__PERMISSIONS), read_permission, 3),
+        get(_CHECK_ACCESS__TOKEN),
     )
 
 
@@ -3511,6 +3515,8 @@ def write_check_access(message: CheckAccess, builder: Any) -> None:
         loader.write_structs(
             builder, _CHECK_ACCESS__PERMISSIONS, message.permissions, write_permission
         )
+    if message.token:
+        put(_CHECK_ACCESS__TOKEN, message.token)
 
 
 _VERDICT = _OPERATOR.Verdict.schema.fields
@@ -3896,6 +3902,7 @@ _RECORD_AUDIT__PRINCIPAL = _RECORD_AUDIT["principal"]
 _RECORD_AUDIT__ACTION = _RECORD_AUDIT["action"]
 _RECORD_AUDIT__ROLE = _RECORD_AUDIT["role"]
 _RECORD_AUDIT__TEXT = _RECORD_AUDIT["text"]
+_RECORD_AUDIT__TOKEN = _RECORD_AUDIT["token"]
 
 
 def read_record_audit(reader: Any) -> RecordAudit:
@@ -3906,6 +3913,7 @@ def read_record_audit(reader: Any) -> RecordAudit:
         get(_RECORD_AUDIT__ACTION),
         get(_RECORD_AUDIT__ROLE),
         get(_RECORD_AUDIT__TEXT),
+        get(_RECORD_AUDIT__TOKEN),
     )
 
 
@@ -3921,6 +3929,54 @@ def write_record_audit(message: RecordAudit, builder: Any) -> None:
         put(_RECORD_AUDIT__ROLE, message.role)
     if message.text:
         put(_RECORD_AUDIT__TEXT, message.text)
+    if message.token:
+        put(_RECORD_AUDIT__TOKEN, message.token)
+
+
+_ISSUE_SCHEDULER_TOKEN = _OPERATOR.IssueSchedulerToken.schema.fields
+_ISSUE_SCHEDULER_TOKEN__CALL = _ISSUE_SCHEDULER_TOKEN["call"]
+_ISSUE_SCHEDULER_TOKEN__FRAMEWORK_ID = _ISSUE_SCHEDULER_TOKEN["frameworkId"]
+
+
+def read_issue_scheduler_token(reader: Any) -> IssueSchedulerToken:
+    get = reader._get_by_field
+    return IssueSchedulerToken(
+        get(_ISSUE_SCHEDULER_TOKEN__CALL),
+        get(_ISSUE_SCHEDULER_TOKEN__FRAMEWORK_ID),
+    )
+
+
+def write_issue_scheduler_token(message: IssueSchedulerToken, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.call:
+        put(_ISSUE_SCHEDULER_TOKEN__CALL, message.call)
+    if message.framework_id:
+        put(_ISSUE_SCHEDULER_TOKEN__FRAMEWORK_ID, message.framework_id)
+
+
+_SCHEDULER_TOKEN = _OPERATOR.SchedulerToken.schema.fields
+_SCHEDULER_TOKEN__CALL = _SCHEDULER_TOKEN["call"]
+_SCHEDULER_TOKEN__TOKEN = _SCHEDULER_TOKEN["token"]
+_SCHEDULER_TOKEN__IS_REQUIRED = _SCHEDULER_TOKEN["isRequired"]
+
+
+def read_scheduler_token(reader: Any) -> SchedulerToken:
+    get = reader._get_by_field
+    return SchedulerToken(
+        get(_SCHEDULER_TOKEN__CALL),
+        get(_SCHEDULER_TOKEN__TOKEN),
+        get(_SCHEDULER_TOKEN__IS_REQUIRED),
+    )
+
+
+def write_scheduler_token(message: SchedulerToken, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.call:
+        put(_SCHEDULER_TOKEN__CALL, message.call)
+    if message.token:
+        put(_SCHEDULER_TOKEN__TOKEN, message.token)
+    if message.is_required:
+        put(_SCHEDULER_TOKEN__IS_REQUIRED, message.is_required)
 
 
 _UPGRADE_LOG = _OPERATOR.UpgradeLog.schema.fields
@@ -4040,6 +4096,8 @@ _OPERATOR_MESSAGE__LIST_AUDIT = _OPERATOR_MESSAGE["listAudit"]
 _OPERATOR_MESSAGE__AUDIT_RECORDS = _OPERATOR_MESSAGE["auditRecords"]
 _OPERATOR_MESSAGE__RECORD_AUDIT = _OPERATOR_MESSAGE["recordAudit"]
 _OPERATOR_MESSAGE__UPGRADE_LOG = _OPERATOR_MESSAGE["upgradeLog"]
+_OPERATOR_MESSAGE__ISSUE_SCHEDULER_TOKEN = _OPERATOR_MESSAGE["issueSchedulerToken"]
+_OPERATOR_MESSAGE__SCHEDULER_TOKEN = _OPERATOR_MESSAGE["schedulerToken"]
 
 _OPERATOR_MESSAGE_READERS: dict[str, loader.Arm[OperatorMessage]] = {
     "listMasters": (_OPERATOR_MESSAGE__LIST_MASTERS, read_list_masters, 1),
@@ -4136,7 +4194,7 @@ _OPERATOR_MESSAGE_READERS: dict[str, loader.Arm[OperatorMessage]] = {
     "enforceRules": (_OPERATOR_MESSAGE__ENFORCE_RULES, read_enforce_rules, 2),
     "listRules": (_OPERATOR_MESSAGE__LIST_RULES, read_list_rules, 2),
     "rules": (_OPERATOR_MESSAGE__RULES, read_rules, 3),
-    "checkAccess": (_OPERATOR_MESSAGE__CHECK_ACCESS, read_check_access, 3),
+    "checkAccess": (_OPERATOR_MESSAGE__CHECK_ACCESS, read_check_access, 4),
     "verdicts": (_OPERATOR_MESSAGE__VERDICTS, read_verdicts, 4),
     "createJoinToken": (_OPERATOR_MESSAGE__CREATE_JOIN_TOKEN, read_create_join_token, 9),
     "removeJoinToken": (_OPERATOR_MESSAGE__REMOVE_JOIN_TOKEN, read_remove_join_token, 2),
@@ -4147,8 +4205,14 @@ _OPERATOR_MESSAGE_READERS: dict[str, loader.Arm[OperatorMessage]] = {
     "taskGrant": (_OPERATOR_MESSAGE__TASK_GRANT, read_task_grant, 5),
     "listAudit": (_OPERATOR_MESSAGE__LIST_AUDIT, read_list_audit, 4),
     "auditRecords": (_OPERATOR_MESSAGE__AUDIT_RECORDS, read_audit_records, 3),
-    "recordAudit": (_OPERATOR_MESSAGE__RECORD_AUDIT, read_record_audit, 5),
+    "recordAudit": (_OPERATOR_MESSAGE__RECORD_AUDIT, read_record_audit, 6),
     "upgradeLog": (_OPERATOR_MESSAGE__UPGRADE_LOG, read_upgrade_log, 1),
+    "issueSchedulerToken": (
+        _OPERATOR_MESSAGE__ISSUE_SCHEDULER_TOKEN,
+        read_issue_scheduler_token,
+        2,
+    ),
+    "schedulerToken": (_OPERATOR_MESSAGE__SCHEDULER_TOKEN, read_scheduler_token, 3),
 }
 _OPERATOR_MESSAGE_WRITERS: dict[type, tuple[Any, Callable[[Any, Any], None]]] = {
     ListMasters: (_OPERATOR_MESSAGE__LIST_MASTERS, write_list_masters),
@@ -4253,6 +4317,8 @@ _OPERATOR_MESSAGE_WRITERS: dict[type, tuple[Any, Callable[[Any, Any], None]]] = 
     AuditRecords: (_OPERATOR_MESSAGE__AUDIT_RECORDS, write_audit_records),
     RecordAudit: (_OPERATOR_MESSAGE__RECORD_AUDIT, write_record_audit),
     UpgradeLog: (_OPERATOR_MESSAGE__UPGRADE_LOG, write_upgrade_log),
+    IssueSchedulerToken: (_OPERATOR_MESSAGE__ISSUE_SCHEDULER_TOKEN, write_issue_scheduler_token),
+    SchedulerToken: (_OPERATOR_MESSAGE__SCHEDULER_TOKEN, write_scheduler_token),
 }
 
 

@@ -1162,11 +1162,12 @@ class Permission:
 
 @record
 class CheckAccess:
-    """Check permissions of `principal`, or of the caller if it is empty."""
+    """Check permissions of `principal`, of the user of a `SchedulerToken`, or else of the caller."""
 
     call: int = 0
     principal: str = ""
     permissions: tuple[Permission, ...] = ()
+    token: str = ""
 
 
 @record
@@ -1302,6 +1303,28 @@ class RecordAudit:
     action: str = ""
     role: str = ""
     text: str = ""
+    token: str = ""
+
+
+@record
+class IssueSchedulerToken:
+    """Request a token with which the caller authenticates to the HTTP API of a framework's
+    scheduler.
+    """
+
+    call: int = 0
+    framework_id: str = ""
+
+
+@record
+class SchedulerToken:
+    """`is_required`: the access rules apply to the caller, which must then not send its secret
+    instead.
+    """
+
+    call: int = 0
+    token: str = ""
+    is_required: bool = False
 
 
 @record
@@ -1413,4 +1436,6 @@ OperatorMessage: TypeAlias = (
     | AuditRecords
     | RecordAudit
     | UpgradeLog
+    | IssueSchedulerToken
+    | SchedulerToken
 )
