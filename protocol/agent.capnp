@@ -54,9 +54,12 @@ struct AgentUsage {
   knowsSlack @1 :Bool; slack @2 :V.Resources;
   # Replaces `RegisterAgent.busyPorts`.
   busyPorts @3 :V.Resources;
+  clockNs @4 :Int64;              # Replaces `RegisterAgent.clockNs`.
 }
 # A framework message between a scheduler and its executor, in either direction.
 struct PassedNote { frameworkId @0 :Text; taskId @1 :Text; content @2 :Data; }
+# The principal was removed. The agent refuses its existing grants and closes its connections.
+struct RevokeGrants { principal @0 :Text; }
 
 struct AgentMessage { union {
   unset @0 :Void;
@@ -66,4 +69,5 @@ struct AgentMessage { union {
   keepVolumes @9 :KeepVolumes; removeVolumes @10 :RemoveVolumes; volumeReports @11 :VolumeReports;
   resizeTasks @12 :ResizeTasks;
   passedNote @13 :PassedNote;
+  revokeGrants @14 :RevokeGrants;
 } }

@@ -286,7 +286,8 @@ struct JoinAgent { call @0 :UInt64; agentId @1 :Text; verifier @2 :V.SecretVerif
 # the audit trail.
 struct IssueGrant { call @0 :UInt64; action @1 :Text; frameworkId @2 :Text; taskId @3 :Text; agentId @4 :Text; detail @5 :Text; }
 # A grant. The client presents `ticket` to the agent and proves that it knows `secret`. Both are
-# empty if the agent does not support grants.
+# empty if the agent does not support grants. A client that is already connected with a grant sends
+# this message to the agent to add another, after the refusal GRANT_NEEDED; the response is `Done`.
 struct TaskGrant { call @0 :UInt64; ticket @1 :Data; secret @2 :Text; agentAddress @3 :Text; ttlNs @4 :Int64; }
 # List audit records, oldest first. `after` is a record's number.
 struct ListAudit { call @0 :UInt64; after @1 :Text; principal @2 :Text; sinceNs @3 :Int64; }

@@ -37,6 +37,7 @@ from protocol.messages.agent import (
     RemoveVolumes,
     Resize,
     ResizeTasks,
+    RevokeGrants,
     StatusAcknowledgement,
     StatusUpdates,
     VolumeReport,
@@ -517,6 +518,7 @@ _AGENT_USAGE__FRAMEWORKS = _AGENT_USAGE["frameworks"]
 _AGENT_USAGE__KNOWS_SLACK = _AGENT_USAGE["knowsSlack"]
 _AGENT_USAGE__SLACK = _AGENT_USAGE["slack"]
 _AGENT_USAGE__BUSY_PORTS = _AGENT_USAGE["busyPorts"]
+_AGENT_USAGE__CLOCK_NS = _AGENT_USAGE["clockNs"]
 
 
 def read_agent_usage(reader: Any) -> AgentUsage:
@@ -526,6 +528,7 @@ def read_agent_usage(reader: Any) -> AgentUsage:
         get(_AGENT_USAGE__KNOWS_SLACK),
         read_resources(get(_AGENT_USAGE__SLACK)),
         read_resources(get(_AGENT_USAGE__BUSY_PORTS)),
+        get(_AGENT_USAGE__CLOCK_NS),
     )
 
 
@@ -541,6 +544,8 @@ def write_agent_usage(message: AgentUsage, builder: Any) -> None:
         write_resources(message.slack, builder._init_by_field(_AGENT_USAGE__SLACK))
     if message.busy_ports:
         write_resources(message.busy_ports, builder._init_by_field(_AGENT_USAGE__BUSY_PORTS))
+    if message.clock_ns:
+        put(_AGENT_USAGE__CLOCK_NS, message.clock_ns)
 
 
 _PASSED_NOTE = _AGENT.PassedNote.schema.fields
@@ -568,6 +573,23 @@ def write_passed_note(message: PassedNote, builder: Any) -> None:
         put(_PASSED_NOTE__CONTENT, message.content)
 
 
+_REVOKE_GRANTS = _AGENT.RevokeGrants.schema.fields
+_REVOKE_GRANTS__PRINCIPAL = _REVOKE_GRANTS["principal"]
+
+
+def read_revoke_grants(reader: Any) -> RevokeGrants:
+    get = reader._get_by_field
+    return RevokeGrants(
+        get(_REVOKE_GRANTS__PRINCIPAL),
+    )
+
+
+def write_revoke_grants(message: RevokeGrants, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.principal:
+        put(_REVOKE_GRANTS__PRINCIPAL, message.principal)
+
+
 _AGENT_MESSAGE = _AGENT.AgentMessage.schema.fields
 _AGENT_MESSAGE__REGISTER_AGENT = _AGENT_MESSAGE["registerAgent"]
 _AGENT_MESSAGE__AGENT_REGISTERED = _AGENT_MESSAGE["agentRegistered"]
@@ -582,6 +604,7 @@ _AGENT_MESSAGE__REMOVE_VOLUMES = _AGENT_MESSAGE["removeVolumes"]
 _AGENT_MESSAGE__VOLUME_REPORTS = _AGENT_MESSAGE["volumeReports"]
 _AGENT_MESSAGE__RESIZE_TASKS = _AGENT_MESSAGE["resizeTasks"]
 _AGENT_MESSAGE__PASSED_NOTE = _AGENT_MESSAGE["passedNote"]
+_AGENT_MESSAGE__REVOKE_GRANTS = _AGENT_MESSAGE["revokeGrants"]
 
 _AGENT_MESSAGE_READERS: dict[str, loader.Arm[AgentMessage]] = {
     "registerAgent": (_AGENT_MESSAGE__REGISTER_AGENT, read_register_agent, 22),
@@ -591,12 +614,13 @@ _AGENT_MESSAGE_READERS: dict[str, loader.Arm[AgentMessage]] = {
     "acknowledgeStatuses": (_AGENT_MESSAGE__ACKNOWLEDGE_STATUSES, read_acknowledge_statuses, 1),
     "launchTasks": (_AGENT_MESSAGE__LAUNCH_TASKS, read_launch_tasks, 1),
     "killTasks": (_AGENT_MESSAGE__KILL_TASKS, read_kill_tasks, 1),
-    "agentUsage": (_AGENT_MESSAGE__AGENT_USAGE, read_agent_usage, 10),
+    "agentUsage": (_AGENT_MESSAGE__AGENT_USAGE, read_agent_usage, 11),
     "keepVolumes": (_AGENT_MESSAGE__KEEP_VOLUMES, read_keep_volumes, 1),
     "removeVolumes": (_AGENT_MESSAGE__REMOVE_VOLUMES, read_remove_volumes, 1),
     "volumeReports": (_AGENT_MESSAGE__VOLUME_REPORTS, read_volume_reports, 1),
     "resizeTasks": (_AGENT_MESSAGE__RESIZE_TASKS, read_resize_tasks, 1),
     "passedNote": (_AGENT_MESSAGE__PASSED_NOTE, read_passed_note, 3),
+    "revokeGrants": (_AGENT_MESSAGE__REVOKE_GRANTS, read_revoke_grants, 1),
 }
 _AGENT_MESSAGE_WRITERS: dict[type, tuple[Any, Callable[[Any, Any], None]]] = {
     RegisterAgent: (_AGENT_MESSAGE__REGISTER_AGENT, write_register_agent),
@@ -612,6 +636,7 @@ _AGENT_MESSAGE_WRITERS: dict[type, tuple[Any, Callable[[Any, Any], None]]] = {
     VolumeReports: (_AGENT_MESSAGE__VOLUME_REPORTS, write_volume_reports),
     ResizeTasks: (_AGENT_MESSAGE__RESIZE_TASKS, write_resize_tasks),
     PassedNote: (_AGENT_MESSAGE__PASSED_NOTE, write_passed_note),
+    RevokeGrants: (_AGENT_MESSAGE__REVOKE_GRANTS, write_revoke_grants),
 }
 
 

@@ -183,12 +183,14 @@ class AgentUsage:
     - `frameworks`: Totals over the running containers of each framework.
     - `slack` is the agent's estimate of the resources that its tasks hold and will not use.
     - `busy_ports`: Replaces `RegisterAgent.busyPorts`.
+    - `clock_ns`: Replaces `RegisterAgent.clockNs`.
     """
 
     frameworks: tuple[FrameworkUsage, ...] = ()
     knows_slack: bool = False
     slack: Resources = EMPTY
     busy_ports: Resources = EMPTY
+    clock_ns: int = 0
 
 
 @record
@@ -198,6 +200,13 @@ class PassedNote:
     framework_id: str = ""
     task_id: str = ""
     content: bytes = b""
+
+
+@record
+class RevokeGrants:
+    """The principal was removed. The agent refuses its existing grants and closes its connections."""
+
+    principal: str = ""
 
 
 AgentMessage: TypeAlias = (
@@ -214,4 +223,5 @@ AgentMessage: TypeAlias = (
     | VolumeReports
     | ResizeTasks
     | PassedNote
+    | RevokeGrants
 )

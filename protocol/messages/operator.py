@@ -1257,7 +1257,9 @@ class IssueGrant:
 @record
 class TaskGrant:
     """A grant. The client presents `ticket` to the agent and proves that it knows `secret`. Both
-    are empty if the agent does not support grants.
+    are empty if the agent does not support grants. A client that is already connected with a grant
+    sends this message to the agent to add another, after the refusal GRANT_NEEDED; the response is
+    `Done`.
     """
 
     call: int = 0
