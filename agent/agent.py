@@ -149,6 +149,13 @@ class Agent:
         """The agent's head state, for inspection by tests and the simulation."""
         return self._loop.state
 
+    def explain_unready(self) -> str:
+        """Return why the agent cannot receive tasks, or "" if it can."""
+        if not self.address:
+            return "the agent is recovering its tasks"
+        is_registered = self._session is not None and self._session.is_registered
+        return "" if is_registered else "the agent is not registered with a leading master"
+
     async def start(self) -> None:
         """Recover, start listening and connect to the leading master.
 

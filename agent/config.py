@@ -94,7 +94,8 @@ class AgentConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_on
     # Seconds between the kill signal and SIGKILL, unless the task or the kill request sets its own
     # grace period.
     kill_grace_s: Seconds = 5.0
-    # Address (host:port) of the Prometheus metrics endpoint. If empty, the endpoint is disabled.
+    # Address (host:port) that serves Prometheus metrics, `/health` and `/ready`. If empty, they are
+    # not served.
     metrics: str = ""
     # Format of log lines: "console" for people or "json" for log collectors.
     log_format: Literal["console", "json"] = "console"

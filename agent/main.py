@@ -40,12 +40,13 @@ from agent.paths import Paths
 from agent.resource_settings import find_missing
 from observability.logs import configure
 from observability.metrics.agent import AgentMetrics
-from observability.metrics.exporter import Exporter, serve
+from observability.metrics.exporter import Exporter, health_routes, serve
 from protocol.credentials import CredentialsError
 from protocol.errors import Broken, QuorateError, StorageLost
 from protocol.resources import format_resources, parse_resources
 from protocol.support import flags
 from protocol.support.fd_limit import raise_descriptor_limit
+from protocol.support.service_manager import ServiceNotifier
 from protocol.support.settings import ConfigError
 from protocol.support.stop_signals import handle_stop_signals, ignore_hangup_during_startup
 from protocol.transport.sockets import ANY_IPV4, ANY_IPV6, choose_listen_host
@@ -305,16 +306,19 @@ async def serve_until_stopped(config: AgentConfig, *, follows_address: bool = Fa
     agent.follows_address = follows_address
     agent.watches_ports = True
     agent.on_broken = reasons.put_nowait
-    exporter = await _export(config, registry)
+    notifier = ServiceNotifier(agent.explain_unready)
+    exporter = await _export(config, registry, agent)
     try:
         await agent.start()
         save_port(Paths(config.work_dir).port, split_address(agent.address)[1])
         log.info("agent started", agent=agent.state.agent_id, address=agent.address)
+        notifier.start()
         reason = await reasons.get()
         if isinstance(reason, Broken):
             raise reason
         log.info("agent stopping; tasks keep running", reason=reason, tasks=len(agent.state.live))
     finally:
+        notifier.stop()
         await agent.stop()
         if exporter is not None:
             await exporter.stop()
@@ -335,11 +339,13 @@ def assemble(config: AgentConfig, hooks: AgentMetrics) -> Agent:
     return Agent(config, containerizer, checkpoint, time.time_ns, rng, hooks=hooks)
 
 
-async def _export(config: AgentConfig, registry: CollectorRegistry) -> Exporter | None:
+async def _export(
+    config: AgentConfig, registry: CollectorRegistry, agent: Agent
+) -> Exporter | None:
     if not config.metrics:
         return None
     host, port = split_address(config.metrics, port_min=0)
-    return await serve(host, port, registry)
+    return await serve(host, port, registry, health_routes(agent.explain_unready))
 
 
 def _exit_with_error(error: Exception | str, code: int) -> NoReturn:

@@ -302,6 +302,13 @@ struct SchedulerToken { call @0 :UInt64; token @1 :Text; isRequired @2 :Bool; }
 # Raise the log to the newest version that all masters support. Older releases cannot read it then.
 struct UpgradeLog { call @0 :UInt64; }
 
+# Make the receiving master, agent or member of a standalone log check itself, for `quorate doctor`.
+struct Diagnose { call @0 :UInt64; }
+# The result of one check, whose `status` is ok, warning or error.
+struct DiagnosticCheck { name @0 :Text; status @1 :Text; text @2 :Text; remedy @3 :Text; }
+# The response to `Diagnose`. `clockNs` is the daemon's wall-clock time.
+struct Diagnosis { call @0 :UInt64; clockNs @1 :Int64; version @2 :Text; checks @3 :List(DiagnosticCheck); }
+
 struct OperatorMessage { union {
   unset @0 :Void;
   listMasters @1 :ListMasters; listAgents @2 :ListAgents; listFrameworks @3 :ListFrameworks; listTasks @4 :ListTasks;
@@ -339,4 +346,5 @@ struct OperatorMessage { union {
   listAudit @96 :ListAudit; auditRecords @97 :AuditRecords; recordAudit @98 :RecordAudit;
   upgradeLog @99 :UpgradeLog;
   issueSchedulerToken @100 :IssueSchedulerToken; schedulerToken @101 :SchedulerToken;
+  diagnose @102 :Diagnose; diagnosis @103 :Diagnosis;
 } }

@@ -51,6 +51,9 @@ from protocol.messages.operator import (
     CreateJoinToken,
     DeactivateAgent,
     DeclareGone,
+    Diagnose,
+    Diagnosis,
+    DiagnosticCheck,
     Done,
     DrainAgent,
     EndWindow,
@@ -3996,6 +3999,81 @@ def write_upgrade_log(message: UpgradeLog, builder: Any) -> None:
         put(_UPGRADE_LOG__CALL, message.call)
 
 
+_DIAGNOSE = _OPERATOR.Diagnose.schema.fields
+_DIAGNOSE__CALL = _DIAGNOSE["call"]
+
+
+def read_diagnose(reader: Any) -> Diagnose:
+    get = reader._get_by_field
+    return Diagnose(
+        get(_DIAGNOSE__CALL),
+    )
+
+
+def write_diagnose(message: Diagnose, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.call:
+        put(_DIAGNOSE__CALL, message.call)
+
+
+_DIAGNOSTIC_CHECK = _OPERATOR.DiagnosticCheck.schema.fields
+_DIAGNOSTIC_CHECK__NAME = _DIAGNOSTIC_CHECK["name"]
+_DIAGNOSTIC_CHECK__STATUS = _DIAGNOSTIC_CHECK["status"]
+_DIAGNOSTIC_CHECK__TEXT = _DIAGNOSTIC_CHECK["text"]
+_DIAGNOSTIC_CHECK__REMEDY = _DIAGNOSTIC_CHECK["remedy"]
+
+
+def read_diagnostic_check(reader: Any) -> DiagnosticCheck:
+    get = reader._get_by_field
+    return DiagnosticCheck(
+        get(_DIAGNOSTIC_CHECK__NAME),
+        get(_DIAGNOSTIC_CHECK__STATUS),
+        get(_DIAGNOSTIC_CHECK__TEXT),
+        get(_DIAGNOSTIC_CHECK__REMEDY),
+    )
+
+
+def write_diagnostic_check(message: DiagnosticCheck, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.name:
+        put(_DIAGNOSTIC_CHECK__NAME, message.name)
+    if message.status:
+        put(_DIAGNOSTIC_CHECK__STATUS, message.status)
+    if message.text:
+        put(_DIAGNOSTIC_CHECK__TEXT, message.text)
+    if message.remedy:
+        put(_DIAGNOSTIC_CHECK__REMEDY, message.remedy)
+
+
+_DIAGNOSIS = _OPERATOR.Diagnosis.schema.fields
+_DIAGNOSIS__CALL = _DIAGNOSIS["call"]
+_DIAGNOSIS__CLOCK_NS = _DIAGNOSIS["clockNs"]
+_DIAGNOSIS__VERSION = _DIAGNOSIS["version"]
+_DIAGNOSIS__CHECKS = _DIAGNOSIS["checks"]
+
+
+def read_diagnosis(reader: Any) -> Diagnosis:
+    get = reader._get_by_field
+    return Diagnosis(
+        get(_DIAGNOSIS__CALL),
+        get(_DIAGNOSIS__CLOCK_NS),
+        get(_DIAGNOSIS__VERSION),
+        loader.read_structs(get(_DIAGNOSIS__CHECKS), read_diagnostic_check, 4),
+    )
+
+
+def write_diagnosis(message: Diagnosis, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.call:
+        put(_DIAGNOSIS__CALL, message.call)
+    if message.clock_ns:
+        put(_DIAGNOSIS__CLOCK_NS, message.clock_ns)
+    if message.version:
+        put(_DIAGNOSIS__VERSION, message.version)
+    if message.checks:
+        loader.write_structs(builder, _DIAGNOSIS__CHECKS, message.checks, write_diagnostic_check)
+
+
 _OPERATOR_MESSAGE = _OPERATOR.OperatorMessage.schema.fields
 _OPERATOR_MESSAGE__LIST_MASTERS = _OPERATOR_MESSAGE["listMasters"]
 _OPERATOR_MESSAGE__LIST_AGENTS = _OPERATOR_MESSAGE["listAgents"]
@@ -4098,6 +4176,8 @@ _OPERATOR_MESSAGE__RECORD_AUDIT = _OPERATOR_MESSAGE["recordAudit"]
 _OPERATOR_MESSAGE__UPGRADE_LOG = _OPERATOR_MESSAGE["upgradeLog"]
 _OPERATOR_MESSAGE__ISSUE_SCHEDULER_TOKEN = _OPERATOR_MESSAGE["issueSchedulerToken"]
 _OPERATOR_MESSAGE__SCHEDULER_TOKEN = _OPERATOR_MESSAGE["schedulerToken"]
+_OPERATOR_MESSAGE__DIAGNOSE = _OPERATOR_MESSAGE["diagnose"]
+_OPERATOR_MESSAGE__DIAGNOSIS = _OPERATOR_MESSAGE["diagnosis"]
 
 _OPERATOR_MESSAGE_READERS: dict[str, loader.Arm[OperatorMessage]] = {
     "listMasters": (_OPERATOR_MESSAGE__LIST_MASTERS, read_list_masters, 1),
@@ -4213,6 +4293,8 @@ _OPERATOR_MESSAGE_READERS: dict[str, loader.Arm[OperatorMessage]] = {
         2,
     ),
     "schedulerToken": (_OPERATOR_MESSAGE__SCHEDULER_TOKEN, read_scheduler_token, 3),
+    "diagnose": (_OPERATOR_MESSAGE__DIAGNOSE, read_diagnose, 1),
+    "diagnosis": (_OPERATOR_MESSAGE__DIAGNOSIS, read_diagnosis, 4),
 }
 _OPERATOR_MESSAGE_WRITERS: dict[type, tuple[Any, Callable[[Any, Any], None]]] = {
     ListMasters: (_OPERATOR_MESSAGE__LIST_MASTERS, write_list_masters),
@@ -4319,6 +4401,8 @@ _OPERATOR_MESSAGE_WRITERS: dict[type, tuple[Any, Callable[[Any, Any], None]]] = 
     UpgradeLog: (_OPERATOR_MESSAGE__UPGRADE_LOG, write_upgrade_log),
     IssueSchedulerToken: (_OPERATOR_MESSAGE__ISSUE_SCHEDULER_TOKEN, write_issue_scheduler_token),
     SchedulerToken: (_OPERATOR_MESSAGE__SCHEDULER_TOKEN, write_scheduler_token),
+    Diagnose: (_OPERATOR_MESSAGE__DIAGNOSE, write_diagnose),
+    Diagnosis: (_OPERATOR_MESSAGE__DIAGNOSIS, write_diagnosis),
 }
 
 

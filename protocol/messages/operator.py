@@ -1338,6 +1338,35 @@ class UpgradeLog:
     call: int = 0
 
 
+@record
+class Diagnose:
+    """Make the receiving master, agent or member of a standalone log check itself, for `quorate
+    doctor`.
+    """
+
+    call: int = 0
+
+
+@record
+class DiagnosticCheck:
+    """The result of one check, whose `status` is ok, warning or error."""
+
+    name: str = ""
+    status: str = ""
+    text: str = ""
+    remedy: str = ""
+
+
+@record
+class Diagnosis:
+    """The response to `Diagnose`. `clock_ns` is the daemon's wall-clock time."""
+
+    call: int = 0
+    clock_ns: int = 0
+    version: str = ""
+    checks: tuple[DiagnosticCheck, ...] = ()
+
+
 OperatorMessage: TypeAlias = (
     ListMasters
     | ListAgents
@@ -1440,4 +1469,6 @@ OperatorMessage: TypeAlias = (
     | UpgradeLog
     | IssueSchedulerToken
     | SchedulerToken
+    | Diagnose
+    | Diagnosis
 )

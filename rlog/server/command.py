@@ -107,8 +107,10 @@ async def _serve(
         raise ConfigError(str(error)) from None
 
     async def export() -> Exporter:
-        from observability.metrics.exporter import serve  # slow to import, and often not needed
+        # The exporter is slow to import, and often not needed.
+        from observability.metrics.exporter import health_routes, serve
 
-        return await serve(*parse_address(config.metrics), registry)
+        routes = {**member.http_routes, **health_routes(member.explain_unready)}
+        return await serve(*parse_address(config.metrics), registry, routes)
 
     await serve_until_stopped(member, config, export if config.metrics else None)

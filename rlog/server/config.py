@@ -57,7 +57,14 @@ class MemberConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_o
     # How to handle a damaged data file at startup. `auto` quarantines the file and restores the log
     # from the other members; `refuse` exits with an error.
     repair: Literal["auto", "refuse"] = "auto"
-    # The host:port on which to serve Prometheus metrics. If empty, metrics are not served.
+    # The directory for scheduled backups of this member's log. If empty, none are taken.
+    backup_dir: str = ""
+    # The number of seconds between scheduled backups.
+    backup_interval_s: Annotated[float, msgspec.Meta(ge=1, le=366 * 86_400)] = 3600.0
+    # The number of scheduled backups to keep. Older backups of this member are deleted.
+    backups_kept: Count = 24
+    # The host:port on which to serve Prometheus metrics, `/health` and `/ready`. If empty, they are
+    # not served.
     metrics: str = ""
     # The format of log lines: `console` for people or `json` for log collectors.
     log_format: Literal["console", "json"] = "console"

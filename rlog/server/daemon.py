@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import os
 import sys
+import time
 from collections.abc import Awaitable, Callable
 from typing import Any, NoReturn, Protocol
 
@@ -11,8 +12,10 @@ import structlog
 import uvloop
 
 from protocol.errors import Broken, CorruptLog, NewerLog, QuorateError
+from protocol.support.service_manager import ServiceNotifier
 from protocol.support.settings import ConfigError
 from protocol.support.stop_signals import handle_stop_signals, ignore_hangup_during_startup
+from rlog.admin.scheduled_backups import BackupPolicy, BackupScheduler
 from rlog.server.config import MemberConfig
 from rlog.server.malloc_tuning import retain_free_memory
 from rlog.server.serving import ServedMember
@@ -96,16 +99,29 @@ async def serve_until_stopped(
     handle_stop_signals(reasons.put_nowait)
     member.on_broken = reasons.put_nowait
     exporter = None
+    notifier = ServiceNotifier(member.explain_unready)
+    member.backups = backups = BackupScheduler(
+        member.replicated_log,
+        config.cluster,
+        BackupPolicy(config.backup_dir, config.backup_interval_s, config.backups_kept),
+        lambda: not member.explain_unready(),
+        time.time_ns,
+    )
     try:
         if export is not None:
             exporter = await export()
         await member.start()
         log.info(f"{noun} started", name=config.name, voters=",".join(config.voters))
+        notifier.start()
+        if config.backup_dir:
+            backups.start()
         reason = await reasons.get()
         if isinstance(reason, Broken):
             raise reason
         log.info(f"{noun} stopping", reason=reason, is_leader=member.is_leading)
     finally:
+        notifier.stop()
+        await backups.stop()
         await member.stop()
         if exporter is not None:
             await exporter.stop()

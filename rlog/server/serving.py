@@ -1,7 +1,8 @@
 """The lifecycle that masters and standalone members share: start, stop and leader announcements."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import replace
+from types import MappingProxyType
 from typing import Any, Generic, Protocol, TypeVar
 
 import structlog
@@ -11,10 +12,12 @@ from protocol.messages.link import Leader
 from protocol.parsing.addresses import parse_address
 from protocol.transport.server import Server
 from protocol.transport.sockets import choose_listen_host
+from rlog.admin.scheduled_backups import BackupScheduler
 from rlog.apply.loop import ApplyLoop
 from rlog.core.state_machine import Timestamped
 from rlog.replicated_log import ReplicatedLog
 from rlog.server.config import MemberConfig
+from rlog.server.readiness import explain_unready
 
 log = structlog.get_logger()
 
@@ -35,6 +38,8 @@ class ServedMember(Generic[StateT]):
     must then exit.
     """
 
+    http_routes: Mapping[str, Any] = MappingProxyType({})  # Further routes of the metrics listener.
+    backups: BackupScheduler | None = None  # Set while the daemon's process runs the member.
     _config: MemberConfig
     _log: ReplicatedLog
     _loop: ApplyLoop[StateT, Any, Any, Any, Any]
@@ -58,6 +63,20 @@ class ServedMember(Generic[StateT]):
     def state(self) -> StateT:
         """The applied state. On the leader it includes uncommitted entries."""
         return self._loop.state
+
+    @property
+    def replicated_log(self) -> ReplicatedLog:
+        """This member's log."""
+        return self._log
+
+    @property
+    def server(self) -> Server:
+        """The server for connections from peers and clients."""
+        return self._server
+
+    def explain_unready(self) -> str:
+        """Return why this member is not ready to serve, or "" if it is ready."""
+        return explain_unready(self._log)
 
     async def start(self) -> None:
         """Open the log, join the cluster and start accepting connections.
