@@ -9,8 +9,10 @@ from master.core.events import (
     AgentAdmitted,
     AgentDeactivated,
     AgentDeclaredGone,
+    AgentJoined,
     AgentRemoved,
     AgentUnreachable,
+    AuditRecorded,
     Batch,
     BookingRemoved,
     BookingSet,
@@ -22,10 +24,14 @@ from master.core.events import (
     FrameworkLeft,
     FrameworkRemoved,
     FrameworkSubscribed,
+    GroupsSet,
     GuardLifted,
+    JoinTokenCreated,
+    JoinTokenRemoved,
     KillRequested,
     LeadershipTaken,
     LogRestored,
+    LogUpgraded,
     OperationAcknowledged,
     OperationUpdated,
     PolicySet,
@@ -38,9 +44,14 @@ from master.core.events import (
     RolesRevived,
     RolesSet,
     RolesSuppressed,
+    RulesEnforced,
+    RuleSet,
     TaskLaunched,
     TaskUpdated,
     UpdateAcknowledged,
+    UserAdded,
+    UserRemoved,
+    UserRotated,
     VolumeCreated,
     VolumeDoomed,
     VolumeGone,
@@ -54,6 +65,7 @@ from master.core.events import (
 from protocol.codecs import loader
 from protocol.codecs.resources import read_resources, write_resources
 from protocol.codecs.values import (
+    read_access_rule,
     read_attribute,
     read_booking,
     read_container,
@@ -65,9 +77,11 @@ from protocol.codecs.values import (
     read_mount,
     read_quantity,
     read_reservation,
+    read_secret_verifier,
     read_static_reservation,
     read_uri,
     read_variable,
+    write_access_rule,
     write_attribute,
     write_booking,
     write_draw,
@@ -75,12 +89,14 @@ from protocol.codecs.values import (
     write_operation_status,
     write_quantity,
     write_reservation,
+    write_secret_verifier,
     write_static_reservation,
     write_task_description,
     write_task_status,
     write_volume,
 )
 from protocol.messages.values import (
+    ACCESS_RULE_UNSET,
     BOOKING_UNSET,
     CONTAINER_UNSET,
     DISCOVERY_UNSET,
@@ -88,6 +104,7 @@ from protocol.messages.values import (
     GROUP_UNSET,
     OPERATION_STATUS_UNSET,
     RESERVATION_UNSET,
+    SECRET_VERIFIER_UNSET,
     TASK_DESCRIPTION_UNSET,
     TASK_STATUS_UNSET,
     VOLUME_UNSET,
@@ -1431,6 +1448,263 @@ def write_cluster_founded(message: ClusterFounded, builder: Any) -> None:
         put(_CLUSTER_FOUNDED__ORIGIN, message.origin)
 
 
+_LOG_UPGRADED = _EVENTS.LogUpgraded.schema.fields
+_LOG_UPGRADED__VERSION = _LOG_UPGRADED["version"]
+
+
+def read_log_upgraded(reader: Any) -> LogUpgraded:
+    get = reader._get_by_field
+    return LogUpgraded(
+        get(_LOG_UPGRADED__VERSION),
+    )
+
+
+def write_log_upgraded(message: LogUpgraded, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.version:
+        put(_LOG_UPGRADED__VERSION, message.version)
+
+
+_USER_ADDED = _EVENTS.UserAdded.schema.fields
+_USER_ADDED__NAME = _USER_ADDED["name"]
+_USER_ADDED__VERIFIER = _USER_ADDED["verifier"]
+_USER_ADDED__GROUPS = _USER_ADDED["groups"]
+
+
+def read_user_added(reader: Any) -> UserAdded:
+    get = reader._get_by_field
+    has = reader._has_by_field
+    return UserAdded(
+        get(_USER_ADDED__NAME),
+        read_secret_verifier(get(_USER_ADDED__VERIFIER))
+        if has(_USER_ADDED__VERIFIER)
+        else SECRET_VERIFIER_UNSET,
+        tuple(get(_USER_ADDED__GROUPS)),
+    )
+
+
+def write_user_added(message: UserAdded, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.name:
+        put(_USER_ADDED__NAME, message.name)
+    if message.verifier is not SECRET_VERIFIER_UNSET:
+        write_secret_verifier(message.verifier, builder._init_by_field(_USER_ADDED__VERIFIER))
+    if message.groups:
+        loader.write_values(builder, _USER_ADDED__GROUPS, message.groups)
+
+
+_USER_ROTATED = _EVENTS.UserRotated.schema.fields
+_USER_ROTATED__NAME = _USER_ROTATED["name"]
+_USER_ROTATED__VERIFIER = _USER_ROTATED["verifier"]
+_USER_ROTATED__OVERLAP_UNTIL_NS = _USER_ROTATED["overlapUntilNs"]
+
+
+def read_user_rotated(reader: Any) -> UserRotated:
+    get = reader._get_by_field
+    has = reader._has_by_field
+    return UserRotated(
+        get(_USER_ROTATED__NAME),
+        read_secret_verifier(get(_USER_ROTATED__VERIFIER))
+        if has(_USER_ROTATED__VERIFIER)
+        else SECRET_VERIFIER_UNSET,
+        get(_USER_ROTATED__OVERLAP_UNTIL_NS),
+    )
+
+
+def write_user_rotated(message: UserRotated, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.name:
+        put(_USER_ROTATED__NAME, message.name)
+    if message.verifier is not SECRET_VERIFIER_UNSET:
+        write_secret_verifier(message.verifier, builder._init_by_field(_USER_ROTATED__VERIFIER))
+    if message.overlap_until_ns:
+        put(_USER_ROTATED__OVERLAP_UNTIL_NS, message.overlap_until_ns)
+
+
+_USER_REMOVED = _EVENTS.UserRemoved.schema.fields
+_USER_REMOVED__NAME = _USER_REMOVED["name"]
+
+
+def read_user_removed(reader: Any) -> UserRemoved:
+    get = reader._get_by_field
+    return UserRemoved(
+        get(_USER_REMOVED__NAME),
+    )
+
+
+def write_user_removed(message: UserRemoved, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.name:
+        put(_USER_REMOVED__NAME, message.name)
+
+
+_GROUPS_SET = _EVENTS.GroupsSet.schema.fields
+_GROUPS_SET__NAME = _GROUPS_SET["name"]
+_GROUPS_SET__GROUPS = _GROUPS_SET["groups"]
+
+
+def read_groups_set(reader: Any) -> GroupsSet:
+    get = reader._get_by_field
+    return GroupsSet(
+        get(_GROUPS_SET__NAME),
+        tuple(get(_GROUPS_SET__GROUPS)),
+    )
+
+
+def write_groups_set(message: GroupsSet, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.name:
+        put(_GROUPS_SET__NAME, message.name)
+    if message.groups:
+        loader.write_values(builder, _GROUPS_SET__GROUPS, message.groups)
+
+
+_RULE_SET = _EVENTS.RuleSet.schema.fields
+_RULE_SET__RULE = _RULE_SET["rule"]
+
+
+def read_rule_set(reader: Any) -> RuleSet:
+    get = reader._get_by_field
+    has = reader._has_by_field
+    return RuleSet(
+        read_access_rule(get(_RULE_SET__RULE)) if has(_RULE_SET__RULE) else ACCESS_RULE_UNSET,
+    )
+
+
+def write_rule_set(message: RuleSet, builder: Any) -> None:
+    if message.rule is not ACCESS_RULE_UNSET:
+        write_access_rule(message.rule, builder._init_by_field(_RULE_SET__RULE))
+
+
+_RULES_ENFORCED = _EVENTS.RulesEnforced.schema.fields
+_RULES_ENFORCED__IS_ENFORCED = _RULES_ENFORCED["isEnforced"]
+
+
+def read_rules_enforced(reader: Any) -> RulesEnforced:
+    get = reader._get_by_field
+    return RulesEnforced(
+        get(_RULES_ENFORCED__IS_ENFORCED),
+    )
+
+
+def write_rules_enforced(message: RulesEnforced, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.is_enforced:
+        put(_RULES_ENFORCED__IS_ENFORCED, message.is_enforced)
+
+
+_JOIN_TOKEN_CREATED = _EVENTS.JoinTokenCreated.schema.fields
+_JOIN_TOKEN_CREATED__TOKEN_ID = _JOIN_TOKEN_CREATED["tokenId"]
+_JOIN_TOKEN_CREATED__VERIFIER = _JOIN_TOKEN_CREATED["verifier"]
+_JOIN_TOKEN_CREATED__BY = _JOIN_TOKEN_CREATED["by"]
+_JOIN_TOKEN_CREATED__EXPIRES_NS = _JOIN_TOKEN_CREATED["expiresNs"]
+_JOIN_TOKEN_CREATED__USES_MAX = _JOIN_TOKEN_CREATED["usesMax"]
+
+
+def read_join_token_created(reader: Any) -> JoinTokenCreated:
+    get = reader._get_by_field
+    has = reader._has_by_field
+    return JoinTokenCreated(
+        get(_JOIN_TOKEN_CREATED__TOKEN_ID),
+        read_secret_verifier(get(_JOIN_TOKEN_CREATED__VERIFIER))
+        if has(_JOIN_TOKEN_CREATED__VERIFIER)
+        else SECRET_VERIFIER_UNSET,
+        get(_JOIN_TOKEN_CREATED__BY),
+        get(_JOIN_TOKEN_CREATED__EXPIRES_NS),
+        get(_JOIN_TOKEN_CREATED__USES_MAX),
+    )
+
+
+def write_join_token_created(message: JoinTokenCreated, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.token_id:
+        put(_JOIN_TOKEN_CREATED__TOKEN_ID, message.token_id)
+    if message.verifier is not SECRET_VERIFIER_UNSET:
+        write_secret_verifier(
+            message.verifier, builder._init_by_field(_JOIN_TOKEN_CREATED__VERIFIER)
+        )
+    if message.by:
+        put(_JOIN_TOKEN_CREATED__BY, message.by)
+    if message.expires_ns:
+        put(_JOIN_TOKEN_CREATED__EXPIRES_NS, message.expires_ns)
+    if message.uses_max:
+        put(_JOIN_TOKEN_CREATED__USES_MAX, message.uses_max)
+
+
+_JOIN_TOKEN_REMOVED = _EVENTS.JoinTokenRemoved.schema.fields
+_JOIN_TOKEN_REMOVED__TOKEN_ID = _JOIN_TOKEN_REMOVED["tokenId"]
+
+
+def read_join_token_removed(reader: Any) -> JoinTokenRemoved:
+    get = reader._get_by_field
+    return JoinTokenRemoved(
+        get(_JOIN_TOKEN_REMOVED__TOKEN_ID),
+    )
+
+
+def write_join_token_removed(message: JoinTokenRemoved, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.token_id:
+        put(_JOIN_TOKEN_REMOVED__TOKEN_ID, message.token_id)
+
+
+_AGENT_JOINED = _EVENTS.AgentJoined.schema.fields
+_AGENT_JOINED__AGENT_ID = _AGENT_JOINED["agentId"]
+_AGENT_JOINED__TOKEN_ID = _AGENT_JOINED["tokenId"]
+_AGENT_JOINED__VERIFIER = _AGENT_JOINED["verifier"]
+
+
+def read_agent_joined(reader: Any) -> AgentJoined:
+    get = reader._get_by_field
+    has = reader._has_by_field
+    return AgentJoined(
+        get(_AGENT_JOINED__AGENT_ID),
+        get(_AGENT_JOINED__TOKEN_ID),
+        read_secret_verifier(get(_AGENT_JOINED__VERIFIER))
+        if has(_AGENT_JOINED__VERIFIER)
+        else SECRET_VERIFIER_UNSET,
+    )
+
+
+def write_agent_joined(message: AgentJoined, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.agent_id:
+        put(_AGENT_JOINED__AGENT_ID, message.agent_id)
+    if message.token_id:
+        put(_AGENT_JOINED__TOKEN_ID, message.token_id)
+    if message.verifier is not SECRET_VERIFIER_UNSET:
+        write_secret_verifier(message.verifier, builder._init_by_field(_AGENT_JOINED__VERIFIER))
+
+
+_AUDIT_RECORDED = _EVENTS.AuditRecorded.schema.fields
+_AUDIT_RECORDED__PRINCIPAL = _AUDIT_RECORDED["principal"]
+_AUDIT_RECORDED__ACTION = _AUDIT_RECORDED["action"]
+_AUDIT_RECORDED__ROLE = _AUDIT_RECORDED["role"]
+_AUDIT_RECORDED__TEXT = _AUDIT_RECORDED["text"]
+
+
+def read_audit_recorded(reader: Any) -> AuditRecorded:
+    get = reader._get_by_field
+    return AuditRecorded(
+        get(_AUDIT_RECORDED__PRINCIPAL),
+        get(_AUDIT_RECORDED__ACTION),
+        get(_AUDIT_RECORDED__ROLE),
+        get(_AUDIT_RECORDED__TEXT),
+    )
+
+
+def write_audit_recorded(message: AuditRecorded, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.principal:
+        put(_AUDIT_RECORDED__PRINCIPAL, message.principal)
+    if message.action:
+        put(_AUDIT_RECORDED__ACTION, message.action)
+    if message.role:
+        put(_AUDIT_RECORDED__ROLE, message.role)
+    if message.text:
+        put(_AUDIT_RECORDED__TEXT, message.text)
+
+
 _EVENT = _EVENTS.Event.schema.fields
 _EVENT__LEADERSHIP_TAKEN = _EVENT["leadershipTaken"]
 _EVENT__FRAMEWORK_SUBSCRIBED = _EVENT["frameworkSubscribed"]
@@ -1484,6 +1758,17 @@ _EVENT__BOOKING_REMOVED = _EVENT["bookingRemoved"]
 _EVENT__KEYS_STORED = _EVENT["keysStored"]
 _EVENT__CHANGE_ANSWERED = _EVENT["changeAnswered"]
 _EVENT__ROLES_SET = _EVENT["rolesSet"]
+_EVENT__LOG_UPGRADED = _EVENT["logUpgraded"]
+_EVENT__USER_ADDED = _EVENT["userAdded"]
+_EVENT__USER_ROTATED = _EVENT["userRotated"]
+_EVENT__USER_REMOVED = _EVENT["userRemoved"]
+_EVENT__GROUPS_SET = _EVENT["groupsSet"]
+_EVENT__RULE_SET = _EVENT["ruleSet"]
+_EVENT__RULES_ENFORCED = _EVENT["rulesEnforced"]
+_EVENT__JOIN_TOKEN_CREATED = _EVENT["joinTokenCreated"]
+_EVENT__JOIN_TOKEN_REMOVED = _EVENT["joinTokenRemoved"]
+_EVENT__AGENT_JOINED = _EVENT["agentJoined"]
+_EVENT__AUDIT_RECORDED = _EVENT["auditRecorded"]
 
 _EVENT_READERS: dict[str, loader.Arm[Event]] = {
     "leadershipTaken": (_EVENT__LEADERSHIP_TAKEN, read_leadership_taken, 2),
@@ -1538,6 +1823,17 @@ _EVENT_READERS: dict[str, loader.Arm[Event]] = {
     "keysStored": (_EVENT__KEYS_STORED, read_keys_stored, 6),
     "changeAnswered": (_EVENT__CHANGE_ANSWERED, read_change_answered, 3),
     "rolesSet": (_EVENT__ROLES_SET, read_roles_set, 2),
+    "logUpgraded": (_EVENT__LOG_UPGRADED, read_log_upgraded, 1),
+    "userAdded": (_EVENT__USER_ADDED, read_user_added, 7),
+    "userRotated": (_EVENT__USER_ROTATED, read_user_rotated, 7),
+    "userRemoved": (_EVENT__USER_REMOVED, read_user_removed, 1),
+    "groupsSet": (_EVENT__GROUPS_SET, read_groups_set, 2),
+    "ruleSet": (_EVENT__RULE_SET, read_rule_set, 5),
+    "rulesEnforced": (_EVENT__RULES_ENFORCED, read_rules_enforced, 1),
+    "joinTokenCreated": (_EVENT__JOIN_TOKEN_CREATED, read_join_token_created, 9),
+    "joinTokenRemoved": (_EVENT__JOIN_TOKEN_REMOVED, read_join_token_removed, 1),
+    "agentJoined": (_EVENT__AGENT_JOINED, read_agent_joined, 7),
+    "auditRecorded": (_EVENT__AUDIT_RECORDED, read_audit_recorded, 4),
 }
 _EVENT_WRITERS: dict[type, tuple[Any, Callable[[Any, Any], None]]] = {
     LeadershipTaken: (_EVENT__LEADERSHIP_TAKEN, write_leadership_taken),
@@ -1592,6 +1888,17 @@ _EVENT_WRITERS: dict[type, tuple[Any, Callable[[Any, Any], None]]] = {
     KeysStored: (_EVENT__KEYS_STORED, write_keys_stored),
     ChangeAnswered: (_EVENT__CHANGE_ANSWERED, write_change_answered),
     RolesSet: (_EVENT__ROLES_SET, write_roles_set),
+    LogUpgraded: (_EVENT__LOG_UPGRADED, write_log_upgraded),
+    UserAdded: (_EVENT__USER_ADDED, write_user_added),
+    UserRotated: (_EVENT__USER_ROTATED, write_user_rotated),
+    UserRemoved: (_EVENT__USER_REMOVED, write_user_removed),
+    GroupsSet: (_EVENT__GROUPS_SET, write_groups_set),
+    RuleSet: (_EVENT__RULE_SET, write_rule_set),
+    RulesEnforced: (_EVENT__RULES_ENFORCED, write_rules_enforced),
+    JoinTokenCreated: (_EVENT__JOIN_TOKEN_CREATED, write_join_token_created),
+    JoinTokenRemoved: (_EVENT__JOIN_TOKEN_REMOVED, write_join_token_removed),
+    AgentJoined: (_EVENT__AGENT_JOINED, write_agent_joined),
+    AuditRecorded: (_EVENT__AUDIT_RECORDED, write_audit_recorded),
 }
 
 

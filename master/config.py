@@ -24,6 +24,9 @@ class MasterConfig(MemberConfig, frozen=True, forbid_unknown_fields=True, kw_onl
 
     # Directory that holds this master's copy of the replicated log and its snapshots.
     data_dir: str = "/var/lib/quorate/master"
+    # Path of the file with the first administrator and join token, as `quorate init` writes it.
+    # It is applied once, to a cluster that has never had access control, and enforces the rules.
+    bootstrap: str = ""
     # Seconds that an agent may be disconnected before the master marks it unreachable.
     agent_timeout_s: Seconds = 10.0
     # Largest fraction of the agents, in the cluster or in one zone, that may be disconnected at

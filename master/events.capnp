@@ -83,6 +83,24 @@ struct ChangeAnswered { token @0 :Text; text @1 :Text; by @2 :Text; }
 # `origin` distinguishes this cluster from others of the same name. It survives recoveries.
 struct ClusterFounded { origin @0 :Text; }
 
+# The events below need log version 2.
+# The log has this version from now on, and older releases cannot read it.
+struct LogUpgraded { version @0 :UInt16; }
+struct UserAdded { name @0 :Text; verifier @1 :V.SecretVerifier; groups @2 :List(Text); }
+# The previous verifier is accepted until the wall-clock time `overlapUntilNs`.
+struct UserRotated { name @0 :Text; verifier @1 :V.SecretVerifier; overlapUntilNs @2 :Int64; }
+# Removes a user with its rules, or an agent's principal.
+struct UserRemoved { name @0 :Text; }
+struct GroupsSet { name @0 :Text; groups @1 :List(Text); }
+# Replaces the rule of a subject in a role. A rule without actions is removed.
+struct RuleSet { rule @0 :V.AccessRule; }
+struct RulesEnforced { isEnforced @0 :Bool; }
+struct JoinTokenCreated { tokenId @0 :Text; verifier @1 :V.SecretVerifier; by @2 :Text; expiresNs @3 :Int64; usesMax @4 :UInt32; }
+struct JoinTokenRemoved { tokenId @0 :Text; }
+# An agent used a join token to create its own principal.
+struct AgentJoined { agentId @0 :Text; tokenId @1 :Text; verifier @2 :V.SecretVerifier; }
+struct AuditRecorded { principal @0 :Text; action @1 :Text; role @2 :Text; text @3 :Text; }
+
 struct Event { union {
   unset @0 :Void;
   leadershipTaken @1 :LeadershipTaken;
@@ -109,5 +127,9 @@ struct Event { union {
   bookingSet @48 :BookingSet; bookingRemoved @49 :BookingRemoved;
   keysStored @50 :S.KeysStored;
   changeAnswered @51 :ChangeAnswered; rolesSet @52 :RolesSet;
+  logUpgraded @53 :LogUpgraded; userAdded @54 :UserAdded; userRotated @55 :UserRotated; userRemoved @56 :UserRemoved;
+  groupsSet @57 :GroupsSet; ruleSet @58 :RuleSet; rulesEnforced @59 :RulesEnforced;
+  joinTokenCreated @60 :JoinTokenCreated; joinTokenRemoved @61 :JoinTokenRemoved; agentJoined @62 :AgentJoined;
+  auditRecorded @63 :AuditRecorded;
 } }
 struct Batch { stampNs @0 :Int64; events @1 :List(Event); }

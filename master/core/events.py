@@ -4,12 +4,15 @@
 from typing import TypeAlias
 
 from protocol.messages.values import (
+    ACCESS_RULE_UNSET,
     BOOKING_UNSET,
     OPERATION_STATUS_UNSET,
     RESERVATION_UNSET,
+    SECRET_VERIFIER_UNSET,
     TASK_DESCRIPTION_UNSET,
     TASK_STATUS_UNSET,
     VOLUME_UNSET,
+    AccessRule,
     Attribute,
     Booking,
     Draw,
@@ -17,6 +20,7 @@ from protocol.messages.values import (
     OperationStatus,
     Quantity,
     Reservation,
+    SecretVerifier,
     StaticReservation,
     TaskDescription,
     TaskReason,
@@ -340,6 +344,75 @@ class ClusterFounded:
     origin: str = ""
 
 
+@record
+class LogUpgraded:
+    version: int = 0
+
+
+@record
+class UserAdded:
+    name: str = ""
+    verifier: SecretVerifier = SECRET_VERIFIER_UNSET
+    groups: tuple[str, ...] = ()
+
+
+@record
+class UserRotated:
+    name: str = ""
+    verifier: SecretVerifier = SECRET_VERIFIER_UNSET
+    overlap_until_ns: int = 0
+
+
+@record
+class UserRemoved:
+    name: str = ""
+
+
+@record
+class GroupsSet:
+    name: str = ""
+    groups: tuple[str, ...] = ()
+
+
+@record
+class RuleSet:
+    rule: AccessRule = ACCESS_RULE_UNSET
+
+
+@record
+class RulesEnforced:
+    is_enforced: bool = False
+
+
+@record
+class JoinTokenCreated:
+    token_id: str = ""
+    verifier: SecretVerifier = SECRET_VERIFIER_UNSET
+    by: str = ""
+    expires_ns: int = 0
+    uses_max: int = 0
+
+
+@record
+class JoinTokenRemoved:
+    token_id: str = ""
+
+
+@record
+class AgentJoined:
+    agent_id: str = ""
+    token_id: str = ""
+    verifier: SecretVerifier = SECRET_VERIFIER_UNSET
+
+
+@record
+class AuditRecorded:
+    principal: str = ""
+    action: str = ""
+    role: str = ""
+    text: str = ""
+
+
 Event: TypeAlias = (
     LeadershipTaken
     | FrameworkSubscribed
@@ -393,6 +466,17 @@ Event: TypeAlias = (
     | KeysStored
     | ChangeAnswered
     | RolesSet
+    | LogUpgraded
+    | UserAdded
+    | UserRotated
+    | UserRemoved
+    | GroupsSet
+    | RuleSet
+    | RulesEnforced
+    | JoinTokenCreated
+    | JoinTokenRemoved
+    | AgentJoined
+    | AuditRecorded
 )
 
 

@@ -72,3 +72,11 @@ class Reason(IntEnum):
     FENCED = 64  # A scheduler with a higher epoch has subscribed.
     AGENT_KEPT = 62  # The agent has scarce resources or is in another region.
     AGENT_ID_IN_USE = 66  # Another host or process runs an agent with this id.
+    PERMISSION_DENIED = 67  # No access rule allows the action.
+    UNKNOWN_USER = 68  # No principal has this name.
+    USER_EXISTS = 69  # A principal with this name exists.
+    BAD_VERIFIER = 70  # A secret's verifier is not valid.
+    BAD_RULE = 71  # An access rule or a permission is not valid.
+    UNKNOWN_RULE = 72  # The subject has no such rule.
+    UNKNOWN_TOKEN = 73  # The join token is unknown, expired or used up.
+    LAST_ADMIN = 74  # No principal could change the rules afterwards.

@@ -2,6 +2,7 @@
 
 from dataclasses import dataclass, field
 
+from master.core.acl.records import FilePrincipals
 from rlog.kv.records import SpaceLimits
 
 SECOND_NS = 1_000_000_000
@@ -117,5 +118,7 @@ class Settings:
     framework_tasks_max: int = 100_000
     # Maximum total size of one framework's task descriptions. It allows over 1 KiB per task.
     framework_bytes_max: int = 128 << 20
+    # The principals of the credentials file. None disables authorization, as `--insecure` does.
+    file_principals: FilePrincipals | None = None
     # Limits of the key-value spaces.
     spaces: SpaceLimits = field(default_factory=SpaceLimits)

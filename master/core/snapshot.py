@@ -11,6 +11,7 @@ from typing import Any
 
 import msgspec
 
+from master.core import events
 from master.core.state import LeaderState, State
 from master.core.validation import estimate_description_bytes
 from rlog.core.digest import digest_of
@@ -58,5 +59,21 @@ def digest(state: State) -> str:
     return digest_of(replace(state, soft=LeaderState()))
 
 
-VERSION = 1
-SINCE: dict[type, Callable[[Any], int]] = {}
+_OF_VERSION_2 = (
+    events.UserAdded,
+    events.UserRotated,
+    events.UserRemoved,
+    events.GroupsSet,
+    events.RuleSet,
+    events.RulesEnforced,
+    events.JoinTokenCreated,
+    events.JoinTokenRemoved,
+    events.AgentJoined,
+    events.AuditRecorded,
+)
+
+VERSION = 2
+SINCE: dict[type, Callable[[Any], int]] = {
+    events.LogUpgraded: lambda event: event.version,
+    **dict.fromkeys(_OF_VERSION_2, lambda event: 2),
+}

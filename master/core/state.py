@@ -8,6 +8,7 @@ from master.allocator.demand import Demand
 from master.allocator.matcher import Hold
 from master.allocator.quota_tracker import Quota
 from master.allocator.role_tree import WEIGHT_MILLI
+from master.core.acl.records import Access
 from master.core.agents.inverse_offer_state import InverseOfferState
 from master.core.reasons import Reason
 from master.core.records import (
@@ -164,6 +165,7 @@ class State:
     bookings: dict[str, Booking] = field(default_factory=dict)
     spaces: Spaces = field(default_factory=Spaces)
     answers: dict[str, Answer] = field(default_factory=dict)  # By token, oldest first.
+    access: Access = field(default_factory=Access)
     soft: LeaderState = field(default_factory=LeaderState)
 
 
