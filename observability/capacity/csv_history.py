@@ -1,0 +1,127 @@
+"""Read usage history from a CSV file with the columns `time,name,resource,value`."""
+
+import csv
+import io
+import math
+import re
+import sys
+from collections import defaultdict
+from collections.abc import Iterator
+from functools import lru_cache
+
+import numpy as np
+
+from observability.capacity.series import CPUS, MEM, HistoryError, Series, format_time
+from protocol.parsing.numbers import is_number, show
+from protocol.parsing.text_files import FileError, read_stream, read_text
+from protocol.parsing.times import parse_time_ns
+
+FILE_BYTES_MAX = 256 << 20  # About five million samples, which take 2 GiB to read.
+COLUMNS = ("time", "name", "resource", "value")
+TIME_S_MAX = 10**10  # The year 2286. Larger numbers are probably milliseconds.
+VALUE_MAX = 1e19
+UNKNOWN_VALUES = frozenset({"", "nan", "na", "n/a", "#n/a", "null"})
+RESOURCE_ALIASES = {"cpu": CPUS, "memory": MEM}
+
+_SEPARATOR_HINT = re.compile(r"sep=.\n")  # The first line in some files for spreadsheets.
+_GROUPED = re.compile(r"[1-9][0-9]{0,2},[0-9]{3}")
+
+
+def read_csv(path: str) -> list[Series]:
+    """Return the series in a file, or in stdin if `path` is `-`. Raises: HistoryError."""
+    source = "stdin" if path == "-" else path
+    try:
+        if path == "-":
+            text = read_stream(sys.stdin.buffer, source, FILE_BYTES_MAX)
+        else:
+            text = read_text(path, FILE_BYTES_MAX)
+    except FileError as error:
+        raise HistoryError(str(error)) from None
+    return parse_csv(text, source)
+
+
+def parse_csv(text: str, source: str) -> list[Series]:
+    """Return the series in CSV text, whose rows may be in any order. Raises: HistoryError."""
+    samples: dict[tuple[str, str], dict[float, float]] = defaultdict(dict)
+    delimiter = _find_delimiter(text)
+    for line, (time, name, resource, value) in _read_rows(text, delimiter, source):
+        try:
+            if not name or not resource:
+                raise ValueError("the name or the resource is empty")
+            time_s = _parse_time(time)
+            if value.lower() in UNKNOWN_VALUES:
+                continue
+            amount = _parse_value(value, has_decimal_comma=delimiter != ",")
+            resource = RESOURCE_ALIASES.get(resource.lower(), resource.lower())
+            if samples[name, resource].setdefault(time_s, amount) != amount:
+                raise ValueError(
+                    f"{show(name)} has two values of {show(resource)} at {format_time(time_s)}; "
+                    "keep one"
+                )
+        except ValueError as error:
+            raise HistoryError(f"{source}: line {line}: {error}") from None
+    if not samples:
+        raise HistoryError(f"{source} has no samples; add rows of {','.join(COLUMNS)}")
+    return [
+        Series(name, resource, *np.array(sorted(by_time.items())).T)
+        for (name, resource), by_time in sorted(samples.items())
+    ]
+
+
+def _find_delimiter(text: str) -> str:
+    lines = text[:4096].lower().split("\n")
+    header = next((line for line in lines if COLUMNS[2] in line), "")
+    return max(",;\t", key=header.count)
+
+
+def _read_rows(text: str, delimiter: str, source: str) -> Iterator[tuple[int, list[str]]]:
+    """Yield each row's line number and its four cells, in the order of `COLUMNS`."""
+    reader = csv.reader(io.StringIO(text), delimiter=delimiter, skipinitialspace=True, strict=True)
+    if _SEPARATOR_HINT.match(text):
+        next(reader)
+    try:
+        rows = (cells for row in reader if any(cells := [cell.strip() for cell in row]))
+        header = [cell.lower() for cell in next(rows, [])]
+        if any(header.count(column) != 1 for column in COLUMNS):
+            raise HistoryError(
+                f"{source}: the first line must name each of the columns {','.join(COLUMNS)} "
+                f"once, but it is {show(delimiter.join(header))}"
+            )
+        positions = [header.index(column) for column in COLUMNS]
+        for cells in rows:
+            if len(cells) <= max(positions) or any(cells[len(header) :]):
+                raise csv.Error(f"expected {len(header)} columns, but found {len(cells)}")
+            yield reader.line_num, [cells[position] for position in positions]
+    except csv.Error as error:
+        raise HistoryError(f"{source}: line {reader.line_num}: {error}") from None
+
+
+@lru_cache(maxsize=1 << 16)  # All series usually have the same times.
+def _parse_time(text: str) -> float:
+    if is_number(text):
+        if float(text) > TIME_S_MAX:
+            raise ValueError(f"the time {show(text)} is too large; use seconds, not milliseconds")
+        return float(text)
+    try:
+        if text[:1].isdigit():
+            return parse_time_ns(text, 0) / 1e9
+    except ValueError as error:
+        if "time zone" in str(error):
+            raise
+    raise ValueError(f"{show(text)} is not a time; use Unix seconds or 2026-01-31T12:00:00Z")
+
+
+def _parse_value(text: str, *, has_decimal_comma: bool) -> float:
+    if has_decimal_comma and _GROUPED.fullmatch(text):
+        raise ValueError(f"the comma in {show(text)} is ambiguous; use a decimal point or no comma")
+    number = text.replace(",", ".") if has_decimal_comma else text
+    try:
+        amount = float(number) if number.isascii() and "_" not in number else math.nan
+    except ValueError:
+        amount = math.nan
+    if not 0 <= amount <= VALUE_MAX:
+        raise ValueError(
+            f"{show(text)} is not a valid value; use a number from 0 to {VALUE_MAX:g} without a "
+            "unit, in cores or bytes"
+        )
+    return amount

@@ -1,0 +1,1 @@
+"""`quorate capacity`: answers to the questions of capacity planning."""
