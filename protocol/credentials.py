@@ -4,10 +4,11 @@ import os
 import re
 import stat
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from protocol.messages.link import LinkRole
 from protocol.parsing.text_files import FILE_BYTES_MAX, FileError, expand_home, read_stream
+from protocol.security.tls_settings import CLIENT_KEYS, TlsError, TlsSettings
 
 CREDENTIALS_BYTES_MAX = FILE_BYTES_MAX
 PRINCIPALS_MAX = 1000  # At startup a server derives a key for each principal, at about 1 ms each.
@@ -18,6 +19,8 @@ _ROLES = {role.name.lower(): role for role in LinkRole if role != LinkRole.UNSET
 _FORM = "expected `principal secret [role,role…]`"
 # The remains of a template whose variable was empty or was not substituted, or a comment sign.
 _PLACEHOLDER = re.compile(r"""#+|""|''|\$\{.*|\{\{.*""")
+_SETTING = re.compile(rf"\s*({'|'.join(CLIENT_KEYS)})\s*=(.*)")
+_SETTING_VALUE = re.compile(r"""\s*("[^"]*"|'[^']*'|.*?)(\s#.*)?""")
 
 
 class CredentialsError(ValueError):
@@ -36,19 +39,35 @@ class Credentials:
     """The principals that this process knows, with their secrets.
 
     Load them with `load_credentials`. `Credentials.insecure()` disables authentication: a client
-    sends no proof, and a server accepts every client.
+    sends no proof, and a server accepts every client. `tls` holds the settings for encryption and
+    Kerberos; by default they come from the QUORATE_* environment variables.
     """
 
-    __slots__ = ("_by_principal", "is_insecure")
+    __slots__ = ("_by_principal", "is_insecure", "tls")
 
-    def __init__(self, by_principal: Mapping[str, Credential], is_insecure: bool = False) -> None:
+    def __init__(
+        self,
+        by_principal: Mapping[str, Credential],
+        is_insecure: bool = False,
+        tls: TlsSettings | None = None,
+    ) -> None:
         self._by_principal = dict(by_principal)
         self.is_insecure = is_insecure
+        self.tls = _with_environment(TlsSettings()) if tls is None else tls
 
     @classmethod
     def insecure(cls) -> "Credentials":
         """Return credentials that disable authentication. For local testing only."""
         return cls({}, is_insecure=True)
+
+    def with_tls(self, tls: TlsSettings) -> "Credentials":
+        """Return the same principals with other settings for encryption and Kerberos."""
+        return Credentials(self._by_principal, self.is_insecure, tls)
+
+    def with_secret(self, principal: str, secret: str) -> "Credentials":
+        """Return credentials for only this principal, with the same TLS settings."""
+        tls = replace(self.tls, kerberos=False, require_tls=self.tls.client_needs_tls)
+        return Credentials({principal: Credential(secret)}, tls=tls)
 
     @property
     def principals(self) -> tuple[str, ...]:
@@ -68,11 +87,12 @@ class Credentials:
         return credential is not None and (not credential.roles or role in credential.roles)
 
     def principal_for(self, role: LinkRole) -> str:
-        """Return the first principal that may connect in this role, or "" if insecure.
+        """Return the first principal that may connect in this role, or "" if none is needed.
 
+        Insecure credentials need no principal, and a Kerberos ticket names its own.
         Raises: CredentialsError if no principal has the role.
         """
-        if self.is_insecure:
+        if self.is_insecure or self.tls.kerberos:
             return ""
         for principal in self._by_principal:
             if self.may(principal, role):
@@ -87,7 +107,8 @@ def load_credentials(path: str) -> Credentials:
     """Read a credentials file.
 
     Each line is `principal secret [role,role…]`, and `#` starts a comment. A principal without
-    roles may use every role. The file must not be accessible to group or others (use mode 600).
+    roles may use every role. A line such as `require_tls = true` sets one of the client's TLS
+    settings. The file must not be accessible to group or others (use mode 600).
     Raises: CredentialsError if the file is unreadable, has a wider mode or is malformed.
     """
     try:
@@ -105,20 +126,25 @@ def load_credentials(path: str) -> Credentials:
             f"credentials file {path} is accessible to group or others (mode {mode:04o}); "
             f"fix it with: chmod 600 {path}"
         )
-    return parse_credentials(text, path)
+    return parse_credentials(text, path, os.path.dirname(os.path.abspath(expand_home(path))))
 
 
-def parse_credentials(text: str, source: str = "credentials") -> Credentials:
+def parse_credentials(text: str, source: str = "credentials", directory: str = "") -> Credentials:
     """Parse the text of a credentials file. `source` names the file in error messages.
 
+    Relative paths in the settings start at `directory`.
     Raises: CredentialsError, which names the line but never includes the secret.
     """
     by_principal: dict[str, Credential] = {}
+    tls = TlsSettings()
     for number, line in enumerate(re.split(r"\r\n?|\n", text.removeprefix("\ufeff")), start=1):
         words = _without_comment(line.split())
         if not words:
             continue
         where = f"{source} line {number}"
+        if setting := _SETTING.fullmatch(line):
+            tls = _with_setting(tls, setting[1], setting[2], directory, where)
+            continue
         principal, secret, roles = _split_line(words, where)
         if len(principal) > PRINCIPAL_CHARS_MAX or not principal.isprintable():
             raise CredentialsError(
@@ -131,9 +157,29 @@ def parse_credentials(text: str, source: str = "credentials") -> Credentials:
         if len(by_principal) >= PRINCIPALS_MAX:
             raise CredentialsError(f"{where}: more than {PRINCIPALS_MAX} principals")
         by_principal[principal] = Credential(secret, roles)
-    if not by_principal:
+    tls = _with_environment(tls)
+    if not by_principal and not tls.kerberos:
         raise CredentialsError(f"{source} contains no principal")
-    return Credentials(by_principal)
+    return Credentials(by_principal, tls=tls)
+
+
+def _with_setting(tls: TlsSettings, key: str, text: str, directory: str, where: str) -> TlsSettings:
+    value = _SETTING_VALUE.fullmatch(text.rstrip())
+    assert value is not None
+    try:
+        return tls.with_text(key, value[1], directory)
+    except TlsError as error:
+        raise CredentialsError(f"{where}: {key}: {error}") from None
+
+
+def _with_environment(tls: TlsSettings) -> TlsSettings:
+    try:
+        tls = tls.with_environment()
+    except TlsError as error:
+        raise CredentialsError(str(error)) from None
+    for problem in tls.problems():
+        raise CredentialsError(problem)
+    return tls
 
 
 def _without_comment(words: list[str]) -> list[str]:
@@ -150,6 +196,9 @@ def _split_line(words: list[str], where: str) -> tuple[str, str, frozenset[LinkR
     """
     if words[0].startswith(("{", "[", '"', "//", ";")):
         raise CredentialsError(f"{where}: {_FORM}, not JSON; only `#` starts a comment")
+    # A misspelt setting, such as `require-tls = true`. Its value is not a list of roles.
+    if words[1:2] == ["="] and not set(",".join(words[2:]).lower().split(",")) <= {"", *_ROLES}:
+        raise CredentialsError(f"{where}: unknown setting; valid are {', '.join(CLIENT_KEYS)}")
     listed = re.sub(" ?, ?", ",", " ".join(words[2:]))
     if len(words) < 2 or " " in listed:
         raise CredentialsError(f"{where}: {_FORM}")

@@ -1,1 +1,1 @@
-"""Authentication of connections: the handshake and SCRAM-SHA-256."""
+"""Authentication and encryption of connections: the handshake, SCRAM, TLS and Kerberos."""

@@ -70,9 +70,7 @@ class Verifiers:
         return self._by_principal.get(principal, fake)
 
     def _derive(self, principal: str, secret: str) -> Verifier:
-        salt = self._salt(principal)
-        keys = derive_keys(secret, salt, self.iterations)
-        return Verifier(salt, hashlib.sha256(keys.client).digest(), keys.server)
+        return make_verifier(secret, self._salt(principal), self.iterations)
 
     def _salt(self, principal: str) -> bytes:
         return hmac.digest(self._fake_key, b"salt" + principal.encode(), "sha256")[:SALT_BYTES]
@@ -88,11 +86,20 @@ def derive_keys(secret: str, salt: bytes, iterations: int) -> Keys:
     )
 
 
-def handshake_transcript(hello: Hello, challenge: Challenge) -> bytes:
+def make_verifier(secret: str, salt: bytes, iterations: int = ITERATIONS) -> Verifier:
+    """Return the server's record of a secret."""
+    keys = derive_keys(secret, salt, iterations)
+    return Verifier(salt, hashlib.sha256(keys.client).digest(), keys.server)
+
+
+def handshake_transcript(hello: Hello, challenge: Challenge, binding: bytes = b"") -> bytes:
     """Return the auth message, which protects the Hello and the Challenge from tampering.
 
-    Do not add new Hello fields to it: older servers could no longer authenticate the client.
+    `binding` identifies the certificate of a TLS connection. A relay must present a certificate of
+    its own, so the two sides then compute different transcripts. A new field may be included only
+    when it is set, and a server that does not know the field then rejects the proof.
     """
+    optional = {b"ticket": hello.ticket, b"actAs": hello.act_as.encode(), b"binding": binding}
     return _joined(
         b"quorate link",
         _number(hello.protocol_min),
@@ -107,6 +114,7 @@ def handshake_transcript(hello: Hello, challenge: Challenge) -> bytes:
         challenge.nonce,
         challenge.salt,
         _number(challenge.iterations),
+        *(part for label, value in optional.items() if value for part in (label, value)),
     )
 
 
@@ -127,7 +135,12 @@ def verify_proof(verifier: Verifier, transcript: bytes, proof: bytes) -> bool:
 
 def sign(server_key: bytes, transcript: bytes, welcome: Welcome) -> bytes:
     """Return the server's signature, which covers the transcript and the Welcome."""
-    terms = _joined(
+    return hmac.digest(server_key, welcome_terms(transcript, welcome), "sha256")
+
+
+def welcome_terms(transcript: bytes, welcome: Welcome) -> bytes:
+    """Return the message that the server signs."""
+    return _joined(
         transcript,
         _number(welcome.protocol),
         _number(welcome.heartbeat_ns),
@@ -135,7 +148,6 @@ def sign(server_key: bytes, transcript: bytes, welcome: Welcome) -> bytes:
         welcome.name.encode(),
         welcome.cluster.encode(),
     )
-    return hmac.digest(server_key, terms, "sha256")
 
 
 def _joined(*fields: bytes) -> bytes:

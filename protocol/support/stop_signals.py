@@ -8,6 +8,8 @@ from collections.abc import Callable
 
 import structlog
 
+from protocol.support.reloading import reload_all
+
 STDOUT, STDERR = 1, 2
 
 log = structlog.get_logger()
@@ -22,8 +24,8 @@ def ignore_hangup_during_startup() -> None:
 def handle_stop_signals(stop: Callable[[str], None]) -> None:
     """Call `stop` with the signal's name when SIGTERM or SIGINT arrives.
 
-    SIGHUP stops only a daemon that logs to a terminal, because it means that the terminal was
-    closed. Any other daemon gets it from tools such as logrotate, and keeps running.
+    SIGHUP reloads the configured certificates. It stops a daemon that logs to a terminal if that
+    terminal is closed or the daemon has no certificates to reload. Any other daemon keeps running.
     """
     loop = asyncio.get_running_loop()
     for number in (signal.SIGTERM, signal.SIGINT):
@@ -31,6 +33,9 @@ def handle_stop_signals(stop: Callable[[str], None]) -> None:
     has_terminal = os.isatty(STDERR)
 
     def on_hangup() -> None:
+        is_terminal_closed = has_terminal and not os.isatty(STDERR)
+        if not is_terminal_closed and reload_all():
+            return
         if has_terminal:
             discard_closed_output()
             stop("SIGHUP")

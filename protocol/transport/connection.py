@@ -7,7 +7,8 @@ from typing import Protocol, cast
 
 from protocol.errors import Denied, Malformed, UnknownMessage
 from protocol.messages.link import Leader, LinkRefused, LinkRole
-from protocol.security.handshake import Agreement
+from protocol.security.directory import Account
+from protocol.security.handshake import Agreement, ServerHandshake
 from protocol.support.library_logging import log
 from protocol.transport.frames import (
     Body,
@@ -93,6 +94,8 @@ class Peer(Sender):
         self.address = ""  # The remote ip:port.
         self.local_host = ""  # The local IP address.
         self.cluster = ""
+        self.is_encrypted = False
+        self.agreement: Agreement | None = None  # Set when the connection opens.
         # Set if the server refused, or failed the client's checks.
         self.refusal: LinkRefused | None = None
         self._handshake = greeter
@@ -110,6 +113,16 @@ class Peer(Sender):
         self._is_draining = False
         self._ends_s: float | None = None  # While closing, the time at which to abort.
         self._reason = ""
+
+    @property
+    def account(self) -> Account | None:
+        """The client's account at the time of the handshake. None if the server is insecure."""
+        return None if self.agreement is None else self.agreement.account
+
+    @property
+    def certificate(self) -> bytes:
+        """The remote side's certificate in DER format, or b"" if it presented none."""
+        return b""
 
     def send_leader(self, leader: Leader) -> None:
         """Queue a leader announcement. Does nothing if the connection is not open."""
@@ -168,7 +181,11 @@ class Peer(Sender):
         self.local_host = name_remote(transport.get_extra_info("sockname"))[0]
         tune(transport.get_extra_info("socket"))
         self._owner.opened(self)
-        if self._ends_s is None and self._hello is not None:
+        if self._ends_s is None:
+            self._begin_handshake()
+
+    def _begin_handshake(self) -> None:
+        if self._hello is not None:
             self._post(encode_frame(Frame(0, self._hello)))
 
     def connection_lost(self, exc: Exception | None) -> None:
@@ -294,8 +311,11 @@ class Peer(Sender):
         agreement = self._handshake.agreement
         if agreement is not None:
             self._open(agreement)
+        elif isinstance(self._handshake, ServerHandshake):
+            self._splitter.frame_bytes_max = self._handshake.frame_bytes_max
 
     def _open(self, agreement: Agreement) -> None:
+        self.agreement = agreement
         self.name, self.principal = agreement.name, agreement.principal
         self.role, self.cluster = agreement.role, agreement.cluster
         self._heartbeat_s = agreement.heartbeat_s

@@ -278,6 +278,14 @@ class OperatorClient:
         finally:
             del self._pending[call]
 
+    async def is_encrypted(self) -> bool:
+        """Return whether the connection that carries the calls uses TLS. Raises: TimedOut."""
+        try:
+            async with asyncio.timeout(self._deadline_s):
+                return (await self._find_peer()).is_encrypted
+        except TimeoutError:
+            raise TimedOut(f"no leader responded within {self._deadline_s:g} s") from None
+
     async def _find_peer(self) -> Peer:
         """Return the leader's connection or, if no leader appears in time, any open connection.
 

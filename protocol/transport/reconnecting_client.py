@@ -5,11 +5,19 @@ import random
 from collections.abc import Callable
 from dataclasses import dataclass
 
+from protocol.messages.link import LinkRefused, LinkRole
 from protocol.parsing.addresses import parse_address as parse_address  # noqa: PLC0414
 from protocol.security.handshake import ClientHandshake, LinkIdentity
+from protocol.security.kerberos import Initiator, KerberosError
+from protocol.security.tls import native_client_context
+from protocol.security.tls_settings import TlsError
 from protocol.support.library_logging import log
 from protocol.transport.connection import Peer, Receiver
 from protocol.transport.keepalive import KeepaliveMonitor
+from protocol.transport.plain_peers import PlainPeerWarnings
+from protocol.transport.sockets import is_simulated
+from protocol.transport.tls_connection import AGENT_ALPN, ALPN, OutgoingTlsPeer
+from protocol.transport.tls_stream import TlsStream
 
 STEADY_S = 1.0  # A connection that lasted this long resets the backoff.
 STOP_S = 1.0  # How long `stop` waits for queued data to be sent.
@@ -74,6 +82,7 @@ class ReconnectingClient:
         self._opened_s: float | None = None  # When the current attempt completed its handshake.
         self._backoff: asyncio.Future[None] | None = None  # Pending during the backoff delay.
         self._reported: set[str] = set()  # Kinds of failure logged since the last connection.
+        self._plain_warnings = PlainPeerWarnings()
 
     def start(self) -> None:
         """Start connecting in the background."""
@@ -112,6 +121,8 @@ class ReconnectingClient:
         if self.refusal is None:  # After a refusal another is likely, so do not log each attempt.
             self._reported.clear()
             log.info("connection opened", address=self.address, peer=peer.name)
+        if self._supports_tls and not peer.is_encrypted:
+            self._plain_warnings.warn(peer, self._opened_s)
         return self._receiver
 
     def closed(self, peer: Peer, reason: str) -> None:
@@ -124,8 +135,7 @@ class ReconnectingClient:
 
     async def _run(self) -> None:
         while True:
-            peer = await self._connect_once()
-            self._update_backoff(peer)
+            self._update_backoff(await self._attempt())
             self._report()
             delay_s = self._timeouts.delay_s(max(self.failures, 1), self._rng)
             if self.refusal is not None:
@@ -143,15 +153,55 @@ class ReconnectingClient:
             timer.cancel()
             self._backoff = None
 
-    async def _connect_once(self) -> Peer | None:
+    @property
+    def _supports_tls(self) -> bool:
+        return not self._identity.credentials.tls.disable_tls and not is_simulated()
+
+    async def _attempt(self) -> LinkRefused | None:
+        """Connect, without TLS only if the server lacks it. Return the refusal, if there is one."""
+        self._opened_s = None
+        if self._supports_tls:
+            try:
+                secure = await self._make_tls_peer()
+            except (KerberosError, TlsError) as error:
+                self.failure = str(error)
+                code = "NO_TICKET" if isinstance(error, KerberosError) else "BAD_TLS_SETTINGS"
+                return LinkRefused(code, self.failure)
+            except ValueError:
+                self.failure = "invalid host name"
+                return None
+            if await self._connect_once(secure) is None or not secure.was_rejected:
+                return secure.refusal
+            if self._identity.credentials.tls.client_needs_tls:
+                self.failure = (
+                    "the server did not accept TLS, which is required; upgrade the server"
+                )
+                return None
+        handshake = ClientHandshake(self._identity, supports_tls=self._supports_tls)
+        plain = Peer(handshake, self, self._timeouts.silence_s)
+        await self._connect_once(plain)
+        return plain.refusal
+
+    async def _make_tls_peer(self) -> OutgoingTlsPeer:
+        """Raises: KerberosError; TlsError; ValueError if the host name is invalid."""
+        identity, initiator = self._identity, None
+        alpn = AGENT_ALPN if identity.role == LinkRole.AGENT else ALPN
+        context = native_client_context(identity.credentials.tls, alpn)
+        if identity.uses_kerberos:
+            loop = asyncio.get_running_loop()
+            initiator = await loop.run_in_executor(None, Initiator, self._host)
+        handshake = ClientHandshake(identity, supports_tls=True, initiator=initiator)
+        stream = TlsStream(context, self._host.partition("%")[0].removesuffix("."))
+        return OutgoingTlsPeer(handshake, self, self._timeouts.silence_s, stream)
+
+    async def _connect_once(self, peer: Peer) -> Peer | None:
         """Connect and wait until the connection closes. Return None if connecting failed."""
         loop = asyncio.get_running_loop()
         gone: asyncio.Future[str] = loop.create_future()
         self._gone = gone
-        self._opened_s = None
         try:
             async with asyncio.timeout(self._timeouts.connect_s):
-                _, peer = await loop.create_connection(self._make_peer, self._host, self._port)
+                await loop.create_connection(lambda: peer, self._host, self._port)
         except TimeoutError:
             self.failure = "no response"
             # The connection may have been established in the same iteration as the timeout.
@@ -166,9 +216,6 @@ class ReconnectingClient:
         self.failure = await gone
         return peer
 
-    def _make_peer(self) -> Peer:
-        return Peer(ClientHandshake(self._identity), self, self._timeouts.silence_s)
-
     def _drop_all(self) -> None:
         assert self._keepalive is not None
         for peer in tuple(self._keepalive.peers):
@@ -177,9 +224,8 @@ class ReconnectingClient:
             # succeeded.
             peer.connection_lost(None)
 
-    def _update_backoff(self, peer: Peer | None) -> None:
+    def _update_backoff(self, refusal: LinkRefused | None) -> None:
         """Update the backoff state after an attempt has ended."""
-        refusal = None if peer is None else peer.refusal
         is_final = refusal is not None and not refusal.is_retryable
         self.refusal = (refusal.code, refusal.text) if refusal is not None and is_final else None
         now_s = asyncio.get_running_loop().time()

@@ -2,7 +2,7 @@
 
 import asyncio
 from abc import abstractmethod
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 from protocol.support.library_logging import log
 from protocol.transport.frames import encode_payload
@@ -82,7 +82,7 @@ class Sender(asyncio.Protocol):
             self._post(*encode_payload(0, payload))
             self.flush()
         else:
-            self._transport.writelines(encode_payload(0, payload))
+            self._write(encode_payload(0, payload))
             self._last_sent_s = self._loop.time()
 
     def _may_send(self, payload: bytes) -> bool:
@@ -101,11 +101,15 @@ class Sender(asyncio.Protocol):
         """Write the queued frames now and not in the next event-loop iteration."""
         if self._transport is None or not self._queue:
             return
-        self._transport.writelines(self._queue)
+        self._write(self._queue)
         self._queue.clear()
         self._queued_bytes = 0
         self._unsent_bytes = self._transport.get_write_buffer_size()
         self._last_sent_s = self._loop.time()
+
+    def _write(self, buffers: Sequence[bytes]) -> None:
+        assert self._transport is not None
+        self._transport.writelines(buffers)
 
     def pause_writing(self) -> None:
         self._is_paused = True

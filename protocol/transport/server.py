@@ -4,11 +4,12 @@ import asyncio
 import errno
 import secrets
 from collections import Counter, deque
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 
 from protocol.credentials import Credentials
 from protocol.messages.link import Leader, LinkRole
+from protocol.security.directory import Directory
 from protocol.security.handshake import (
     Admit,
     HandshakeConfig,
@@ -16,14 +17,19 @@ from protocol.security.handshake import (
     TokenBytes,
     admit_all,
 )
+from protocol.security.kerberos import Acceptor
 from protocol.security.scram import ITERATIONS, Verifiers
+from protocol.security.tls import ServerTls
 from protocol.support.library_logging import log
 from protocol.transport.connection import Peer, Receiver
 from protocol.transport.framing import FRAME_BYTES_HARD_MAX, FRAME_BYTES_MAX, HANDSHAKE_BYTES_MAX
+from protocol.transport.handshake_queue import HandshakeQueue
 from protocol.transport.keepalive import KeepaliveMonitor
+from protocol.transport.plain_peers import PlainPeerWarnings
 from protocol.transport.read_budget import ReadBudget
 from protocol.transport.sender import FlushQueue
-from protocol.transport.sockets import ANY_IPV6, bind_listener, format_address
+from protocol.transport.sockets import ANY_IPV6, bind_listener, format_address, is_simulated
+from protocol.transport.tls_connection import AcceptedPeer
 
 BACKLOG = 4096  # A whole cluster can reconnect at once; the default of 100 adds seconds.
 REFUSED_MAX = 256  # Connections over the limit that get a refusal message; more are aborted.
@@ -34,7 +40,7 @@ STOP_S = 2.0  # How long `stop` waits for queued data to be sent.
 
 @dataclass(frozen=True, slots=True)
 class ServerConfig:
-    """A server's identity, credentials, timeouts and limits.
+    """A server's identity, credentials, timeouts and limits. `credentials.tls` configures TLS.
 
     Raises: ValueError if a secure server has no credentials or the frame limit is out of range.
     """
@@ -70,7 +76,12 @@ class Server:
         config: ServerConfig,
         receivers: Mapping[LinkRole, Receiver],
         admit: Admit = admit_all,
+        directory: Directory | None = None,
     ) -> None:
+        """Accounts in `directory` take precedence over those of the credentials."""
+        self.tls: ServerTls | None = None  # Set by `start`, unless TLS is disabled.
+        self._directory = directory
+        self._plain_warnings = PlainPeerWarnings()
         self._config = config
         self._admit = admit
         self._receivers = dict(receivers)
@@ -92,22 +103,52 @@ class Server:
         """The number of open connections."""
         return len(self._open)
 
+    @property
+    def open_peers(self) -> tuple[Peer, ...]:
+        """The connections that have completed the handshake and are not closing."""
+        return tuple(peer for peer in self._open if peer.is_open)
+
+    def close_where(
+        self,
+        predicate: Callable[[Peer], bool],
+        reason: str,
+        code: str = "REVOKED",
+        *,
+        is_retryable: bool = True,
+    ) -> int:
+        """Refuse each open connection that satisfies the predicate, and return their number.
+
+        No further message of those connections is delivered. By default their clients reconnect,
+        and the new handshake decides whether they still have access.
+        """
+        matching = [peer for peer in self.open_peers if predicate(peer)]
+        for peer in matching:
+            peer.refuse(code, reason, is_retryable)
+        return len(matching)
+
     async def start(self, host: str, port: int) -> int:
         """Start listening and return the port, which the kernel chooses if `port` is 0.
 
-        Raises: OSError, which names the address and the remedy.
+        Raises: OSError, which names the address, certificate or keytab, and the remedy.
         """
         assert self._listening is None
         config = self._config
         period_s = min(1.0, config.heartbeat_s / 2, config.silence_s / 4)
         self._keepalive = KeepaliveMonitor(period_s, config.greeting_s)
         self._is_stopping = False
-        handshake_config = self._handshake_config()
+        try:
+            if not config.credentials.tls.disable_tls and not is_simulated():
+                self.tls = ServerTls(config.credentials.tls)
+            handshake_config = self._handshake_config()
+        except ValueError as error:
+            raise OSError(str(error)) from None
+        tls, queue = self.tls, HandshakeQueue()
         loop = asyncio.get_running_loop()
 
         def accept() -> Peer:
             handshake = ServerHandshake(handshake_config)
-            return Peer(handshake, self, config.silence_s, self._read_budget, self._flushes)
+            budget, flushes = self._read_budget, self._flushes
+            return AcceptedPeer(handshake, self, config.silence_s, budget, flushes, tls, queue)
 
         try:
             if host == ANY_IPV6:  # The event loop's own socket would refuse IPv4.
@@ -119,6 +160,8 @@ class Server:
             raise OSError(error.errno, _explain_refused_port(error, host, port)) from error
         if config.is_insecure:
             log.warning("authentication is disabled: the server is insecure", server=config.name)
+        if config.credentials.tls.disable_tls:
+            log.warning("TLS is disabled: traffic is not encrypted", server=config.name)
         actual_port: int = self._listening.sockets[0].getsockname()[1]
         return actual_port
 
@@ -185,6 +228,8 @@ class Server:
         """Mark a connection as open, announce the leader to it and return its receiver."""
         self._open[peer] = None
         self._handshaking.pop(peer, None)
+        if self.tls is not None and not peer.is_encrypted:
+            self._plain_warnings.warn(peer, asyncio.get_running_loop().time())
         if self._leader is not None:
             peer.send_leader(self._leader)
         return self._receivers[peer.role]
@@ -222,6 +267,7 @@ class Server:
 
     def _handshake_config(self) -> HandshakeConfig:
         config = self._config
+        keytab = config.credentials.tls.kerberos_keytab
         return HandshakeConfig(
             name=config.name,
             cluster=config.cluster,
@@ -233,6 +279,10 @@ class Server:
             frame_bytes_max=config.frame_bytes_max,
             admit=self._admit,
             token_bytes=config.token_bytes,
+            directory=self._directory,
+            offers_tls=self.tls is not None,
+            requires_tls=self.tls is not None and config.credentials.tls.server_needs_tls,
+            acceptor=Acceptor(keytab) if keytab else None,
         )
 
 

@@ -1,10 +1,16 @@
 """Socket helpers: formatting of addresses, listening on IPv4 and IPv6, and TCP options."""
 
+import asyncio
 import contextlib
 import socket
 
 ANY_IPV4, ANY_IPV6 = "0.0.0.0", "::"  # noqa: S104 - the wildcard addresses
 MAPPED_PREFIX = "::ffff:"  # A dual-stack socket shows an IPv4 address with this prefix.
+
+
+def is_simulated() -> bool:
+    """Return whether the running loop has a simulated network, which must stay deterministic."""
+    return getattr(asyncio.get_running_loop(), "has_simulated_network", False)
 
 
 def format_address(host: str, port: int) -> str:

@@ -80,6 +80,7 @@ class _Moment(float):
 class VirtualLoop(asyncio.BaseEventLoop):
     """A deterministic loop: the order of callbacks depends only on the code and the seed."""
 
+    has_simulated_network = True  # Connections skip TLS, whose random bytes have no seed.
     _ready: collections.deque[Call]
     _scheduled: list[_Moment]
     _timer_cancelled_count: int  # the cancelled calls that are still in the heap

@@ -1,0 +1,55 @@
+"""Pace the TLS handshakes of a server, so that thousands of agents cannot stall its event loop."""
+
+import asyncio
+import time
+from collections import deque
+from typing import Protocol
+
+TURN_S = 0.005  # The time for handshakes in one event-loop iteration.
+# Clients give up after 5 s. Answering them later would waste the time that the others need.
+WAIT_S_MAX = 3.0
+
+
+class QueuedHandshake(Protocol):
+    """A connection whose ClientHello has arrived."""
+
+    def start_tls(self) -> None:
+        """Answer the ClientHello."""
+
+    def shed(self) -> None:
+        """Close the connection without the cost of a handshake. The client retries later."""
+
+
+class HandshakeQueue:
+    """Runs handshakes in order of arrival, but those of agents after all others.
+
+    A restarted master thus reaches its Raft peers at once, although every agent is connecting.
+    """
+
+    def __init__(self) -> None:
+        self._urgent: deque[tuple[float, QueuedHandshake]] = deque()
+        self._agents: deque[tuple[float, QueuedHandshake]] = deque()
+
+    def add(self, handshake: QueuedHandshake, *, is_agent: bool) -> None:
+        """Run or shed the handshake in a later event-loop iteration."""
+        loop = asyncio.get_running_loop()
+        if not self._urgent and not self._agents:
+            loop.call_soon(self._run)
+        (self._agents if is_agent else self._urgent).append((loop.time(), handshake))
+
+    def _run(self) -> None:
+        loop = asyncio.get_running_loop()
+        # The loop's clock stands still during an iteration. Simulated connections have no TLS.
+        until_s = time.perf_counter() + TURN_S
+        try:
+            while queue := self._urgent or self._agents:
+                since_s, handshake = queue.popleft()
+                if loop.time() - since_s > WAIT_S_MAX:
+                    handshake.shed()
+                else:
+                    handshake.start_tls()
+                if time.perf_counter() >= until_s:
+                    break
+        finally:
+            if self._urgent or self._agents:
+                loop.call_soon(self._run)
