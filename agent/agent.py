@@ -118,7 +118,7 @@ class Agent:
         self._clock_ns = clock_ns
         self._rng = rng
         self._hooks = hooks
-        self._credentials = (
+        self._credentials = config.secure(
             Credentials.insecure() if config.insecure else load_credentials(config.credentials)
         )
         self._principal = config.principal or self._credentials.principal_for(LinkRole.AGENT)

@@ -13,6 +13,7 @@ from protocol.model.task_permissions import validate_permission
 from protocol.parsing.addresses import is_host, parse_address
 from protocol.parsing.attributes import parse_attribute_list
 from protocol.resources import check_name, parse_resources
+from protocol.security.tls_config import TlsConfig
 from protocol.support.settings import ConfigError, load_settings
 
 GIB = 1 << 30
@@ -36,7 +37,7 @@ Seconds = Annotated[float, msgspec.Meta(gt=0, le=86_400)]
 Fraction = Annotated[float, msgspec.Meta(ge=0, le=1)]
 
 
-class AgentConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
+class AgentConfig(TlsConfig, frozen=True, forbid_unknown_fields=True, kw_only=True):
     """The settings of one agent. `agent.main.detect` fills in those that default to detection."""
 
     config: str = ""  # Path of the TOML file that the settings were read from. `--config` sets it.
@@ -175,7 +176,7 @@ class AgentConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_on
     def secrets(self) -> tuple[str, ...]:
         """Paths to hide from every task, even a root task, because they grant operator access."""
         paths = (self.config, self.credentials, self.secrets_dir, self.image_logins)
-        return tuple(os.path.realpath(path) for path in paths if path)
+        return tuple(os.path.realpath(path) for path in (*paths, *self.tls_secrets) if path)
 
     def checked(self) -> "AgentConfig":
         """Validate the settings and return them.
@@ -306,6 +307,7 @@ def _problems(config: AgentConfig) -> list[str]:
     found += _network_problems(config)
     found += _slack_problems(config)
     found += _permission_problems(config)
+    found += config.tls_problems()
     if bool(config.credentials) == config.insecure:
         found.append(
             "credentials: pass either --credentials FILE or, for local testing, --insecure"

@@ -55,7 +55,7 @@ class Master(ServedMember[State]):
         """
         hooks = hooks or NullMasterHooks()
         self._config = config
-        credentials = (
+        credentials = config.secure(
             Credentials.insecure() if config.insecure else load_credentials(config.credentials)
         )
         principal = config.principal or credentials.principal_for(LinkRole.REPLICA)

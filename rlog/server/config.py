@@ -6,6 +6,7 @@ import msgspec
 
 from protocol.credentials import Credentials
 from protocol.parsing.addresses import parse_address
+from protocol.security.tls_config import TlsConfig
 from protocol.support.fd_limit import bound_connections
 from protocol.support.settings import ConfigError
 from protocol.transport.server import ServerConfig
@@ -23,7 +24,7 @@ Count = Annotated[int, msgspec.Meta(ge=1, le=1_000_000)]
 Bytes = Annotated[int, msgspec.Meta(ge=1 << 10, le=1 << 40)]
 
 
-class MemberConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
+class MemberConfig(TlsConfig, frozen=True, forbid_unknown_fields=True, kw_only=True):
     """Settings of one member of a replicated log. Addresses have the form `host:port`."""
 
     NOUN: ClassVar[str] = "member"
@@ -182,7 +183,7 @@ class MemberConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_o
 
 
 def _problems(config: MemberConfig) -> list[str]:
-    found, noun = [], config.NOUN
+    found, noun = config.tls_problems(), config.NOUN
     for key in ("listen", "advertise", "metrics"):
         if getattr(config, key):
             found += _bad_address(key, getattr(config, key))

@@ -68,7 +68,7 @@ class StandaloneMember(ServedMember[State]):
         """
         loop_hooks, log_hooks = hooks or (NullLoopHooks(), NullLogHooks())
         self._config = config
-        credentials = (
+        credentials = config.secure(
             Credentials.insecure() if config.insecure else load_credentials(config.credentials)
         )
         principal = config.principal or credentials.principal_for(LinkRole.REPLICA)
