@@ -9,6 +9,7 @@
   images/                           the image store
   roots/<launch>/                   writable layer of an image, or a container's /tmp and /var/tmp
   etc/                              the containers' copies of /etc/hosts and /etc/resolv.conf
+  identity/secret                   the secret of an agent that has joined with a token
   executors.key                     key from which executor tokens are derived
   volumes/<volume>.<number>/        persistent volumes; other disks have them in quorate/
   groups/<launch>/                  directory shared by a task group until its last task ends
@@ -58,6 +59,7 @@ class Paths:
         self.volumes = self.work_dir / "volumes"
         self.network = self.work_dir / "network"
         self.executors_key = self.work_dir / "executors.key"
+        self.secret = self.work_dir / "identity" / "secret"
         self.groups = self.work_dir / "groups"
 
     def container(self, launch: int) -> Path:

@@ -2,12 +2,14 @@
 
 import asyncio
 import random
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
+from functools import partial
 
 import structlog
 
 from agent.metrics_hooks import AgentHooks
+from agent.rpc.grant_verifier import GrantVerifier
 from protocol.codecs.agent import decode_agent_message, encode_agent_message
 from protocol.messages.agent import (
     AgentMessage,
@@ -16,6 +18,7 @@ from protocol.messages.agent import (
     AgentUsage,
     PassedNote,
     RegisterAgent,
+    RevokeGrants,
     StatusUpdates,
     VolumeReport,
     VolumeReports,
@@ -44,6 +47,8 @@ class Session:
     - `on_led(is_led)`: a leader accepted the agent, or the leader was lost.
     - `on_gone()`: the master marked this agent as gone.
     - `on_message(message, size_bytes)`: any other message arrived.
+
+    If the owner sets `join`, it is awaited before the first connection and returns the identity.
     """
 
     def __init__(
@@ -64,10 +69,16 @@ class Session:
         self.on_gone: Callable[[], None] = lambda: None
         self.on_led: Callable[[bool], None] = lambda is_led: None
         self.on_message: Callable[[AgentMessage, int], None] = lambda message, size_bytes: None
+        self.join: Callable[[], Awaitable[LinkIdentity]] | None = None
+        self.grants = GrantVerifier(identity.name)
+        self._joining: asyncio.Task[None] | None = None
         self._agent_id = identity.name
         self._instance = rng.randrange(1, 2**63)
         self._hooks = hooks
-        self._connections = MasterConnections(masters, identity, self, rng, timeouts, origin=origin)
+        self._make_connections = partial(
+            MasterConnections, masters, receiver=self, rng=rng, timeouts=timeouts, origin=origin
+        )
+        self._connections = self._make_connections(identity)
         self._peer: Peer | None = None
         self._epoch = 0
         self._retry_timer: asyncio.TimerHandle | None = None
@@ -85,11 +96,21 @@ class Session:
     def start(self) -> None:
         """Start connecting to the masters."""
         self.on_led(False)
+        if self.join is None:
+            self._connections.start()
+        else:
+            self._joining = asyncio.create_task(self._start_after(self.join))
+
+    async def _start_after(self, join: Callable[[], Awaitable[LinkIdentity]]) -> None:
+        self._connections = self._make_connections(await join())
         self._connections.start()
 
     async def stop(self) -> None:
         """Close all connections."""
         self._cancel_retry()
+        if self._joining is not None:
+            self._joining.cancel()
+            await asyncio.wait([self._joining])
         await self._connections.stop()
 
     def register(self, registration: RegisterAgent) -> None:
@@ -98,6 +119,9 @@ class Session:
         if self._peer is None:
             return
         registration = replace(registration, instance=self._instance)
+        if self._peer.is_encrypted:  # The key would let an eavesdropper sign grants.
+            key, clock_ns = self.grants.key, self.grants.now_ns()
+            registration = replace(registration, grant_key=key, clock_ns=clock_ns)
         content = encode_agent_message(registration)
         if len(content) > self._peer.payload_bytes_max:
             content = encode_agent_message(without_texts(registration))
@@ -137,6 +161,8 @@ class Session:
         usage = self._usage = replace(usage, busy_ports=self._busy_ports)
         if not self.is_registered or self._peer is None or not self._peer.is_writable:
             return False
+        if self._peer.is_encrypted:
+            usage = replace(usage, clock_ns=self.grants.now_ns())
         self._peer.send(encode_agent_message(usage), self._epoch)
         return True
 
@@ -170,6 +196,9 @@ class Session:
         message = decode_agent_message(payload)
         if isinstance(message, AgentRegistered):
             self._on_registered(message)
+        elif isinstance(message, RevokeGrants):
+            self.grants.revoke(message.principal)
+            return
         elif isinstance(message, AgentRefused):
             log.error("agent refused", reason=message.reason, text=message.text)
             self.is_registered = False

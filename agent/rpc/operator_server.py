@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Callable
+from dataclasses import replace
 
 import structlog
 
@@ -10,6 +11,7 @@ from agent.containerizer.exec_request import ExecRequest
 from agent.containerizer.interface import Containerizer, ExecHandle, LaunchFailed
 from agent.core.state import State
 from agent.rpc.exec_session import ExecStream
+from agent.rpc.grant_verifier import BAD_GRANT, BAD_GRANT_TEXT, GrantVerifier
 from agent.rpc.sandbox_files import SandboxFiles
 from agent.usage.series import Series
 from agent.usage.statistics import answer_usage
@@ -18,6 +20,8 @@ from protocol.errors import Unavailable
 from protocol.messages.link import Leader
 from protocol.messages.operator import (
     AttachToTask,
+    Diagnose,
+    Done,
     ExecInTask,
     Failed,
     ListFiles,
@@ -26,13 +30,21 @@ from protocol.messages.operator import (
     ReadFile,
     StreamEnded,
     StreamInput,
+    TaskGrant,
+    Usages,
 )
+from protocol.model.access import DENIED
 from protocol.model.ids import task_key
+from protocol.security.grants import Action
+from protocol.transport.agent_client import GRANT_NEEDED
 from protocol.transport.connection import Peer
 
 log = structlog.get_logger()
 
 EXEC_SESSIONS_MAX = 256  # Each session costs two processes and several file descriptors.
+NO_AGENT_GRANT = "the connection has no current grant for `view` on this agent"
+
+TaskRequest = ReadFile | ListFiles | ListUsage | ExecInTask | AttachToTask
 
 
 class OperatorServer:
@@ -44,7 +56,12 @@ class OperatorServer:
         containerizer: Containerizer,
         state: Callable[[], State],
         series: Series,
+        grants: GrantVerifier | None = None,
     ) -> None:
+        self.diagnose: Callable[[int], OperatorMessage] = lambda call: Failed(
+            call, "UNSUPPORTED", "this agent does not check itself"
+        )
+        self._grants = grants or GrantVerifier("")
         self._files = files
         self._containerizer = containerizer
         self._state = state
@@ -53,10 +70,14 @@ class OperatorServer:
         self._starting: set[asyncio.Task[None]] = set()
 
     def connected(self, peer: Peer) -> None:
-        """Do nothing. The operator sends the first request."""
+        """Restrict a client that has authenticated with a grant."""
+        assert peer.agreement is not None
+        if peer.agreement.ticket:
+            self._grants.connected(peer, peer.agreement.ticket)
 
     def disconnected(self, peer: Peer, reason: str) -> None:
         """Close the connection's exec sessions. Replies to its pending reads are dropped."""
+        self._grants.disconnected(peer)
         for stream in [each for each in self._streams.values() if each and each.peer is peer]:
             stream.close()
 
@@ -71,11 +92,21 @@ class OperatorServer:
         request = decode_operator_message(payload)
         match request:
             case ReadFile() | ListFiles():
-                self._files.read(peer, request)
+                if (launch := self._authorize(peer, "logs", request)) is not None:
+                    self._files.read(peer, request, launch)
+            case ListUsage() if not request.task_id and self._grants.is_restricted(peer):
+                _respond(peer, self._list_visible_usage(peer, request))
             case ListUsage():
-                _respond(peer, answer_usage(self._state(), self._series, request))
+                if self._authorize(peer, "view", request) is not None:
+                    _respond(peer, answer_usage(self._state(), self._series, request))
             case ExecInTask() | AttachToTask():
-                self._join(peer, request)
+                if self._authorize(peer, "exec", request) is not None:
+                    self._join(peer, request)
+            case TaskGrant():
+                refusal = Failed(request.call, BAD_GRANT, BAD_GRANT_TEXT)
+                _respond(peer, Done(request.call) if self._grants.add(peer, request) else refusal)
+            case Diagnose():
+                _respond(peer, self._diagnose(peer, request.call))
             case StreamInput():
                 stream = self._streams.get((peer, request.call))
                 if stream is not None:  # Input for an ended session is dropped.
@@ -90,6 +121,44 @@ class OperatorServer:
             task.cancel()
         for stream in [each for each in self._streams.values() if each]:
             stream.close()
+
+    def _authorize(self, peer: Peer, action: Action, request: TaskRequest) -> int | None:
+        """Return the granted launch, or 0 for an unrestricted client, or refuse and return None."""
+        if not self._grants.is_restricted(peer):
+            return 0
+        claims = self._grants.claims_for(peer, action, request.framework_id, request.task_id)
+        live = self._state().live.get(task_key(request.framework_id, request.task_id), 0)
+        # Another launch of the same task id may belong to another role.
+        if claims is not None and claims.launch and live in (0, claims.launch):
+            return claims.launch
+        text = f"the connection has no current grant for `{action}` on task {request.task_id[:128]}"
+        _respond(peer, Failed(request.call, GRANT_NEEDED, text))
+        return None
+
+    def _list_visible_usage(self, peer: Peer, request: ListUsage) -> Usages | Failed:
+        """Return the next page that has a task in the granted roles."""
+        claims = self._grants.claims_for(peer, "view")
+        if claims is None:
+            return Failed(request.call, GRANT_NEEDED, NO_AGENT_GRANT)
+        state = self._state()
+        while True:
+            page = answer_usage(state, self._series, request)
+            visible = tuple(
+                each for each in page.usages if claims.covers_role(state.tasks[each.launch].role)
+            )
+            if visible or not page.is_more:
+                return replace(page, usages=visible)
+            request = replace(request, after=page.usages[-1].launch)
+
+    def _diagnose(self, peer: Peer, call: int) -> OperatorMessage:
+        if self._grants.is_restricted(peer):
+            claims = self._grants.claims_for(peer, "view")
+            if claims is None:
+                return Failed(call, GRANT_NEEDED, NO_AGENT_GRANT)
+            if "" not in claims.roles:
+                text = f"{peer.principal} lacks the permission `view` in the whole cluster"
+                return Failed(call, DENIED, text)
+        return self.diagnose(call)
 
     def _join(self, peer: Peer, request: ExecInTask | AttachToTask) -> None:
         launch = self._state().live.get(task_key(request.framework_id, request.task_id), 0)

@@ -59,8 +59,11 @@ class SandboxFiles:
         self._state = state
         self._reads: set[Reading] = set()
 
-    def read(self, peer: Peer, request: ReadFile | ListFiles) -> None:
-        """Respond with a chunk of a file, a page of a directory listing or an error."""
+    def read(self, peer: Peer, request: ReadFile | ListFiles, launch: int = 0) -> None:
+        """Respond with a chunk of a file, a page of a directory listing or an error.
+
+        `launch` selects the sandbox. By default it is that of the task's latest launch.
+        """
         if len(self._reads) >= READS_MAX:
             text = f"the agent has reached its limit of {READS_MAX} concurrent reads; try again"
             self._respond(peer, Failed(request.call, "OVERLOADED", text))
@@ -71,9 +74,13 @@ class SandboxFiles:
         running = asyncio.get_running_loop()
         reading: Reading
         if isinstance(request, ListFiles):
-            reading = running.run_in_executor(None, list_files, self._paths, request, volumes)
+            reading = running.run_in_executor(
+                None, list_files, self._paths, request, volumes, launch
+            )
         else:
-            reading = running.run_in_executor(None, read_chunk, self._paths, request, live, volumes)
+            reading = running.run_in_executor(
+                None, read_chunk, self._paths, request, live, volumes, launch
+            )
         self._reads.add(reading)
         reading.add_done_callback(partial(self._finish, peer, request.call))
 
@@ -105,16 +112,20 @@ def find_volumes(state: State, live: int) -> VolumeMounts:
 
 
 def read_chunk(
-    paths: Paths, request: ReadFile, live: int, volumes: VolumeMounts = MappingProxyType({})
+    paths: Paths,
+    request: ReadFile,
+    live: int,
+    volumes: VolumeMounts = MappingProxyType({}),
+    launch: int = 0,
 ) -> FileChunk:
-    """Read a chunk of a file in the sandbox of a task's latest launch.
+    """Read a chunk of a file in the sandbox of `launch`, or else of the task's latest launch.
 
     `live` is the task's non-terminal launch, or 0. A stdout or stderr that does not exist yet is
     read as empty.
 
     Raises: UnreadableFile.
     """
-    sandbox = paths.newest_sandbox(request.framework_id, request.task_id)
+    sandbox = _find_sandbox(paths, request, launch)
     is_output = request.file in OUTPUTS
     if is_output and live and (sandbox is None or sandbox.launch < live):
         return FileChunk(call=request.call)
@@ -133,13 +144,13 @@ def read_chunk(
 
 
 def list_files(
-    paths: Paths, request: ListFiles, volumes: VolumeMounts = MappingProxyType({})
+    paths: Paths, request: ListFiles, volumes: VolumeMounts = MappingProxyType({}), launch: int = 0
 ) -> FileList:
-    """List a directory in the sandbox of a task's latest launch, sorted, starting after `after`.
+    """List a directory of the sandbox that `read_chunk` would use, sorted, after `after`.
 
     Raises: UnreadableFile.
     """
-    sandbox = paths.newest_sandbox(request.framework_id, request.task_id)
+    sandbox = _find_sandbox(paths, request, launch)
     if sandbox is None:
         raise _no_sandbox(request)
     directory = _open(paths, sandbox, request.path, os.O_RDONLY | os.O_DIRECTORY, volumes)
@@ -151,6 +162,13 @@ def list_files(
     finally:
         os.close(directory)
     return FileList(request.call, views, is_more=len(chosen) > FILES_MAX)
+
+
+def _find_sandbox(paths: Paths, request: ReadFile | ListFiles, launch: int) -> Sandbox | None:
+    if not launch:
+        return paths.newest_sandbox(request.framework_id, request.task_id)
+    path = paths.sandbox(request.framework_id, request.task_id, launch)
+    return Sandbox(request.framework_id, request.task_id, launch, path) if path.exists() else None
 
 
 def _no_sandbox(request: ReadFile | ListFiles) -> UnreadableFile:
