@@ -4,6 +4,7 @@ import os
 import socket
 from dataclasses import dataclass, field
 
+from protocol import contexts
 from protocol.credentials import Credentials, load_credentials
 from protocol.messages.framework import (
     OfferFilter,
@@ -16,6 +17,21 @@ from protocol.parsing.addresses import split_addresses
 from protocol.security.handshake import LinkIdentity
 
 DEFAULT_MASTERS = "127.0.0.1:7000"
+
+
+class _OmittedMasters(str):
+    """The default address, which can be told from an equal one that the caller passed."""
+
+    __slots__ = ()
+
+
+class _OmittedCredentials(Credentials):
+    """The default credentials, which can be told from insecure ones that the caller passed."""
+
+    __slots__ = ()
+
+
+_NO_MASTERS = _OmittedMasters(DEFAULT_MASTERS)
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,10 +55,13 @@ class Framework:
     - `is_region_aware`: whether it also receives offers from agents outside the masters' region.
     - `epoch`: a fencing token for replicated schedulers, usually `Leadership.token`. The masters
       reject a scheduler whose epoch is older than one that has already subscribed.
+
+    If both `masters` and `credentials` are omitted, they come from the context that `quorate login`
+    has stored. Without one, the framework connects to the local master without authentication.
     """
 
     name: str
-    masters: str = DEFAULT_MASTERS
+    masters: str = _NO_MASTERS
     roles: tuple[str, ...] = ("default",)
     user: str = ""
     failover_timeout_s: float = 0.0
@@ -50,12 +69,22 @@ class Framework:
     token: str = ""
     cluster: str = ""
     principal: str = ""
-    credentials: Credentials = field(default_factory=Credentials.insecure, repr=False)
+    credentials: Credentials = field(default_factory=_OmittedCredentials.insecure, repr=False)
     labels: tuple[Label, ...] = ()
     filters: tuple[OfferFilter, ...] = ()
     revocable: Revocable = Revocable.REFUSED
     is_region_aware: bool = False
     epoch: int = 0
+
+    def __post_init__(self) -> None:
+        if self.masters is not _NO_MASTERS:
+            return
+        is_omitted = isinstance(self.credentials, _OmittedCredentials)
+        context = contexts.find_context() if is_omitted else None
+        masters = ",".join(context.masters) if context else DEFAULT_MASTERS
+        object.__setattr__(self, "masters", masters)
+        if context is not None:
+            object.__setattr__(self, "credentials", load_credentials(context.credentials))
 
     @property
     def addresses(self) -> tuple[str, ...]:
@@ -100,8 +129,8 @@ def load_secrets(path: str, *, is_insecure: bool) -> Credentials:
         return Credentials.insecure()
     if not path:
         raise ValueError(
-            "no credentials: pass --credentials FILE (or set QUORATE_CREDENTIALS), or pass "
-            "--insecure if the masters run without authentication; "
+            "no credentials: pass --credentials FILE (or set QUORATE_CREDENTIALS), or store them "
+            "with `quorate login`, or pass --insecure if the masters run without authentication; "
             "`quorate dev` starts a cluster that needs neither"
         )
     return load_credentials(path)

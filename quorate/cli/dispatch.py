@@ -3,16 +3,20 @@
 import os
 import pkgutil
 import sys
+from itertools import pairwise
 from typing import Any, NoReturn
 
 import typer
 from typer.core import TyperGroup
 
+from protocol import contexts
+from protocol.parsing.addresses import split_addresses
 from quorate.cli.target import read_dev_file
 from quorate.cli.user_command import count_own_arguments
 
 DAEMONS = ("agent", "master", "rlog")  # Each is also the name of its package.
-DEV_CLIENTS = ("journal", "run", "state")  # These programs default to the running dev cluster.
+# These programs default to the running dev cluster or the stored context.
+DEV_CLIENTS = ("journal", "run", "state")
 # Each flag that selects a cluster, with its environment variable.
 TARGETS = {"--masters": "QUORATE_MASTERS", "--log": "QUORATE_LOG"}
 HELP_FLAGS = ("-h", "--help")
@@ -58,7 +62,10 @@ class DaemonGroup(TyperGroup):
 
 
 def default_to_dev_cluster(command: Any, arguments: list[str]) -> None:
-    """Point the environment at the running dev cluster, unless the user has named a cluster."""
+    """Point the environment at the running dev cluster, or else at the stored context.
+
+    If the user has named the masters, only their context's credentials are added.
+    """
     if isinstance(command, TyperGroup):
         own = arguments[: arguments.index("--")] if "--" in arguments else arguments
     else:  # The remaining arguments are the user's command.
@@ -66,6 +73,29 @@ def default_to_dev_cluster(command: Any, arguments: list[str]) -> None:
     has_target = not os.environ.keys().isdisjoint(TARGETS.values()) or any(
         argument.partition("=")[0] in TARGETS for argument in own
     )
-    if not has_target and (dev := read_dev_file()):
+    if not has_target and not contexts.is_selected() and (dev := read_dev_file()):
         os.environ["QUORATE_MASTERS"] = ",".join(dev.masters)
         os.environ.setdefault("QUORATE_CREDENTIALS", dev.credentials)
+    elif {"--insecure", *HELP_FLAGS}.isdisjoint(own) and not _find_value("--log", own):
+        _default_to_context(own)
+
+
+def _default_to_context(arguments: list[str]) -> None:
+    masters = _find_value("--masters", arguments)
+    if masters and _find_value("--credentials", arguments):
+        return
+    if context := contexts.find_context(split_addresses(masters)):
+        os.environ["QUORATE_MASTERS"] = masters or ",".join(context.masters)
+        credentials = os.environ.get("QUORATE_CREDENTIALS") or context.credentials
+        os.environ["QUORATE_CREDENTIALS"] = credentials
+
+
+def _find_value(flag: str, arguments: list[str]) -> str:
+    """Return the last value of a flag, or else that of its environment variable."""
+    value = os.environ.get(f"QUORATE_{flag.removeprefix('--').upper()}", "")
+    for argument, following in pairwise([*arguments, ""]):
+        if argument == flag:
+            value = following
+        elif argument.startswith(f"{flag}="):
+            value = argument.partition("=")[2]
+    return value

@@ -17,7 +17,7 @@ Masters = Annotated[
     typer.Option(
         envvar="QUORATE_MASTERS",
         help="Comma-separated host:port addresses of the masters.",
-        show_default=f"the running dev cluster, or {DEFAULT_MASTERS}",
+        show_default=f"the running dev cluster, the stored context, or {DEFAULT_MASTERS}",
         metavar="LIST",
     ),
 ]

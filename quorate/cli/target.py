@@ -6,6 +6,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
+from protocol import contexts
 from protocol.parsing.addresses import parse_address, split_addresses
 from protocol.parsing.text_files import FileError, read_json
 from protocol.support.private_files import open_private
@@ -40,31 +41,47 @@ class Target:
     credentials: str = ""
     is_insecure: bool = False
 
+    @property
+    def role(self) -> str:
+        """The default role of the stored context that is in use, or "". Raises: ContextError."""
+        return contexts.default_role(self.credentials)
+
 
 def find_target(masters: str, credentials: str, is_insecure: bool) -> Target:
-    """Return the named cluster, or else the running dev cluster, or else the local master.
+    """Return the named cluster, the running dev cluster, the stored context or the local master.
 
     Raises: MisuseError for an invalid address, or if there are no credentials and `is_insecure`
-    is false; CommandError if the dev file is needed and malformed.
+    is false; CommandError or ContextError if the dev file or a context is needed and malformed.
     """
-    dev = None if masters and (credentials or is_insecure) else read_dev_file()
+    is_named = bool(masters and (credentials or is_insecure))
+    dev = None if is_named or contexts.is_selected() else read_dev_file()
     if not masters and dev is not None:
         return Target(dev.masters, credentials or dev.credentials, is_insecure)
-    addresses = split_addresses(masters or DEFAULT_MASTERS) or (masters,)
+    if not masters and not is_insecure and (context := contexts.find_context()):
+        return Target(context.masters, credentials or context.credentials)
+    addresses = parse_masters(masters or DEFAULT_MASTERS)
+    if not credentials and not is_insecure and dev is not None and addresses[0] in dev.masters:
+        credentials = dev.credentials
+    if not credentials and not is_insecure and (context := contexts.find_context(addresses)):
+        credentials = context.credentials
+    if not credentials and not is_insecure:
+        raise MisuseError(
+            f"no credentials for {','.join(addresses)}: pass --credentials FILE (or set "
+            "QUORATE_CREDENTIALS), or store them with `quorate login`, or pass --insecure if the "
+            "masters run without authentication; `quorate dev` starts a cluster that needs neither"
+        )
+    return Target(addresses, credentials, is_insecure)
+
+
+def parse_masters(masters: str) -> tuple[str, ...]:
+    """Return the addresses in the value of --masters. Raises: MisuseError."""
+    addresses = split_addresses(masters) or (masters,)
     try:
         for address in addresses:
             parse_address(address)
     except ValueError as error:
         raise MisuseError(f"--masters: {error}") from None
-    if not credentials and not is_insecure and dev is not None and addresses[0] in dev.masters:
-        credentials = dev.credentials
-    if not credentials and not is_insecure:
-        raise MisuseError(
-            f"no credentials for {','.join(addresses)}: pass --credentials FILE (or set "
-            "QUORATE_CREDENTIALS), or pass --insecure if the masters run without authentication; "
-            "`quorate dev` starts a cluster that needs neither"
-        )
-    return Target(addresses, credentials, is_insecure)
+    return addresses
 
 
 def dev_file() -> Path:

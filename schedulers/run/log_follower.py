@@ -6,7 +6,8 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 
 from protocol.errors import Denied, QuorateError
-from protocol.messages.operator import FileChunk, ReadFile
+from protocol.messages.operator import Failed, FileChunk, ReadFile
+from protocol.model.access import DENIED
 from protocol.model.file_chunks import ChunkAssembler
 from protocol.security.handshake import LinkIdentity
 from protocol.transport.operator_client import OperatorClient
@@ -22,6 +23,7 @@ LINE_BYTES_MAX = 64 << 10  # Longer lines are split.
 REMEDIES = {
     "SECRET_NEEDED": "; pass --credentials FILE",
     "WRONG_SECRET": "; check that the secret in --credentials matches the agent's",
+    "WRONG_ROLE": "; add the principal to the masters' log with `quorate user import`",
 }
 
 
@@ -52,7 +54,8 @@ class AgentOutput:
     """Reads files from one agent over a lazily opened connection.
 
     `locate` returns the agent's current address, and is also used if `address` is empty. `warn` is
-    called once with the reason if the files cannot be read.
+    called once with the reason if the files cannot be read. `connect` opens a client for an address
+    and a source; by default the client authenticates with `identity`.
     """
 
     def __init__(
@@ -61,10 +64,13 @@ class AgentOutput:
         identity: LinkIdentity,
         locate: Callable[[Source], Awaitable[str]],
         warn: Callable[[str], None],
+        connect: Callable[[str, Source], Awaitable[OperatorClient]] | None = None,
     ) -> None:
         self.is_denied = False  # The agent refused access, so a retry would fail too.
         self._address = address
-        self._identity = identity
+        self._connect = connect or (
+            lambda address, _: OperatorClient.connect_agent(address, identity, GIVE_UP_S)
+        )
         self._locate = locate
         self.warn = warn
         self._client: OperatorClient | None = None
@@ -91,6 +97,8 @@ class AgentOutput:
             except QuorateError as error:
                 await self._drop(client, error, source)
                 return None
+            if isinstance(answer, Failed) and answer.reason == DENIED:
+                await self._drop(client, Denied(answer.reason, answer.text), source)
         # The sandbox appears shortly after the launch, so the caller retries a refusal.
         return answer if isinstance(answer, FileChunk) else None
 
@@ -107,9 +115,7 @@ class AgentOutput:
                     self._next_try_s = asyncio.get_running_loop().time() + RETRY_S
                     return None
                 try:
-                    self._client = await OperatorClient.connect_agent(
-                        self._address, self._identity, GIVE_UP_S
-                    )
+                    self._client = await self._connect(self._address, source)
                     self.is_denied = False
                 except QuorateError as error:
                     await self._recover(error, source)

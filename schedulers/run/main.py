@@ -6,6 +6,7 @@ from typing import Annotated, Literal
 import typer
 import uvloop
 
+from protocol import contexts
 from protocol.errors import QuorateError
 from protocol.messages.framework import Revocable
 from protocol.support.flag_aliases import with_hidden_aliases
@@ -494,7 +495,10 @@ def run(
     role: Annotated[
         str,
         typer.Option(
-            metavar="NAME", help="Role whose resources the job uses.", rich_help_panel=PANEL_CLUSTER
+            metavar="NAME",
+            help="Role whose resources the job uses.",
+            show_default="the stored context's role, or default",
+            rich_help_panel=PANEL_CLUSTER,
         ),
     ] = "default",
     masters: Annotated[
@@ -503,7 +507,7 @@ def run(
             envvar="QUORATE_MASTERS",
             metavar="LIST",
             help="Comma-separated host:port addresses of the masters. A running `quorate dev` "
-            "cluster takes precedence over the default.",
+            "cluster, or else the stored context, takes precedence over the default.",
             rich_help_panel=PANEL_CLUSTER,
         ),
     ] = DEFAULT_MASTERS,
@@ -544,6 +548,9 @@ def run(
             job = GroupFile(group, context).make_job(name, instances)
         elif not durable or find_given(context):
             job = make_job(collect_job(given))
+        source = context.get_parameter_source("role")
+        if source is not None and source.name == "DEFAULT":
+            role = contexts.default_role(credentials) or role
         framework = Framework(
             name=job.name if job else name,
             masters=masters or DEFAULT_MASTERS,

@@ -1,8 +1,11 @@
 """Operator API queries that `quorate run` uses to locate agents and explain delays."""
 
+import getpass
+import socket
 from collections.abc import Collection
 
 from protocol.errors import QuorateError
+from protocol.messages.link import LinkRole
 from protocol.messages.operator import (
     Explain,
     Explanation,
@@ -14,6 +17,7 @@ from protocol.messages.operator import (
 )
 from protocol.security.handshake import LinkIdentity
 from protocol.transport.operator_client import OperatorClient
+from schedulers.identity import Framework
 from schedulers.run.log_follower import Source
 
 REQUEST_TIMEOUT_S = 3.0  # The timeout for connecting and for each response.
@@ -29,6 +33,14 @@ DELAYS = {
     "KEPT_BY_QUOTAS": QUOTA_HINT,
 }
 VOLUME_HINT = "`quorate volume list` shows the volumes, and `quorate volume create` creates one"
+
+
+def identify_reader(framework: Framework) -> LinkIdentity:
+    """Return the identity for queries and task output. Raises: ValueError."""
+    secrets, role = framework.credentials, LinkRole.OPERATOR
+    operators = (name for name in secrets.principals if secrets.may(name, role))
+    principal = next(operators, None) or framework.identify().principal
+    return LinkIdentity(role, f"{getpass.getuser()}@{socket.gethostname()}", principal, secrets)
 
 
 async def find_agent(masters: tuple[str, ...], identity: LinkIdentity, source: Source) -> str:

@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-import getpass
 import signal
-import socket
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from functools import partial
@@ -13,12 +11,12 @@ from math import inf
 from typing import TYPE_CHECKING
 
 from protocol.errors import Denied, TimedOut
-from protocol.messages.link import LinkRole
 from protocol.messages.values import TaskState, TaskStatus
 from protocol.model.task import is_ended
 from protocol.security.handshake import LinkIdentity
 from schedulers.driver import Driver
 from schedulers.identity import Framework
+from schedulers.run.agent_connector import AgentConnector
 from schedulers.run.errors import JournalRefused, TakenOver
 from schedulers.run.job import DETACHED_FAILOVER_S, Job
 from schedulers.run.log_follower import AgentOutput, Source, follow, write_stderr, write_stdout
@@ -27,6 +25,7 @@ from schedulers.run.operator_queries import (
     find_absent_volume,
     find_agent,
     find_shortage,
+    identify_reader,
 )
 from schedulers.run.progress import ProgressPrinter
 from schedulers.run.scheduler import JobScheduler
@@ -81,6 +80,7 @@ class Runner:
         self._journal = options.journal
         self._scheduler = JobScheduler(job, self, self._journal)
         self._driver = Driver(framework, self._scheduler)
+        self._connector = AgentConnector(self._masters, reader)
         self._outputs: dict[str, AgentOutput] = {}  # Keyed by agent ID.
         self._follows: dict[str, asyncio.Event] = {}  # Each event is set when its task ends.
         self._following: list[asyncio.Task[str]] = []
@@ -119,6 +119,7 @@ class Runner:
                 each.cancel()
             for output in self._outputs.values():
                 await output.close()
+            await self._connector.close()
         return status
 
     # The next five methods implement `Listener`.
@@ -248,7 +249,8 @@ class Runner:
         output = self._outputs.get(status.agent_id)
         if output is None:
             locate = partial(find_agent, self._masters, self._reader)
-            output = AgentOutput(address, self._reader, locate, self._progress.warn)
+            connect = partial(self._connector.connect, status.agent_id)
+            output = AgentOutput(address, self._reader, locate, self._progress.warn, connect)
             self._outputs[status.agent_id] = output
         mark = self._job.tasks[status.task_id][1]
         prefix = f"{mark}| ".encode() if mark else b""
@@ -325,11 +327,7 @@ async def run_job(
     job: Job, framework: Framework, progress: ProgressPrinter, options: RunOptions
 ) -> int:
     """Run the job and return the exit status. Raises: ValueError for a bad address or secret."""
-    secrets = framework.credentials
-    role = LinkRole.OPERATOR  # Agents serve sandbox files only to operators.
-    principal = secrets.principal_for(role)
-    name = f"{getpass.getuser()}@{socket.gethostname()}"
-    reader = LinkIdentity(role, name, principal, secrets)
+    reader = identify_reader(framework)
 
     def print_detached(framework_id: str, tasks: list[str]) -> None:
         names = [f"{framework_id}/{task}" for task in tasks]

@@ -4,6 +4,7 @@ import sys
 from collections.abc import Sequence
 
 from protocol.messages.operator import (
+    CheckAccess,
     Done,
     FrameworkView,
     KillTaskByOperator,
@@ -12,9 +13,11 @@ from protocol.messages.operator import (
     ListRoles,
     ListTasks,
     OfferView,
+    Permission,
     RemoveFramework,
     SetWeight,
     TaskView,
+    Verdicts,
 )
 from protocol.model.task import TERMINAL
 from protocol.support.flags import confirm
@@ -23,7 +26,7 @@ from protocol.support.text import count_of
 from protocol.transport.operator_client import OperatorClient
 from quorate.cli.client import ask, connect, list_all, run, send_over
 from quorate.cli.commands.agent.drain import print_truncated
-from quorate.cli.target import CommandError, Target
+from quorate.cli.target import CommandError, RefusedError, Target
 
 SECOND_NS = 1_000_000_000
 CANDIDATES_MAX = 10
@@ -61,14 +64,19 @@ def kill_tasks(
     run(_kill_tasks(target, tasks, grace_s, is_plan))
 
 
-async def find_task(client: OperatorClient, name: str, *, is_all: bool) -> TaskView:
+async def find_task(
+    client: OperatorClient, name: str, *, is_all: bool, action: str = "view"
+) -> TaskView:
     """Return the latest launch of the task with this name.
 
-    With `is_all`, fall back to ended tasks if no active task has the name.
+    With `is_all`, fall back to ended tasks if no active task has the name. `action` is the
+    permission that the error names if the rules may hide the task.
 
     Raises: CommandError if there is no such task, or if several frameworks have one.
     """
     views = await list_all(client, ListTasks(task=name))
+    if not views:
+        await _check_hidden(client, name, action)
     living = [view for view in views if view.status.state not in TERMINAL]
     if living or not is_all:
         views = living
@@ -82,6 +90,21 @@ async def find_task(client: OperatorClient, name: str, *, is_all: bool) -> TaskV
         raise CommandError(f"{name} is ambiguous; name one of\n{listed}{more}")
     newest: TaskView = max(views, key=lambda view: view.status.launch)
     return newest
+
+
+async def _check_hidden(client: OperatorClient, name: str, action: str) -> None:
+    """Raises: CommandError if the caller cannot see all tasks, so that one may have this name."""
+    if not await client.is_encrypted():  # The masters may predate access control.
+        return
+    found = await client.ask(CheckAccess(permissions=(Permission("view"),)))
+    if not isinstance(found, Verdicts) or found.verdicts[0].is_allowed:
+        return
+    raise RefusedError(
+        f"no task {name} in the roles that {found.principal} may view; a task of another role "
+        f"needs the permission `{action}` in that role; see `quorate task list -a` and "
+        "`quorate acl list`",
+        "UNKNOWN_TASK",
+    )
 
 
 async def _set_weight(target: Target, role: str, weight_milli: int, is_plan: bool) -> None:
@@ -98,12 +121,14 @@ async def _set_weight(target: Target, role: str, weight_milli: int, is_plan: boo
         sys.stderr.write(f"quorate: role {role} has no framework yet\n")
 
 
-async def find_container_task(client: OperatorClient, name: str, *, is_all: bool) -> TaskView:
+async def find_container_task(
+    client: OperatorClient, name: str, *, is_all: bool, action: str = "view"
+) -> TaskView:
     """Return the task that owns the named task's container: the task itself or its executor.
 
     Raises: CommandError.
     """
-    view = await find_task(client, name, is_all=is_all)
+    view = await find_task(client, name, is_all=is_all, action=action)
     if executor := view.description.execution.executor:
         return await find_task(client, f"{view.status.framework_id}/{executor}", is_all=is_all)
     return view
@@ -129,7 +154,7 @@ async def _kill_tasks(
     client = await connect(target)
     try:
         for name in tasks:
-            view = await find_task(client, name, is_all=False)
+            view = await find_task(client, name, is_all=False, action="kill")
             status = view.status
             if is_plan:
                 where = f"{status.state.name} on {view.agent_hostname}"

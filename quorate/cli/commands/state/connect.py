@@ -36,7 +36,7 @@ Masters = Annotated[
         envvar="QUORATE_MASTERS",
         metavar="LIST",
         help="Comma-separated host:port addresses of the masters.",
-        show_default=f"the running dev cluster, or {DEFAULT_MASTERS}",
+        show_default=f"the running dev cluster, the stored context, or {DEFAULT_MASTERS}",
     ),
 ]
 Credentials = Annotated[

@@ -13,9 +13,9 @@ from protocol.model.file_chunks import ChunkAssembler
 from protocol.support.tables import Column, print_table
 from protocol.support.text import escape
 from protocol.transport.operator_client import OperatorClient
-from quorate.cli.client import connect, identify, now_ns, run, send_over
-from quorate.cli.commands.actions import find_container_task
+from quorate.cli.client import now_ns, run, send_over
 from quorate.cli.commands.log.format import plain
+from quorate.cli.commands.task.agent_access import open_task
 from quorate.cli.output.tables import format_age, size
 from quorate.cli.target import CommandError, RefusedError, Target
 
@@ -87,23 +87,9 @@ def save_files(target: Target, task: str, path: str, destination: str) -> None:
     run(_save_files(target, task, path, destination))
 
 
-async def _open(target: Target, task: str) -> Sandbox:
-    masters = await connect(target)
-    try:
-        view = await find_container_task(masters, task, is_all=True)
-    finally:
-        await masters.close()
-    if not view.agent_address:
-        raise CommandError(f"the agent {view.status.agent_id} of this task is no longer known")
-    return Sandbox(await OperatorClient.connect_agent(view.agent_address, identify(target)), view)
-
-
 async def _show_files(target: Target, task: str, path: str, form: str) -> None:
-    sandbox = await _open(target, task)
-    try:
-        views = await _list_path(sandbox, path)
-    finally:
-        await sandbox.agent.close()
+    async with open_task(target, task, "logs", is_all=True) as (view, agent):
+        views = await _list_path(Sandbox(agent, view), path)
     if form == "json":
         sys.stdout.write(json.dumps([plain(view) for view in views], indent=2) + "\n")
         return
@@ -123,8 +109,8 @@ async def _list_path(sandbox: Sandbox, path: str) -> list[FileView]:
 
 
 async def _save_files(target: Target, task: str, path: str, destination: str) -> None:
-    sandbox = await _open(target, task)
-    try:
+    async with open_task(target, task, "logs", is_all=True) as (view, agent):
+        sandbox = Sandbox(agent, view)
         if destination == "-":
             await sandbox.copy(path, 1)
         elif await _is_directory(sandbox, path):
@@ -135,8 +121,6 @@ async def _save_files(target: Target, task: str, path: str, destination: str) ->
             await _save_file(
                 sandbox, path, local_path / name if local_path.is_dir() else local_path
             )
-    finally:
-        await sandbox.agent.close()
 
 
 async def _is_directory(sandbox: Sandbox, path: str) -> bool:

@@ -11,14 +11,14 @@ from protocol.support.stdout import check_stdout_open
 from protocol.transport.operator_client import OperatorClient
 from quorate.cli.client import connect, list_all, run, send_over
 from quorate.cli.commands.status import find_object, has_ended
+from quorate.cli.commands.task.agent_access import connect_to_agent
 from quorate.cli.commands.task.logs import (
     LogOptions,
-    connect_to_agent,
     copy_output,
     explain_missing_output,
     write_stdout,
 )
-from quorate.cli.target import CommandError, Target
+from quorate.cli.target import CommandError, RefusedError, Target
 
 POLL_S = 1.0  # The interval at which the masters are asked for new tasks.
 READS_MAX = 16  # Concurrent reads. An agent refuses more than 64 from all of its clients.
@@ -136,13 +136,24 @@ class FrameworkReader:
         latest = {view.status.task_id: view for view in views}
         return [view for view in latest.values() if not view.description.execution.executor]
 
+    async def _connect(self, view: TaskView) -> OperatorClient:
+        """Return the shared client for a task's agent. Raises: CommandError, Unavailable."""
+        address = view.agent_address
+        while (shared := self._agents.get(address)) is not None:
+            try:
+                return await shared
+            except RefusedError:  # The refusal concerns the grant of another task.
+                if self._agents.get(address) is shared:
+                    del self._agents[address]
+        connecting = connect_to_agent(self._target, self._masters, view, "logs")
+        own = self._agents[address] = asyncio.create_task(connecting)
+        return await own
+
     async def _copy(self, view: TaskView, options: LogOptions) -> None:
-        status, address = view.status, view.agent_address
-        if address not in self._agents:
-            self._agents[address] = asyncio.create_task(connect_to_agent(self._target, view))
+        status = view.status
 
         async def read(request: ReadFile) -> FileChunk:
-            agent = await self._agents[address]
+            agent = await self._connect(view)
             async with self._reads:
                 return await send_over(agent, request, FileChunk)
 

@@ -13,8 +13,9 @@ from protocol.model.file_chunks import ChunkAssembler
 from protocol.model.task import TERMINAL
 from protocol.support.stdout import check_stdout_open
 from protocol.transport.operator_client import OperatorClient
-from quorate.cli.client import connect, identify, list_all, run, send_over
+from quorate.cli.client import connect, list_all, run, send_over
 from quorate.cli.commands.actions import find_container_task
+from quorate.cli.commands.task.agent_access import connect_to_agent
 from quorate.cli.commands.task.tail import Read, find_tail
 from quorate.cli.target import CommandError, Target
 
@@ -52,7 +53,11 @@ def print_log(target: Target, name: str, options: LogOptions) -> bool:
 async def read_log(target: Target, view: TaskView, file: str) -> bytes:
     """Return a task's output so far. Raises: CommandError, Unavailable, Denied."""
     found: list[bytes] = []
-    await _connect_and_copy(target, view, LogOptions(file), found.append)
+    masters = await connect(target)
+    try:
+        await _connect_and_copy(target, masters, view, LogOptions(file), found.append)
+    finally:
+        await masters.close()
     return b"".join(found)
 
 
@@ -61,9 +66,16 @@ async def _print_log(target: Target, name: str, options: LogOptions) -> bool:
     try:
         if not await list_all(client, ListTasks(task=name)) and await _is_framework(client, name):
             return False
-        view = await find_container_task(client, name, is_all=True)
+        view = await find_container_task(client, name, is_all=True, action="logs")
+        await _print_task_log(target, client, view, options)
     finally:
         await client.close()
+    return True
+
+
+async def _print_task_log(
+    target: Target, masters: OperatorClient, view: TaskView, options: LogOptions
+) -> None:
     no_output_reason = explain_missing_output(view.status)
     has_written = False
 
@@ -73,13 +85,12 @@ async def _print_log(target: Target, name: str, options: LogOptions) -> bool:
         write_stdout(content)
 
     try:
-        await _connect_and_copy(target, view, options, write)
+        await _connect_and_copy(target, masters, view, options, write)
     except (CommandError, Unavailable):  # A task that never ran may have no sandbox or no agent.
         if not no_output_reason:
             raise
     if no_output_reason and not has_written:
         raise CommandError(no_output_reason)
-    return True
 
 
 async def _is_framework(client: OperatorClient, name: str) -> bool:
@@ -99,17 +110,14 @@ def explain_missing_output(status: TaskStatus) -> str:
     return f"{text}: {status.message}" if status.message else text
 
 
-async def connect_to_agent(target: Target, view: TaskView) -> OperatorClient:
-    """Return a client for a task's agent. Raises: CommandError, Unavailable, Denied."""
-    if not view.agent_address:
-        raise CommandError(f"the agent {view.status.agent_id} of this task is no longer known")
-    return await OperatorClient.connect_agent(view.agent_address, identify(target))
-
-
 async def _connect_and_copy(
-    target: Target, view: TaskView, options: LogOptions, take: Callable[[bytes], object]
+    target: Target,
+    masters: OperatorClient,
+    view: TaskView,
+    options: LogOptions,
+    take: Callable[[bytes], object],
 ) -> None:
-    agent = await connect_to_agent(target, view)
+    agent = await connect_to_agent(target, masters, view, "logs")
     try:
         await copy_output(partial(send_over, agent, answer=FileChunk), view.status, options, take)
     finally:

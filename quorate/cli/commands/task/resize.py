@@ -51,7 +51,7 @@ async def _resize(
 ) -> None:
     client = await connect(target)
     try:
-        view = await find_task(client, name, is_all=False)
+        view = await find_task(client, name, is_all=False, action="resize")
         key = f"{view.status.framework_id}/{view.status.task_id}"
         request = ResizeTaskByOperator(
             framework_id=view.status.framework_id,

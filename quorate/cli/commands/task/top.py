@@ -8,12 +8,12 @@ from dataclasses import asdict, dataclass, replace
 from typing import Any
 
 from protocol.errors import Unavailable
-from protocol.messages.operator import ListTasks, ListUsage, TaskUsage, TaskView, Usages
+from protocol.messages.operator import IssueGrant, ListTasks, ListUsage, TaskUsage, TaskView, Usages
 from protocol.messages.values import ContainerUsage
 from protocol.support.tables import Column, print_table
 from protocol.transport.operator_client import OperatorClient
-from quorate.cli.client import fetch_list, identify, now_ns, run, send_over
-from quorate.cli.commands.task.exec import connect_agent_of
+from quorate.cli.client import connect, list_all, now_ns, run, send_over
+from quorate.cli.commands.task.agent_access import connect_for, open_task
 from quorate.cli.output.tables import amount, format_age, size
 from quorate.cli.target import CommandError, Target
 
@@ -57,12 +57,9 @@ def show_samples(target: Target, task: str, form: str) -> None:
 
 
 async def _ask_samples(target: Target, task: str) -> TaskUsage:
-    view, agent = await connect_agent_of(target, task)
-    request = ListUsage(framework_id=view.status.framework_id, task_id=view.status.task_id)
-    try:
+    async with open_task(target, task, "view", is_all=False) as (view, agent):
+        request = ListUsage(framework_id=view.status.framework_id, task_id=view.status.task_id)
         found = await send_over(agent, request, Usages)
-    finally:
-        await agent.close()
     if not found.usages:
         raise CommandError(f"{task} has not been measured yet; try again in a few seconds")
     return found.usages[0]
@@ -70,7 +67,16 @@ async def _ask_samples(target: Target, task: str) -> TaskUsage:
 
 async def _find(target: Target, agent: str) -> tuple[list[TaskWithUsage], list[str]]:
     """Return the running tasks with their usage, and the IDs of unresponsive agents."""
-    views = await fetch_list(target, ListTasks(agent_id=agent))
+    masters = await connect(target)
+    try:
+        return await _measure(target, masters, await list_all(masters, ListTasks(agent_id=agent)))
+    finally:
+        await masters.close()
+
+
+async def _measure(
+    target: Target, masters: OperatorClient, views: list[TaskView]
+) -> tuple[list[TaskWithUsage], list[str]]:
     tasks = {view.status.launch: view for view in views}
     addresses = {view.agent_address: view.status.agent_id for view in views if view.agent_address}
     gate = asyncio.Semaphore(AGENTS_AT_ONCE)
@@ -79,7 +85,7 @@ async def _find(target: Target, agent: str) -> tuple[list[TaskWithUsage], list[s
     async def ask(address: str) -> list[TaskUsage]:
         async with gate:
             try:
-                return await _ask_agent(target, address)
+                return await _ask_agent(target, masters, addresses[address], address)
             except (Unavailable, CommandError):
                 unresponsive.append(addresses[address])
                 return []
@@ -89,8 +95,11 @@ async def _find(target: Target, agent: str) -> tuple[list[TaskWithUsage], list[s
     return [TaskWithUsage(tasks[each.launch], each) for each in used], sorted(unresponsive)
 
 
-async def _ask_agent(target: Target, address: str) -> list[TaskUsage]:
-    client = await OperatorClient.connect_agent(address, identify(target), AGENT_S_MAX)
+async def _ask_agent(
+    target: Target, masters: OperatorClient, agent_id: str, address: str
+) -> list[TaskUsage]:
+    grant = IssueGrant(action="view", agent_id=agent_id)
+    client = await connect_for(target, masters, grant, address, AGENT_S_MAX)
     found: list[TaskUsage] = []
     request = ListUsage()
     try:
