@@ -28,6 +28,7 @@ from protocol.codecs.values import (
     read_group,
     read_label,
     read_mount,
+    read_task_totals,
     read_uri,
     read_variable,
     write_task_description,
@@ -41,6 +42,7 @@ from protocol.messages.values import (
     GROUP_UNSET,
     TASK_DESCRIPTION_UNSET,
     TASK_STATUS_UNSET,
+    TASK_TOTALS_UNSET,
     VOLUME_UNSET,
     Check,
     CheckKind,
@@ -203,10 +205,12 @@ _TASK_STATUS__RESIZE = _TASK_STATUS["resize"]
 _TASK_STATUS__RESIZE_REFUSED = _TASK_STATUS["resizeRefused"]
 _TASK_STATUS__HEALTH = _TASK_STATUS["health"]
 _TASK_STATUS__READINESS = _TASK_STATUS["readiness"]
+_TASK_STATUS__USAGE = _TASK_STATUS["usage"]
 
 
 def read_task_status(reader: Any) -> TaskStatus:
     get = reader._get_by_field
+    has = reader._has_by_field
     return TaskStatus(
         get(_TASK_STATUS__FRAMEWORK_ID),
         get(_TASK_STATUS__TASK_ID),
@@ -224,6 +228,9 @@ def read_task_status(reader: Any) -> TaskStatus:
         get(_TASK_STATUS__RESIZE_REFUSED),
         _VERDICT_MEMBERS[get(_TASK_STATUS__HEALTH).raw],
         _VERDICT_MEMBERS[get(_TASK_STATUS__READINESS).raw],
+        read_task_totals(get(_TASK_STATUS__USAGE))
+        if has(_TASK_STATUS__USAGE)
+        else TASK_TOTALS_UNSET,
     )
 
 
@@ -519,7 +526,7 @@ _CHECKPOINT_EVENT_READERS: dict[str, loader.Arm[CheckpointEvent]] = {
     "agentNamed": (_CHECKPOINT_EVENT__AGENT_NAMED, read_agent_named, 1),
     "bootNoted": (_CHECKPOINT_EVENT__BOOT_NOTED, read_boot_noted, 1),
     "taskAccepted": (_CHECKPOINT_EVENT__TASK_ACCEPTED, read_task_accepted, 60),
-    "stateChanged": (_CHECKPOINT_EVENT__STATE_CHANGED, read_state_changed, 18),
+    "stateChanged": (_CHECKPOINT_EVENT__STATE_CHANGED, read_state_changed, 25),
     "statusAcknowledged": (_CHECKPOINT_EVENT__STATUS_ACKNOWLEDGED, read_status_acknowledged, 4),
     "killAccepted": (_CHECKPOINT_EVENT__KILL_ACCEPTED, read_kill_accepted, 6),
     "taskForgotten": (_CHECKPOINT_EVENT__TASK_FORGOTTEN, read_task_forgotten, 3),

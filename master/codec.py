@@ -79,6 +79,7 @@ from protocol.codecs.values import (
     read_reservation,
     read_secret_verifier,
     read_static_reservation,
+    read_task_totals,
     read_uri,
     read_variable,
     write_access_rule,
@@ -107,6 +108,7 @@ from protocol.messages.values import (
     SECRET_VERIFIER_UNSET,
     TASK_DESCRIPTION_UNSET,
     TASK_STATUS_UNSET,
+    TASK_TOTALS_UNSET,
     VOLUME_UNSET,
     Check,
     CheckKind,
@@ -325,10 +327,12 @@ _TASK_STATUS__RESIZE = _TASK_STATUS["resize"]
 _TASK_STATUS__RESIZE_REFUSED = _TASK_STATUS["resizeRefused"]
 _TASK_STATUS__HEALTH = _TASK_STATUS["health"]
 _TASK_STATUS__READINESS = _TASK_STATUS["readiness"]
+_TASK_STATUS__USAGE = _TASK_STATUS["usage"]
 
 
 def read_task_status(reader: Any) -> TaskStatus:
     get = reader._get_by_field
+    has = reader._has_by_field
     return TaskStatus(
         get(_TASK_STATUS__FRAMEWORK_ID),
         get(_TASK_STATUS__TASK_ID),
@@ -346,6 +350,9 @@ def read_task_status(reader: Any) -> TaskStatus:
         get(_TASK_STATUS__RESIZE_REFUSED),
         _VERDICT_MEMBERS[get(_TASK_STATUS__HEALTH).raw],
         _VERDICT_MEMBERS[get(_TASK_STATUS__READINESS).raw],
+        read_task_totals(get(_TASK_STATUS__USAGE))
+        if has(_TASK_STATUS__USAGE)
+        else TASK_TOTALS_UNSET,
     )
 
 
@@ -622,6 +629,7 @@ _TASK_LAUNCHED__AGENT_ID = _TASK_LAUNCHED["agentId"]
 _TASK_LAUNCHED__ROLE = _TASK_LAUNCHED["role"]
 _TASK_LAUNCHED__DESCRIPTION = _TASK_LAUNCHED["description"]
 _TASK_LAUNCHED__DRAWS = _TASK_LAUNCHED["draws"]
+_TASK_LAUNCHED__WAITED_NS = _TASK_LAUNCHED["waitedNs"]
 
 
 def read_task_launched(reader: Any) -> TaskLaunched:
@@ -636,6 +644,7 @@ def read_task_launched(reader: Any) -> TaskLaunched:
         if has(_TASK_LAUNCHED__DESCRIPTION)
         else TASK_DESCRIPTION_UNSET,
         loader.read_structs(get(_TASK_LAUNCHED__DRAWS), read_draw, 5),
+        get(_TASK_LAUNCHED__WAITED_NS),
     )
 
 
@@ -655,6 +664,8 @@ def write_task_launched(message: TaskLaunched, builder: Any) -> None:
         )
     if message.draws:
         loader.write_structs(builder, _TASK_LAUNCHED__DRAWS, message.draws, write_draw)
+    if message.waited_ns:
+        put(_TASK_LAUNCHED__WAITED_NS, message.waited_ns)
 
 
 _TASK_UPDATED = _EVENTS.TaskUpdated.schema.fields
@@ -1779,8 +1790,8 @@ _EVENT_READERS: dict[str, loader.Arm[Event]] = {
     "rolesRevived": (_EVENT__ROLES_REVIVED, read_roles_revived, 2),
     "agentAdmitted": (_EVENT__AGENT_ADMITTED, read_agent_admitted, 13),
     "agentUnreachable": (_EVENT__AGENT_UNREACHABLE, read_agent_unreachable, 1),
-    "taskLaunched": (_EVENT__TASK_LAUNCHED, read_task_launched, 60),
-    "taskUpdated": (_EVENT__TASK_UPDATED, read_task_updated, 13),
+    "taskLaunched": (_EVENT__TASK_LAUNCHED, read_task_launched, 61),
+    "taskUpdated": (_EVENT__TASK_UPDATED, read_task_updated, 20),
     "updateAcknowledged": (_EVENT__UPDATE_ACKNOWLEDGED, read_update_acknowledged, 4),
     "killRequested": (_EVENT__KILL_REQUESTED, read_kill_requested, 4),
     "weightSet": (_EVENT__WEIGHT_SET, read_weight_set, 2),

@@ -48,12 +48,28 @@ struct VolumeReports { reports @0 :List(VolumeReport); }
 struct Resize { frameworkId @0 :Text; taskId @1 :Text; launch @2 :UInt64; number @3 :UInt64; resources @4 :V.Resources; }
 struct ResizeTasks { resizes @0 :List(Resize); }
 struct FrameworkUsage { frameworkId @0 :Text; role @1 :Text; usage @2 :V.ContainerUsage; containers @3 :UInt32; }
+# The usage of the tasks of one framework and role that have the same name.
+struct WorkloadUsage {
+  frameworkId @0 :Text; role @1 :Text; name @2 :Text;
+  # The increase of each counter that no earlier report has delivered.
+  cpuNs @3 :UInt64; throttledNs @4 :UInt64; periods @5 :UInt64; throttledPeriods @6 :UInt64; oomKills @7 :UInt64;
+  ioReadBytes @8 :UInt64; ioWriteBytes @9 :UInt64; receivedBytes @10 :UInt64; sentBytes @11 :UInt64;
+  # Averages over the last sampling interval. `cpusMicro` is in millionths of a core.
+  cpusMicro @12 :UInt64; workingSetBytes @13 :UInt64; memoryBytes @14 :UInt64; memoryRssBytes @15 :UInt64; diskBytes @16 :UInt64;
+  # The highest usage of a single task in that interval.
+  taskCpusMicroMax @17 :UInt64; taskWorkingSetBytesMax @18 :UInt64;
+}
+# The leader has counted the usage reports up to `number`. The agent resends any others.
+struct UsageCounted { number @0 :UInt64; }
 struct AgentUsage {
   frameworks @0 :List(FrameworkUsage);   # Totals over the running containers of each framework.
   # `slack` is the agent's estimate of the resources that its tasks hold and will not use.
   knowsSlack @1 :Bool; slack @2 :V.Resources;
   # Replaces `RegisterAgent.busyPorts`.
   busyPorts @3 :V.Resources;
+  # A report with a `number` has `workloads`, which replace `frameworks`.
+  number @5 :UInt64; workloads @6 :List(WorkloadUsage);
+  isRepeat @7 :Bool;              # The report repeats the previous one with new `busyPorts`.
   clockNs @4 :Int64;              # Replaces `RegisterAgent.clockNs`.
 }
 # A framework message between a scheduler and its executor, in either direction.
@@ -69,5 +85,6 @@ struct AgentMessage { union {
   keepVolumes @9 :KeepVolumes; removeVolumes @10 :RemoveVolumes; volumeReports @11 :VolumeReports;
   resizeTasks @12 :ResizeTasks;
   passedNote @13 :PassedNote;
+  usageCounted @15 :UsageCounted;
   revokeGrants @14 :RevokeGrants;
 } }

@@ -160,6 +160,7 @@ struct TaskView {
   status @0 :V.TaskStatus; description @1 :V.TaskDescription; role @2 :Text;
   agentAddress @3 :Text; agentHostname @4 :Text; launchedNs @5 :Int64; frameworkName @6 :Text;
   wanted @7 :V.Resources;         # The target of a resize in progress. Empty: no resize.
+  waitedNs @8 :Int64;             # The time from the resource request to the launch, or 0.
 }
 # An outstanding offer. `rivalOf` is the shared offer of the same resources to another framework.
 struct OfferView { offerId @0 :Text; frameworkId @1 :Text; agentId @2 :Text; role @3 :Text; resources @4 :V.Resources; madeNs @5 :Int64; hostname @6 :Text; rivalOf @7 :Text; isRevocable @8 :Bool; }

@@ -295,6 +295,18 @@ enum TaskReason {
   cutOff @30;                     # The task's disconnect timeout expired.
 }
 
+# The recorded totals of an ended task.
+struct TaskTotals {
+  # The agent measured the container. Otherwise only `waitedNs` is valid.
+  isMeasured @0 :Bool;
+  cpuNs @1 :UInt64;
+  memoryPeakBytes @2 :UInt64;     # The kernel's high-water mark, which includes page cache.
+  oomKills @3 :UInt64;            # Processes that the kernel killed for lack of memory.
+  runNs @4 :Int64;                # The time from the container's start to its exit.
+  # The time from the framework's resource request to the launch. 0: there was no request.
+  waitedNs @5 :Int64;
+}
+
 # A status update of a task.
 struct TaskStatus {
   frameworkId @0 :Text; taskId @1 :Text; agentId @2 :Text;
@@ -313,6 +325,7 @@ struct TaskStatus {
   # or the task has no health check.
   health @14 :Verdict;
   readiness @15 :Verdict;
+  usage @16 :TaskTotals;          # Set in a terminal status, from log version 2.
 }
 
 # One sample of a container's resource usage.
@@ -336,6 +349,8 @@ struct ContainerUsage {
   diskBytes @25 :UInt64;
   # The number of the container's processes that the kernel killed for lack of memory.
   oomKills @26 :UInt64;
+  # `memoryBytes` without the inactive page cache, which the kernel reclaims first.
+  workingSetBytes @27 :UInt64;
 }
 
 # A salted SCRAM-SHA-256 verifier. It can check a secret but cannot be used in place of one.

@@ -123,6 +123,7 @@ class TaskLaunched:
     role: str = ""
     description: TaskDescription = TASK_DESCRIPTION_UNSET
     draws: tuple[Draw, ...] = ()
+    waited_ns: int = 0
 
 
 @record

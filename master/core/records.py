@@ -59,6 +59,7 @@ class Task:
     draws: tuple[Draw, ...] = ()  # The reserved portions of the task's resources.
     resize: ResizeOrder | None = None
     resizes: int = 0  # Number of the latest resize.
+    waited_ns: int = 0  # Time from the framework's resource request to the launch.
 
     @property
     def key(self) -> TaskKey:

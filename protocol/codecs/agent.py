@@ -40,8 +40,10 @@ from protocol.messages.agent import (
     RevokeGrants,
     StatusAcknowledgement,
     StatusUpdates,
+    UsageCounted,
     VolumeReport,
     VolumeReports,
+    WorkloadUsage,
 )
 from protocol.messages.values import (
     CONTAINER_USAGE_UNSET,
@@ -86,7 +88,7 @@ def read_register_agent(reader: Any) -> RegisterAgent:
         loader.read_structs(get(_REGISTER_AGENT__ATTRIBUTES), read_attribute, 2),
         get(_REGISTER_AGENT__BOOT_ID),
         get(_REGISTER_AGENT__VERSION),
-        loader.read_structs(get(_REGISTER_AGENT__TASKS), read_task_status, 11),
+        loader.read_structs(get(_REGISTER_AGENT__TASKS), read_task_status, 18),
         tuple(get(_REGISTER_AGENT__ISOLATION)),
         loader.read_structs(get(_REGISTER_AGENT__RESERVED), read_static_reservation, 5),
         loader.read_structs(get(_REGISTER_AGENT__VOLUMES), read_volume, 9),
@@ -192,7 +194,7 @@ _STATUS_UPDATES__STATUSES = _STATUS_UPDATES["statuses"]
 def read_status_updates(reader: Any) -> StatusUpdates:
     get = reader._get_by_field
     return StatusUpdates(
-        loader.read_structs(get(_STATUS_UPDATES__STATUSES), read_task_status, 11),
+        loader.read_structs(get(_STATUS_UPDATES__STATUSES), read_task_status, 18),
     )
 
 
@@ -513,22 +515,134 @@ def write_framework_usage(message: FrameworkUsage, builder: Any) -> None:
         put(_FRAMEWORK_USAGE__CONTAINERS, message.containers)
 
 
+_WORKLOAD_USAGE = _AGENT.WorkloadUsage.schema.fields
+_WORKLOAD_USAGE__FRAMEWORK_ID = _WORKLOAD_USAGE["frameworkId"]
+_WORKLOAD_USAGE__ROLE = _WORKLOAD_USAGE["role"]
+_WORKLOAD_USAGE__NAME = _WORKLOAD_USAGE["name"]
+_WORKLOAD_USAGE__CPU_NS = _WORKLOAD_USAGE["cpuNs"]
+_WORKLOAD_USAGE__THROTTLED_NS = _WORKLOAD_USAGE["throttledNs"]
+_WORKLOAD_USAGE__PERIODS = _WORKLOAD_USAGE["periods"]
+_WORKLOAD_USAGE__THROTTLED_PERIODS = _WORKLOAD_USAGE["throttledPeriods"]
+_WORKLOAD_USAGE__OOM_KILLS = _WORKLOAD_USAGE["oomKills"]
+_WORKLOAD_USAGE__IO_READ_BYTES = _WORKLOAD_USAGE["ioReadBytes"]
+_WORKLOAD_USAGE__IO_WRITE_BYTES = _WORKLOAD_USAGE["ioWriteBytes"]
+_WORKLOAD_USAGE__RECEIVED_BYTES = _WORKLOAD_USAGE["receivedBytes"]
+_WORKLOAD_USAGE__SENT_BYTES = _WORKLOAD_USAGE["sentBytes"]
+_WORKLOAD_USAGE__CPUS_MICRO = _WORKLOAD_USAGE["cpusMicro"]
+_WORKLOAD_USAGE__WORKING_SET_BYTES = _WORKLOAD_USAGE["workingSetBytes"]
+_WORKLOAD_USAGE__MEMORY_BYTES = _WORKLOAD_USAGE["memoryBytes"]
+_WORKLOAD_USAGE__MEMORY_RSS_BYTES = _WORKLOAD_USAGE["memoryRssBytes"]
+_WORKLOAD_USAGE__DISK_BYTES = _WORKLOAD_USAGE["diskBytes"]
+_WORKLOAD_USAGE__TASK_CPUS_MICRO_MAX = _WORKLOAD_USAGE["taskCpusMicroMax"]
+_WORKLOAD_USAGE__TASK_WORKING_SET_BYTES_MAX = _WORKLOAD_USAGE["taskWorkingSetBytesMax"]
+
+
+def read_workload_usage(reader: Any) -> WorkloadUsage:
+    get = reader._get_by_field
+    return WorkloadUsage(
+        get(_WORKLOAD_USAGE__FRAMEWORK_ID),
+        get(_WORKLOAD_USAGE__ROLE),
+        get(_WORKLOAD_USAGE__NAME),
+        get(_WORKLOAD_USAGE__CPU_NS),
+        get(_WORKLOAD_USAGE__THROTTLED_NS),
+        get(_WORKLOAD_USAGE__PERIODS),
+        get(_WORKLOAD_USAGE__THROTTLED_PERIODS),
+        get(_WORKLOAD_USAGE__OOM_KILLS),
+        get(_WORKLOAD_USAGE__IO_READ_BYTES),
+        get(_WORKLOAD_USAGE__IO_WRITE_BYTES),
+        get(_WORKLOAD_USAGE__RECEIVED_BYTES),
+        get(_WORKLOAD_USAGE__SENT_BYTES),
+        get(_WORKLOAD_USAGE__CPUS_MICRO),
+        get(_WORKLOAD_USAGE__WORKING_SET_BYTES),
+        get(_WORKLOAD_USAGE__MEMORY_BYTES),
+        get(_WORKLOAD_USAGE__MEMORY_RSS_BYTES),
+        get(_WORKLOAD_USAGE__DISK_BYTES),
+        get(_WORKLOAD_USAGE__TASK_CPUS_MICRO_MAX),
+        get(_WORKLOAD_USAGE__TASK_WORKING_SET_BYTES_MAX),
+    )
+
+
+def write_workload_usage(message: WorkloadUsage, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.framework_id:
+        put(_WORKLOAD_USAGE__FRAMEWORK_ID, message.framework_id)
+    if message.role:
+        put(_WORKLOAD_USAGE__ROLE, message.role)
+    if message.name:
+        put(_WORKLOAD_USAGE__NAME, message.name)
+    if message.cpu_ns:
+        put(_WORKLOAD_USAGE__CPU_NS, message.cpu_ns)
+    if message.throttled_ns:
+        put(_WORKLOAD_USAGE__THROTTLED_NS, message.throttled_ns)
+    if message.periods:
+        put(_WORKLOAD_USAGE__PERIODS, message.periods)
+    if message.throttled_periods:
+        put(_WORKLOAD_USAGE__THROTTLED_PERIODS, message.throttled_periods)
+    if message.oom_kills:
+        put(_WORKLOAD_USAGE__OOM_KILLS, message.oom_kills)
+    if message.io_read_bytes:
+        put(_WORKLOAD_USAGE__IO_READ_BYTES, message.io_read_bytes)
+    if message.io_write_bytes:
+        put(_WORKLOAD_USAGE__IO_WRITE_BYTES, message.io_write_bytes)
+    if message.received_bytes:
+        put(_WORKLOAD_USAGE__RECEIVED_BYTES, message.received_bytes)
+    if message.sent_bytes:
+        put(_WORKLOAD_USAGE__SENT_BYTES, message.sent_bytes)
+    if message.cpus_micro:
+        put(_WORKLOAD_USAGE__CPUS_MICRO, message.cpus_micro)
+    if message.working_set_bytes:
+        put(_WORKLOAD_USAGE__WORKING_SET_BYTES, message.working_set_bytes)
+    if message.memory_bytes:
+        put(_WORKLOAD_USAGE__MEMORY_BYTES, message.memory_bytes)
+    if message.memory_rss_bytes:
+        put(_WORKLOAD_USAGE__MEMORY_RSS_BYTES, message.memory_rss_bytes)
+    if message.disk_bytes:
+        put(_WORKLOAD_USAGE__DISK_BYTES, message.disk_bytes)
+    if message.task_cpus_micro_max:
+        put(_WORKLOAD_USAGE__TASK_CPUS_MICRO_MAX, message.task_cpus_micro_max)
+    if message.task_working_set_bytes_max:
+        put(_WORKLOAD_USAGE__TASK_WORKING_SET_BYTES_MAX, message.task_working_set_bytes_max)
+
+
+_USAGE_COUNTED = _AGENT.UsageCounted.schema.fields
+_USAGE_COUNTED__NUMBER = _USAGE_COUNTED["number"]
+
+
+def read_usage_counted(reader: Any) -> UsageCounted:
+    get = reader._get_by_field
+    return UsageCounted(
+        get(_USAGE_COUNTED__NUMBER),
+    )
+
+
+def write_usage_counted(message: UsageCounted, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.number:
+        put(_USAGE_COUNTED__NUMBER, message.number)
+
+
 _AGENT_USAGE = _AGENT.AgentUsage.schema.fields
 _AGENT_USAGE__FRAMEWORKS = _AGENT_USAGE["frameworks"]
 _AGENT_USAGE__KNOWS_SLACK = _AGENT_USAGE["knowsSlack"]
 _AGENT_USAGE__SLACK = _AGENT_USAGE["slack"]
 _AGENT_USAGE__BUSY_PORTS = _AGENT_USAGE["busyPorts"]
 _AGENT_USAGE__CLOCK_NS = _AGENT_USAGE["clockNs"]
+_AGENT_USAGE__NUMBER = _AGENT_USAGE["number"]
+_AGENT_USAGE__WORKLOADS = _AGENT_USAGE["workloads"]
+_AGENT_USAGE__IS_REPEAT = _AGENT_USAGE["isRepeat"]
 
 
 def read_agent_usage(reader: Any) -> AgentUsage:
     get = reader._get_by_field
     return AgentUsage(
-        loader.read_structs(get(_AGENT_USAGE__FRAMEWORKS), read_framework_usage, 30),
+        loader.read_structs(get(_AGENT_USAGE__FRAMEWORKS), read_framework_usage, 31),
         get(_AGENT_USAGE__KNOWS_SLACK),
         read_resources(get(_AGENT_USAGE__SLACK)),
         read_resources(get(_AGENT_USAGE__BUSY_PORTS)),
         get(_AGENT_USAGE__CLOCK_NS),
+        get(_AGENT_USAGE__NUMBER),
+        loader.read_structs(get(_AGENT_USAGE__WORKLOADS), read_workload_usage, 19),
+        get(_AGENT_USAGE__IS_REPEAT),
     )
 
 
@@ -546,6 +660,14 @@ def write_agent_usage(message: AgentUsage, builder: Any) -> None:
         write_resources(message.busy_ports, builder._init_by_field(_AGENT_USAGE__BUSY_PORTS))
     if message.clock_ns:
         put(_AGENT_USAGE__CLOCK_NS, message.clock_ns)
+    if message.number:
+        put(_AGENT_USAGE__NUMBER, message.number)
+    if message.workloads:
+        loader.write_structs(
+            builder, _AGENT_USAGE__WORKLOADS, message.workloads, write_workload_usage
+        )
+    if message.is_repeat:
+        put(_AGENT_USAGE__IS_REPEAT, message.is_repeat)
 
 
 _PASSED_NOTE = _AGENT.PassedNote.schema.fields
@@ -605,6 +727,7 @@ _AGENT_MESSAGE__VOLUME_REPORTS = _AGENT_MESSAGE["volumeReports"]
 _AGENT_MESSAGE__RESIZE_TASKS = _AGENT_MESSAGE["resizeTasks"]
 _AGENT_MESSAGE__PASSED_NOTE = _AGENT_MESSAGE["passedNote"]
 _AGENT_MESSAGE__REVOKE_GRANTS = _AGENT_MESSAGE["revokeGrants"]
+_AGENT_MESSAGE__USAGE_COUNTED = _AGENT_MESSAGE["usageCounted"]
 
 _AGENT_MESSAGE_READERS: dict[str, loader.Arm[AgentMessage]] = {
     "registerAgent": (_AGENT_MESSAGE__REGISTER_AGENT, read_register_agent, 22),
@@ -614,13 +737,14 @@ _AGENT_MESSAGE_READERS: dict[str, loader.Arm[AgentMessage]] = {
     "acknowledgeStatuses": (_AGENT_MESSAGE__ACKNOWLEDGE_STATUSES, read_acknowledge_statuses, 1),
     "launchTasks": (_AGENT_MESSAGE__LAUNCH_TASKS, read_launch_tasks, 1),
     "killTasks": (_AGENT_MESSAGE__KILL_TASKS, read_kill_tasks, 1),
-    "agentUsage": (_AGENT_MESSAGE__AGENT_USAGE, read_agent_usage, 11),
+    "agentUsage": (_AGENT_MESSAGE__AGENT_USAGE, read_agent_usage, 13),
     "keepVolumes": (_AGENT_MESSAGE__KEEP_VOLUMES, read_keep_volumes, 1),
     "removeVolumes": (_AGENT_MESSAGE__REMOVE_VOLUMES, read_remove_volumes, 1),
     "volumeReports": (_AGENT_MESSAGE__VOLUME_REPORTS, read_volume_reports, 1),
     "resizeTasks": (_AGENT_MESSAGE__RESIZE_TASKS, read_resize_tasks, 1),
     "passedNote": (_AGENT_MESSAGE__PASSED_NOTE, read_passed_note, 3),
     "revokeGrants": (_AGENT_MESSAGE__REVOKE_GRANTS, read_revoke_grants, 1),
+    "usageCounted": (_AGENT_MESSAGE__USAGE_COUNTED, read_usage_counted, 1),
 }
 _AGENT_MESSAGE_WRITERS: dict[type, tuple[Any, Callable[[Any, Any], None]]] = {
     RegisterAgent: (_AGENT_MESSAGE__REGISTER_AGENT, write_register_agent),
@@ -637,6 +761,7 @@ _AGENT_MESSAGE_WRITERS: dict[type, tuple[Any, Callable[[Any, Any], None]]] = {
     ResizeTasks: (_AGENT_MESSAGE__RESIZE_TASKS, write_resize_tasks),
     PassedNote: (_AGENT_MESSAGE__PASSED_NOTE, write_passed_note),
     RevokeGrants: (_AGENT_MESSAGE__REVOKE_GRANTS, write_revoke_grants),
+    UsageCounted: (_AGENT_MESSAGE__USAGE_COUNTED, write_usage_counted),
 }
 
 

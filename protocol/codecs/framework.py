@@ -195,7 +195,7 @@ def read_subscribed(reader: Any) -> Subscribed:
     return Subscribed(
         get(_SUBSCRIBED__CALL),
         get(_SUBSCRIBED__FRAMEWORK_ID),
-        loader.read_structs(get(_SUBSCRIBED__TASKS), read_task_status, 11),
+        loader.read_structs(get(_SUBSCRIBED__TASKS), read_task_status, 18),
     )
 
 
@@ -1238,7 +1238,7 @@ _UPDATES__STATUSES = _UPDATES["statuses"]
 def read_updates(reader: Any) -> Updates:
     get = reader._get_by_field
     return Updates(
-        loader.read_structs(get(_UPDATES__STATUSES), read_task_status, 11),
+        loader.read_structs(get(_UPDATES__STATUSES), read_task_status, 18),
     )
 
 

@@ -1567,7 +1567,7 @@ def read_task_usage(reader: Any) -> TaskUsage:
         get(_TASK_USAGE__READ_BYTES_PER_S),
         get(_TASK_USAGE__WRITTEN_BYTES_PER_S),
         get(_TASK_USAGE__THROTTLED_MILLIONTHS),
-        loader.read_structs(get(_TASK_USAGE__SAMPLES), read_container_usage, 26),
+        loader.read_structs(get(_TASK_USAGE__SAMPLES), read_container_usage, 27),
         get(_TASK_USAGE__RECEIVED_BYTES_PER_S),
         get(_TASK_USAGE__SENT_BYTES_PER_S),
     )
@@ -1609,7 +1609,7 @@ def read_usages(reader: Any) -> Usages:
     get = reader._get_by_field
     return Usages(
         get(_USAGES__CALL),
-        loader.read_structs(get(_USAGES__USAGES), read_task_usage, 37),
+        loader.read_structs(get(_USAGES__USAGES), read_task_usage, 38),
         get(_USAGES__IS_MORE),
     )
 
@@ -1949,6 +1949,7 @@ _TASK_VIEW__AGENT_HOSTNAME = _TASK_VIEW["agentHostname"]
 _TASK_VIEW__LAUNCHED_NS = _TASK_VIEW["launchedNs"]
 _TASK_VIEW__FRAMEWORK_NAME = _TASK_VIEW["frameworkName"]
 _TASK_VIEW__WANTED = _TASK_VIEW["wanted"]
+_TASK_VIEW__WAITED_NS = _TASK_VIEW["waitedNs"]
 
 
 def read_task_view(reader: Any) -> TaskView:
@@ -1965,6 +1966,7 @@ def read_task_view(reader: Any) -> TaskView:
         get(_TASK_VIEW__LAUNCHED_NS),
         get(_TASK_VIEW__FRAMEWORK_NAME),
         read_resources(get(_TASK_VIEW__WANTED)),
+        get(_TASK_VIEW__WAITED_NS),
     )
 
 
@@ -1986,6 +1988,8 @@ def write_task_view(message: TaskView, builder: Any) -> None:
         put(_TASK_VIEW__FRAMEWORK_NAME, message.framework_name)
     if message.wanted:
         write_resources(message.wanted, builder._init_by_field(_TASK_VIEW__WANTED))
+    if message.waited_ns:
+        put(_TASK_VIEW__WAITED_NS, message.waited_ns)
 
 
 _OFFER_VIEW = _OPERATOR.OfferView.schema.fields
@@ -2377,7 +2381,7 @@ def read_tasks(reader: Any) -> Tasks:
     get = reader._get_by_field
     return Tasks(
         get(_TASKS__CALL),
-        loader.read_structs(get(_TASKS__TASKS), read_task_view, 76),
+        loader.read_structs(get(_TASKS__TASKS), read_task_view, 84),
         get(_TASKS__IS_MORE),
     )
 

@@ -14,6 +14,7 @@ from protocol.messages.values import (
     IMAGE_UNSET,
     ISOLATION_UNSET,
     NETWORK_UNSET,
+    TASK_TOTALS_UNSET,
     AccessRule,
     Announcement,
     Attribute,
@@ -47,6 +48,7 @@ from protocol.messages.values import (
     TaskReason,
     TaskState,
     TaskStatus,
+    TaskTotals,
     Uri,
     Variable,
     Verdict,
@@ -1049,6 +1051,43 @@ def decode_task_description(content: bytes) -> TaskDescription:
     return loader.decode_root(_VALUES.TaskDescription, read_task_description, content)
 
 
+_TASK_TOTALS = _VALUES.TaskTotals.schema.fields
+_TASK_TOTALS__IS_MEASURED = _TASK_TOTALS["isMeasured"]
+_TASK_TOTALS__CPU_NS = _TASK_TOTALS["cpuNs"]
+_TASK_TOTALS__MEMORY_PEAK_BYTES = _TASK_TOTALS["memoryPeakBytes"]
+_TASK_TOTALS__OOM_KILLS = _TASK_TOTALS["oomKills"]
+_TASK_TOTALS__RUN_NS = _TASK_TOTALS["runNs"]
+_TASK_TOTALS__WAITED_NS = _TASK_TOTALS["waitedNs"]
+
+
+def read_task_totals(reader: Any) -> TaskTotals:
+    get = reader._get_by_field
+    return TaskTotals(
+        get(_TASK_TOTALS__IS_MEASURED),
+        get(_TASK_TOTALS__CPU_NS),
+        get(_TASK_TOTALS__MEMORY_PEAK_BYTES),
+        get(_TASK_TOTALS__OOM_KILLS),
+        get(_TASK_TOTALS__RUN_NS),
+        get(_TASK_TOTALS__WAITED_NS),
+    )
+
+
+def write_task_totals(message: TaskTotals, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.is_measured:
+        put(_TASK_TOTALS__IS_MEASURED, message.is_measured)
+    if message.cpu_ns:
+        put(_TASK_TOTALS__CPU_NS, message.cpu_ns)
+    if message.memory_peak_bytes:
+        put(_TASK_TOTALS__MEMORY_PEAK_BYTES, message.memory_peak_bytes)
+    if message.oom_kills:
+        put(_TASK_TOTALS__OOM_KILLS, message.oom_kills)
+    if message.run_ns:
+        put(_TASK_TOTALS__RUN_NS, message.run_ns)
+    if message.waited_ns:
+        put(_TASK_TOTALS__WAITED_NS, message.waited_ns)
+
+
 _TASK_STATUS = _VALUES.TaskStatus.schema.fields
 _TASK_STATUS__FRAMEWORK_ID = _TASK_STATUS["frameworkId"]
 _TASK_STATUS__TASK_ID = _TASK_STATUS["taskId"]
@@ -1066,10 +1105,12 @@ _TASK_STATUS__RESIZE = _TASK_STATUS["resize"]
 _TASK_STATUS__RESIZE_REFUSED = _TASK_STATUS["resizeRefused"]
 _TASK_STATUS__HEALTH = _TASK_STATUS["health"]
 _TASK_STATUS__READINESS = _TASK_STATUS["readiness"]
+_TASK_STATUS__USAGE = _TASK_STATUS["usage"]
 
 
 def read_task_status(reader: Any) -> TaskStatus:
     get = reader._get_by_field
+    has = reader._has_by_field
     return TaskStatus(
         get(_TASK_STATUS__FRAMEWORK_ID),
         get(_TASK_STATUS__TASK_ID),
@@ -1087,6 +1128,9 @@ def read_task_status(reader: Any) -> TaskStatus:
         get(_TASK_STATUS__RESIZE_REFUSED),
         _VERDICT_MEMBERS[get(_TASK_STATUS__HEALTH).raw],
         _VERDICT_MEMBERS[get(_TASK_STATUS__READINESS).raw],
+        read_task_totals(get(_TASK_STATUS__USAGE))
+        if has(_TASK_STATUS__USAGE)
+        else TASK_TOTALS_UNSET,
     )
 
 
@@ -1124,6 +1168,8 @@ def write_task_status(message: TaskStatus, builder: Any) -> None:
         put(_TASK_STATUS__HEALTH, int(message.health))
     if message.readiness:
         put(_TASK_STATUS__READINESS, int(message.readiness))
+    if message.usage is not TASK_TOTALS_UNSET:
+        write_task_totals(message.usage, builder._init_by_field(_TASK_STATUS__USAGE))
 
 
 def encode_task_status(message: TaskStatus) -> bytes:
@@ -1162,6 +1208,7 @@ _CONTAINER_USAGE__CPU_STALLED_NS = _CONTAINER_USAGE["cpuStalledNs"]
 _CONTAINER_USAGE__MEMORY_STALLED_NS = _CONTAINER_USAGE["memoryStalledNs"]
 _CONTAINER_USAGE__DISK_BYTES = _CONTAINER_USAGE["diskBytes"]
 _CONTAINER_USAGE__OOM_KILLS = _CONTAINER_USAGE["oomKills"]
+_CONTAINER_USAGE__WORKING_SET_BYTES = _CONTAINER_USAGE["workingSetBytes"]
 
 
 def read_container_usage(reader: Any) -> ContainerUsage:
@@ -1194,6 +1241,7 @@ def read_container_usage(reader: Any) -> ContainerUsage:
         get(_CONTAINER_USAGE__MEMORY_STALLED_NS),
         get(_CONTAINER_USAGE__DISK_BYTES),
         get(_CONTAINER_USAGE__OOM_KILLS),
+        get(_CONTAINER_USAGE__WORKING_SET_BYTES),
     )
 
 
@@ -1253,6 +1301,8 @@ def write_container_usage(message: ContainerUsage, builder: Any) -> None:
         put(_CONTAINER_USAGE__DISK_BYTES, message.disk_bytes)
     if message.oom_kills:
         put(_CONTAINER_USAGE__OOM_KILLS, message.oom_kills)
+    if message.working_set_bytes:
+        put(_CONTAINER_USAGE__WORKING_SET_BYTES, message.working_set_bytes)
 
 
 _SECRET_VERIFIER = _VALUES.SecretVerifier.schema.fields

@@ -177,12 +177,51 @@ class FrameworkUsage:
 
 
 @record
+class WorkloadUsage:
+    """The usage of the tasks of one framework and role that have the same name.
+
+    - The increase of each counter that no earlier report has delivered.
+    - Averages over the last sampling interval. `cpus_micro` is in millionths of a core.
+    - The highest usage of a single task in that interval.
+    """
+
+    framework_id: str = ""
+    role: str = ""
+    name: str = ""
+    cpu_ns: int = 0
+    throttled_ns: int = 0
+    periods: int = 0
+    throttled_periods: int = 0
+    oom_kills: int = 0
+    io_read_bytes: int = 0
+    io_write_bytes: int = 0
+    received_bytes: int = 0
+    sent_bytes: int = 0
+    cpus_micro: int = 0
+    working_set_bytes: int = 0
+    memory_bytes: int = 0
+    memory_rss_bytes: int = 0
+    disk_bytes: int = 0
+    task_cpus_micro_max: int = 0
+    task_working_set_bytes_max: int = 0
+
+
+@record
+class UsageCounted:
+    """The leader has counted the usage reports up to `number`. The agent resends any others."""
+
+    number: int = 0
+
+
+@record
 class AgentUsage:
     """The AgentUsage message.
 
     - `frameworks`: Totals over the running containers of each framework.
     - `slack` is the agent's estimate of the resources that its tasks hold and will not use.
     - `busy_ports`: Replaces `RegisterAgent.busyPorts`.
+    - A report with a `number` has `workloads`, which replace `frameworks`.
+    - `is_repeat`: The report repeats the previous one with new `busy_ports`.
     - `clock_ns`: Replaces `RegisterAgent.clockNs`.
     """
 
@@ -191,6 +230,9 @@ class AgentUsage:
     slack: Resources = EMPTY
     busy_ports: Resources = EMPTY
     clock_ns: int = 0
+    number: int = 0
+    workloads: tuple[WorkloadUsage, ...] = ()
+    is_repeat: bool = False
 
 
 @record
@@ -224,4 +266,5 @@ AgentMessage: TypeAlias = (
     | ResizeTasks
     | PassedNote
     | RevokeGrants
+    | UsageCounted
 )

@@ -642,6 +642,7 @@ class TaskView:
     """The TaskView message.
 
     - `wanted`: The target of a resize in progress. Empty: no resize.
+    - `waited_ns`: The time from the resource request to the launch, or 0.
     """
 
     status: TaskStatus = TASK_STATUS_UNSET
@@ -652,6 +653,7 @@ class TaskView:
     launched_ns: int = 0
     framework_name: str = ""
     wanted: Resources = EMPTY
+    waited_ns: int = 0
 
 
 @record

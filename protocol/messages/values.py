@@ -622,6 +622,29 @@ class TaskReason(IntEnum):
 
 
 @record
+class TaskTotals:
+    """The recorded totals of an ended task.
+
+    - `is_measured`: The agent measured the container. Otherwise only `waited_ns` is valid.
+    - `memory_peak_bytes`: The kernel's high-water mark, which includes page cache.
+    - `oom_kills`: Processes that the kernel killed for lack of memory.
+    - `run_ns`: The time from the container's start to its exit.
+    - `waited_ns`: The time from the framework's resource request to the launch. 0: there was no
+      request.
+    """
+
+    is_measured: bool = False
+    cpu_ns: int = 0
+    memory_peak_bytes: int = 0
+    oom_kills: int = 0
+    run_ns: int = 0
+    waited_ns: int = 0
+
+
+TASK_TOTALS_UNSET = TaskTotals()
+
+
+@record
 class TaskStatus:
     """A status update of a task.
 
@@ -636,6 +659,7 @@ class TaskStatus:
     - `resize_refused`: That resize was refused.
     - `health`: Passing if all health checks pass, and failing if one fails. Unknown if there is no
       result yet or the task has no health check.
+    - `usage`: Set in a terminal status, from log version 2.
     """
 
     framework_id: str = ""
@@ -654,6 +678,7 @@ class TaskStatus:
     resize_refused: bool = False
     health: Verdict = Verdict.UNKNOWN
     readiness: Verdict = Verdict.UNKNOWN
+    usage: TaskTotals = TASK_TOTALS_UNSET
 
 
 TASK_STATUS_UNSET = TaskStatus()
@@ -672,6 +697,8 @@ class ContainerUsage:
     - `disk_bytes`: The sandbox's size, which may be a few minutes old.
     - `oom_kills`: The number of the container's processes that the kernel killed for lack of
       memory.
+    - `working_set_bytes`: `memory_bytes` without the inactive page cache, which the kernel reclaims
+      first.
     """
 
     cpu_ns: int = 0
@@ -701,6 +728,7 @@ class ContainerUsage:
     memory_stalled_ns: int = 0
     disk_bytes: int = 0
     oom_kills: int = 0
+    working_set_bytes: int = 0
 
 
 CONTAINER_USAGE_UNSET = ContainerUsage()
