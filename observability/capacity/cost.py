@@ -7,7 +7,6 @@ from dataclasses import dataclass
 import numpy as np
 
 from observability.capacity.series import (
-    BYTE_RESOURCES,
     CAPACITY,
     CPUS,
     HOUR_S,
@@ -16,6 +15,7 @@ from observability.capacity.series import (
     Series,
     format_span,
     format_time,
+    is_in_bytes,
 )
 
 IDLE = "(idle)"
@@ -90,11 +90,12 @@ def divide_bill(
     if total is not None:
         rates = {name: rate * total / worth for name, rate in rates.items()}
     cents = round(100 * (worth if total is None else total))
-    warnings = [f"{gaps}; that time is not charged"] if (gaps := period.describe_gaps()) else []
+    common = period.describe_gaps()
+    warnings = [f"{common}; that time is not charged"] if common else []
     warnings += (
         f"{each.name} {each.resource}: {gaps}; it counts as holding nothing then"
         for each in used
-        if each.resource in resources and not warnings[:1] and (gaps := each.describe_gaps())
+        if each.resource in resources and (gaps := each.describe_gaps()) not in ("", common)
     )
     return Bill(
         cents / 100,
@@ -121,7 +122,7 @@ def _integrate(series: Series, step_s: float) -> float:
 
 
 def _to_hours(resource: str, amount_seconds: float) -> float:
-    return amount_seconds / HOUR_S / (GIB if resource in BYTE_RESOURCES else 1)
+    return amount_seconds / HOUR_S / (GIB if is_in_bytes(resource) else 1)
 
 
 def _capacity_hours(

@@ -11,8 +11,9 @@ from functools import lru_cache
 
 import numpy as np
 
-from observability.capacity.series import CPUS, MEM, HistoryError, Series, format_time
+from observability.capacity.series import HistoryError, Series, format_time
 from protocol.parsing.numbers import is_number, show
+from protocol.parsing.resource_lists import canonical_name
 from protocol.parsing.text_files import FileError, read_stream, read_text
 from protocol.parsing.times import parse_time_ns
 
@@ -21,7 +22,6 @@ COLUMNS = ("time", "name", "resource", "value")
 TIME_S_MAX = 10**10  # The year 2286. Larger numbers are probably milliseconds.
 VALUE_MAX = 1e19
 UNKNOWN_VALUES = frozenset({"", "nan", "na", "n/a", "#n/a", "null"})
-RESOURCE_ALIASES = {"cpu": CPUS, "memory": MEM}
 
 _SEPARATOR_HINT = re.compile(r"sep=.\n")  # The first line in some files for spreadsheets.
 _GROUPED = re.compile(r"[1-9][0-9]{0,2},[0-9]{3}")
@@ -52,7 +52,7 @@ def parse_csv(text: str, source: str) -> list[Series]:
             if value.lower() in UNKNOWN_VALUES:
                 continue
             amount = _parse_value(value, has_decimal_comma=delimiter != ",")
-            resource = RESOURCE_ALIASES.get(resource.lower(), resource.lower())
+            resource = canonical_name(resource)
             if samples[name, resource].setdefault(time_s, amount) != amount:
                 raise ValueError(
                     f"{show(name)} has two values of {show(resource)} at {format_time(time_s)}; "

@@ -1,5 +1,6 @@
 """The time series on which all estimates are based."""
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from functools import cached_property
@@ -8,9 +9,10 @@ from typing import TypeAlias
 import numpy as np
 from numpy.typing import NDArray
 
+from protocol.resources import kind_of
+
 HOUR_S, DAY_S = 3600, 86_400
 CPUS, MEM = "cpus", "mem"
-BYTE_RESOURCES = frozenset({MEM, "disk"})
 CAPACITY = "capacity"  # The name of the series that hold the cluster's capacity.
 GAP_STEPS = 3  # A longer interval between two samples is a gap. Shorter ones are jitter.
 
@@ -65,13 +67,34 @@ class Series:
         )
 
 
+def select_period(history: Sequence[Series], start_s: float, end_s: float) -> list[Series]:
+    """Return the samples from `start_s` until before `end_s`. Raises: HistoryError if none is."""
+    selected = [
+        Series(each.name, each.resource, each.times_s[within], each.values[within])
+        for each in history
+        if (within := (start_s <= each.times_s) & (each.times_s < end_s)).any()
+    ]
+    if not selected:
+        first_s = min(each.times_s[0] for each in history)
+        last_s = max(each.times_s[-1] for each in history)
+        raise HistoryError(
+            f"the history has no samples in the period; choose one between {format_time(first_s)} "
+            f"and {format_time(last_s)}"
+        )
+    return selected
+
+
+def is_in_bytes(resource: str) -> bool:
+    """Return whether the resource's amounts are bytes."""
+    return kind_of(resource) == "size"
+
+
 def format_span(seconds: float) -> str:
     """Return a length of time such as `3.5 days`."""
-    for unit, unit_s in (("day", DAY_S), ("hour", HOUR_S), ("minute", 60), ("second", 1)):
-        if seconds >= unit_s or unit_s == 1:
-            count = round(float(seconds) / unit_s, 1)
-            return f"{count:g} {unit}{'' if count == 1 else 's'}"
-    raise AssertionError
+    units = (("day", DAY_S), ("hour", HOUR_S), ("minute", 60))
+    unit, unit_s = next((each for each in units if seconds >= each[1]), ("second", 1))
+    count = round(float(seconds) / unit_s, 1)
+    return f"{count:g} {unit}{'' if count == 1 else 's'}"
 
 
 def format_time(time_s: float) -> str:
@@ -82,9 +105,9 @@ def format_time(time_s: float) -> str:
 def format_amount(resource: str, amount: float) -> str:
     """Return an amount with three significant digits, and with a binary unit if it is bytes."""
     unit = ""
-    if resource in BYTE_RESOURCES:
+    if is_in_bytes(resource):
         units = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"]
         while amount >= 1024 and len(units) > 1:
             amount, units = amount / 1024, units[1:]
         unit = units[0]
-    return f"{amount:.0f}{unit}" if amount >= 100 else f"{amount:.3g}{unit}"
+    return f"{amount:.0f}{unit}" if amount >= 100 else f"{round(amount, 4):.3g}{unit}"

@@ -38,6 +38,7 @@ COMMANDS = {
     "volume": _entry("resources.volumes:app", SHARING, "Manage persistent volumes."),
     "offer": _entry("scheduling.offer:app", SHARING, "List outstanding offers."),
     "operation": _entry("scheduling.operation:app", SHARING, "List pending offer operations."),
+    "capacity": _entry("capacity.commands:app", SHARING, "Size services and plan capacity."),
     "log": _entry("log.commands:app", STORAGE, "Inspect, back up and restore the log."),
     "replay": _entry("log.commands:replay_app", STORAGE, "Show the cluster at an earlier time."),
     "state": _entry("state.commands:app", STORAGE, "Read and change keys and leases."),
