@@ -16,11 +16,12 @@ SUDO := $(shell [ "$$(id -u)" = 0 ] || { command -v sudo >/dev/null && echo sudo
 demo: $(VENV)/installed
 	@$(BIN)/quorate demo $(ARGS)
 
-test: $(VENV)/installed-dev $(VENV)/debian/usr/bin/promtool $(VENV)/debian/usr/bin/linux.uml $(addprefix $(VENV)/debian/usr/,sbin/runc bin/crun bin/docker-registry bin/skopeo bin/umoci sbin/nginx sbin/haproxy bin/memcached sbin/mariadbd) $(addprefix $(VENV)/debian/sbin/mkfs.,btrfs xfs) check
+test: $(VENV)/installed-dev $(VENV)/debian/usr/bin/promtool $(VENV)/debian/usr/bin/linux.uml $(addprefix $(VENV)/debian/usr/,sbin/runc bin/crun bin/docker-registry bin/skopeo bin/umoci sbin/nginx sbin/haproxy sbin/krb5kdc bin/memcached sbin/mariadbd) $(addprefix $(VENV)/debian/sbin/mkfs.,btrfs xfs) check
 	$(BIN)/python -m pytest $(PARALLEL) $(ARGS)
 
 # The same tests with many more seeds and longer faults. It takes more than an hour.
-test-all:
+test-all: $(VENV)/installed-dev
+	@$(BIN)/python -m pip -q --disable-pip-version-check install -e '.[fuzz]' || echo "atheris could not be installed; the fuzzing tests will be skipped"
 	$(MAKE) test ARGS='--long $(ARGS)'
 
 check: $(VENV)/installed-dev
@@ -64,7 +65,7 @@ $(VENV)/installed-dev: pyproject.toml | $(VENV)/installed
 
 # promtool checks the alert rules; linux.uml is a guest kernel with cgroup v2 and quotas; mkfs.btrfs and mkfs.xfs make disks
 # with quotas; runc and crun make containers; umoci, skopeo and docker-registry build, push and serve images;
-# the others are benchmark baselines. Debian's packages are only unpacked, so that no service starts.
+# krb5kdc issues Kerberos tickets; the others are benchmark baselines. Debian's packages are only unpacked, so that no service starts.
 $(VENV)/debian/usr/bin/promtool: PACKAGE := prometheus
 $(VENV)/debian/usr/bin/linux.uml: PACKAGE := user-mode-linux
 $(VENV)/debian/usr/bin/etcd: PACKAGE := etcd-server
@@ -80,9 +81,10 @@ $(VENV)/debian/usr/sbin/haproxy: PACKAGE := haproxy liblua5.3-0 libopentracing1 
 $(VENV)/debian/usr/bin/memcached: PACKAGE := memcached libevent-2.1-7 libsasl2-2
 $(VENV)/debian/usr/sbin/mariadbd: PACKAGE := mariadb-server-core mariadb-server mariadb-client-core mariadb-client libmariadb3 libaio1 liburing2 libnuma1 libpmem1 libndctl6 libdaxctl1 libkmod2 libedit2
 $(VENV)/debian/usr/bin/bwrap: PACKAGE := bubblewrap
+$(VENV)/debian/usr/sbin/krb5kdc: PACKAGE := krb5-kdc krb5-admin-server krb5-user python3-gssapi python3-decorator libgssapi-krb5-2 libkrb5-3 libk5crypto3 libkrb5support0 libkeyutils1 libgssrpc4 libkadm5srv-mit12 libkdb5-10 libss2 libverto1 libverto-libev1 libev4
 $(VENV)/debian/usr/lib/go-1.19/bin/go: PACKAGE := golang-1.19-go golang-1.19-src $(patsubst %,golang-%-dev,etcd-server google-grpc google-genproto google-protobuf github-gogo-protobuf \
   github-golang-protobuf-1-5 github-google-uuid github-coreos-go-semver github-coreos-go-systemd github-coreos-pkg go.uber-zap go.uber-atomic go.uber-multierr golang-x-net golang-x-sys golang-x-text)
-$(addprefix $(VENV)/debian/,sbin/mkfs.btrfs sbin/mkfs.xfs usr/bin/promtool usr/bin/linux.uml usr/bin/etcd usr/sbin/runc usr/bin/crun usr/bin/docker-registry usr/bin/skopeo usr/bin/umoci usr/sbin/nginx usr/sbin/haproxy usr/bin/memcached usr/sbin/mariadbd usr/bin/bwrap usr/lib/go-1.19/bin/go): | $(VENV)/bin/python
+$(addprefix $(VENV)/debian/,sbin/mkfs.btrfs sbin/mkfs.xfs usr/bin/promtool usr/bin/linux.uml usr/bin/etcd usr/sbin/runc usr/bin/crun usr/bin/docker-registry usr/bin/skopeo usr/bin/umoci usr/sbin/nginx usr/sbin/haproxy usr/sbin/krb5kdc usr/bin/memcached usr/sbin/mariadbd usr/bin/bwrap usr/lib/go-1.19/bin/go): | $(VENV)/bin/python
 	@mkdir -p $(VENV)/debian
 	@cd $(VENV)/debian && { apt-get -qq download $(PACKAGE) 2>/dev/null || { \
 	  $(SUDO) apt-get -qq update && apt-get -qq download $(PACKAGE); }; } 2>/dev/null \
