@@ -60,6 +60,10 @@ class MasterConfig(MemberConfig, frozen=True, forbid_unknown_fields=True, kw_onl
     hold_s: Annotated[float, msgspec.Meta(ge=0, le=86_400)] = 15.0
     # Seconds between a task's preemption notice and its kill.
     reclaim_grace_s: Seconds = 10.0
+    # Days for which this master keeps ended tasks in its task history. 0 disables the history.
+    history_days: Annotated[float, msgspec.Meta(ge=0, le=3650)] = 30.0
+    # Maximum size in bytes of the task history. Above it, the oldest ended tasks are deleted.
+    history_bytes_max: Annotated[int, msgspec.Meta(ge=1 << 20, le=1 << 40)] = 1 << 30
 
     @property
     def agent_timeout_ns(self) -> int:

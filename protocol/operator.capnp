@@ -310,6 +310,15 @@ struct DiagnosticCheck { name @0 :Text; status @1 :Text; text @2 :Text; remedy @
 # The response to `Diagnose`. `clockNs` is the daemon's wall-clock time.
 struct Diagnosis { call @0 :UInt64; clockNs @1 :Int64; version @2 :Text; checks @3 :List(DiagnosticCheck); }
 
+# Read the receiving master's task history: the records that were in force between `sinceNs` and
+# `untilNs`. If `untilNs` is 0, only the periods that the history covers are returned.
+struct ReadHistory { call @0 :UInt64; sinceNs @1 :Int64; untilNs @2 :Int64; after @3 :Text; }
+# Read the current agents with their tasks, and the roles, in the form of the history's records.
+struct ReadPlacement { call @0 :UInt64; after @1 :Text; }
+# The response to `ReadHistory` and `ReadPlacement`. `content` is a page in JSON (see
+# master/history/records.py). If `next` is set, repeat the request with it as `after`.
+struct RecordsPart { call @0 :UInt64; content @1 :Data; next @2 :Text; }
+
 struct OperatorMessage { union {
   unset @0 :Void;
   listMasters @1 :ListMasters; listAgents @2 :ListAgents; listFrameworks @3 :ListFrameworks; listTasks @4 :ListTasks;
@@ -346,6 +355,7 @@ struct OperatorMessage { union {
   issueGrant @94 :IssueGrant; taskGrant @95 :TaskGrant;
   listAudit @96 :ListAudit; auditRecords @97 :AuditRecords; recordAudit @98 :RecordAudit;
   upgradeLog @99 :UpgradeLog;
+  readHistory @104 :ReadHistory; readPlacement @105 :ReadPlacement; recordsPart @106 :RecordsPart;
   issueSchedulerToken @100 :IssueSchedulerToken; schedulerToken @101 :SchedulerToken;
   diagnose @102 :Diagnose; diagnosis @103 :Diagnosis;
 } }

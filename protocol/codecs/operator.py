@@ -114,8 +114,11 @@ from protocol.messages.operator import (
     QuotaView,
     ReadEntries,
     ReadFile,
+    ReadHistory,
+    ReadPlacement,
     ReadSnapshot,
     RecordAudit,
+    RecordsPart,
     RemoveBooking,
     RemoveFramework,
     RemoveJoinToken,
@@ -4078,6 +4081,81 @@ def write_diagnosis(message: Diagnosis, builder: Any) -> None:
         loader.write_structs(builder, _DIAGNOSIS__CHECKS, message.checks, write_diagnostic_check)
 
 
+_READ_HISTORY = _OPERATOR.ReadHistory.schema.fields
+_READ_HISTORY__CALL = _READ_HISTORY["call"]
+_READ_HISTORY__SINCE_NS = _READ_HISTORY["sinceNs"]
+_READ_HISTORY__UNTIL_NS = _READ_HISTORY["untilNs"]
+_READ_HISTORY__AFTER = _READ_HISTORY["after"]
+
+
+def read_read_history(reader: Any) -> ReadHistory:
+    get = reader._get_by_field
+    return ReadHistory(
+        get(_READ_HISTORY__CALL),
+        get(_READ_HISTORY__SINCE_NS),
+        get(_READ_HISTORY__UNTIL_NS),
+        get(_READ_HISTORY__AFTER),
+    )
+
+
+def write_read_history(message: ReadHistory, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.call:
+        put(_READ_HISTORY__CALL, message.call)
+    if message.since_ns:
+        put(_READ_HISTORY__SINCE_NS, message.since_ns)
+    if message.until_ns:
+        put(_READ_HISTORY__UNTIL_NS, message.until_ns)
+    if message.after:
+        put(_READ_HISTORY__AFTER, message.after)
+
+
+_READ_PLACEMENT = _OPERATOR.ReadPlacement.schema.fields
+_READ_PLACEMENT__CALL = _READ_PLACEMENT["call"]
+_READ_PLACEMENT__AFTER = _READ_PLACEMENT["after"]
+
+
+def read_read_placement(reader: Any) -> ReadPlacement:
+    get = reader._get_by_field
+    return ReadPlacement(
+        get(_READ_PLACEMENT__CALL),
+        get(_READ_PLACEMENT__AFTER),
+    )
+
+
+def write_read_placement(message: ReadPlacement, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.call:
+        put(_READ_PLACEMENT__CALL, message.call)
+    if message.after:
+        put(_READ_PLACEMENT__AFTER, message.after)
+
+
+_RECORDS_PART = _OPERATOR.RecordsPart.schema.fields
+_RECORDS_PART__CALL = _RECORDS_PART["call"]
+_RECORDS_PART__CONTENT = _RECORDS_PART["content"]
+_RECORDS_PART__NEXT = _RECORDS_PART["next"]
+
+
+def read_records_part(reader: Any) -> RecordsPart:
+    get = reader._get_by_field
+    return RecordsPart(
+        get(_RECORDS_PART__CALL),
+        get(_RECORDS_PART__CONTENT),
+        get(_RECORDS_PART__NEXT),
+    )
+
+
+def write_records_part(message: RecordsPart, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.call:
+        put(_RECORDS_PART__CALL, message.call)
+    if message.content:
+        put(_RECORDS_PART__CONTENT, message.content)
+    if message.next:
+        put(_RECORDS_PART__NEXT, message.next)
+
+
 _OPERATOR_MESSAGE = _OPERATOR.OperatorMessage.schema.fields
 _OPERATOR_MESSAGE__LIST_MASTERS = _OPERATOR_MESSAGE["listMasters"]
 _OPERATOR_MESSAGE__LIST_AGENTS = _OPERATOR_MESSAGE["listAgents"]
@@ -4182,6 +4260,9 @@ _OPERATOR_MESSAGE__ISSUE_SCHEDULER_TOKEN = _OPERATOR_MESSAGE["issueSchedulerToke
 _OPERATOR_MESSAGE__SCHEDULER_TOKEN = _OPERATOR_MESSAGE["schedulerToken"]
 _OPERATOR_MESSAGE__DIAGNOSE = _OPERATOR_MESSAGE["diagnose"]
 _OPERATOR_MESSAGE__DIAGNOSIS = _OPERATOR_MESSAGE["diagnosis"]
+_OPERATOR_MESSAGE__READ_HISTORY = _OPERATOR_MESSAGE["readHistory"]
+_OPERATOR_MESSAGE__READ_PLACEMENT = _OPERATOR_MESSAGE["readPlacement"]
+_OPERATOR_MESSAGE__RECORDS_PART = _OPERATOR_MESSAGE["recordsPart"]
 
 _OPERATOR_MESSAGE_READERS: dict[str, loader.Arm[OperatorMessage]] = {
     "listMasters": (_OPERATOR_MESSAGE__LIST_MASTERS, read_list_masters, 1),
@@ -4299,6 +4380,9 @@ _OPERATOR_MESSAGE_READERS: dict[str, loader.Arm[OperatorMessage]] = {
     "schedulerToken": (_OPERATOR_MESSAGE__SCHEDULER_TOKEN, read_scheduler_token, 3),
     "diagnose": (_OPERATOR_MESSAGE__DIAGNOSE, read_diagnose, 1),
     "diagnosis": (_OPERATOR_MESSAGE__DIAGNOSIS, read_diagnosis, 4),
+    "readHistory": (_OPERATOR_MESSAGE__READ_HISTORY, read_read_history, 4),
+    "readPlacement": (_OPERATOR_MESSAGE__READ_PLACEMENT, read_read_placement, 2),
+    "recordsPart": (_OPERATOR_MESSAGE__RECORDS_PART, read_records_part, 3),
 }
 _OPERATOR_MESSAGE_WRITERS: dict[type, tuple[Any, Callable[[Any, Any], None]]] = {
     ListMasters: (_OPERATOR_MESSAGE__LIST_MASTERS, write_list_masters),
@@ -4407,6 +4491,9 @@ _OPERATOR_MESSAGE_WRITERS: dict[type, tuple[Any, Callable[[Any, Any], None]]] = 
     SchedulerToken: (_OPERATOR_MESSAGE__SCHEDULER_TOKEN, write_scheduler_token),
     Diagnose: (_OPERATOR_MESSAGE__DIAGNOSE, write_diagnose),
     Diagnosis: (_OPERATOR_MESSAGE__DIAGNOSIS, write_diagnosis),
+    ReadHistory: (_OPERATOR_MESSAGE__READ_HISTORY, write_read_history),
+    ReadPlacement: (_OPERATOR_MESSAGE__READ_PLACEMENT, write_read_placement),
+    RecordsPart: (_OPERATOR_MESSAGE__RECORDS_PART, write_records_part),
 }
 
 

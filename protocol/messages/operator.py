@@ -1369,6 +1369,39 @@ class Diagnosis:
     checks: tuple[DiagnosticCheck, ...] = ()
 
 
+@record
+class ReadHistory:
+    """Read the receiving master's task history: the records that were in force between `since_ns`
+    and `until_ns`. If `until_ns` is 0, only the periods that the history covers are returned.
+    """
+
+    call: int = 0
+    since_ns: int = 0
+    until_ns: int = 0
+    after: str = ""
+
+
+@record
+class ReadPlacement:
+    """Read the current agents with their tasks, and the roles, in the form of the history's
+    records.
+    """
+
+    call: int = 0
+    after: str = ""
+
+
+@record
+class RecordsPart:
+    """The response to `ReadHistory` and `ReadPlacement`. `content` is a page in JSON (see
+    master/history/records.py). If `next` is set, repeat the request with it as `after`.
+    """
+
+    call: int = 0
+    content: bytes = b""
+    next: str = ""
+
+
 OperatorMessage: TypeAlias = (
     ListMasters
     | ListAgents
@@ -1473,4 +1506,7 @@ OperatorMessage: TypeAlias = (
     | SchedulerToken
     | Diagnose
     | Diagnosis
+    | ReadHistory
+    | ReadPlacement
+    | RecordsPart
 )
