@@ -7,6 +7,7 @@ import asyncio
 import os
 import random
 from collections.abc import Callable, Sequence
+from functools import partial
 from importlib import metadata
 
 import structlog
@@ -41,6 +42,7 @@ from agent.paths import Paths
 from agent.rpc.advertised_address import AdvertisedAddress
 from agent.rpc.effects import EffectRunner
 from agent.rpc.handlers import Handlers
+from agent.rpc.join import AgentIdentity
 from agent.rpc.master_session import Session
 from agent.rpc.operator_server import OperatorServer
 from agent.rpc.sandbox_files import SandboxFiles
@@ -50,13 +52,11 @@ from agent.tasks.sandbox import list_permissions, restrict_sandboxes
 from agent.usage.oversubscription import Oversubscription, choose_estimator
 from agent.usage.series import Series
 from agent.usage.statistics import Statistics
-from protocol.credentials import Credentials, load_credentials
 from protocol.errors import Broken, QuorateError
 from protocol.messages.agent import RegisterAgent
 from protocol.messages.link import LinkRole
 from protocol.model.task_permissions import ALLOWS
 from protocol.resources import Resources, parse_resources
-from protocol.security.handshake import LinkIdentity
 from protocol.support.decision import Refused
 from protocol.support.fd_limit import bound_connections
 from protocol.transport.reconnecting_client import ConnectionTimeouts
@@ -118,10 +118,8 @@ class Agent:
         self._clock_ns = clock_ns
         self._rng = rng
         self._hooks = hooks
-        self._credentials = config.secure(
-            Credentials.insecure() if config.insecure else load_credentials(config.credentials)
-        )
-        self._principal = config.principal or self._credentials.principal_for(LinkRole.AGENT)
+        self._identity = AgentIdentity(config, self.paths)
+        self._credentials = self._identity.credentials
         self._network = Network(
             str(self.paths.network),
             name_tree(str(self.paths.work_dir)),
@@ -373,16 +371,12 @@ class Agent:
 
     def _open_session(self, agent_id: str) -> Session:
         config = self._config
-        identity = LinkIdentity(
-            role=LinkRole.AGENT,
-            name=agent_id,
-            principal=self._principal,
-            credentials=self._credentials,
-            cluster=config.cluster,
-        )
+        identity = self._identity.identify(agent_id)
         timeouts = ConnectionTimeouts(silence_s=config.silence_s)
         origin = self._loop.state.origin
         session = Session(config.masters, identity, self._rng, timeouts, self._hooks, origin=origin)
+        if self._identity.may_join:
+            session.join = partial(self._identity.join, agent_id)
         self._session = self._effects.session = session
         return session
 
@@ -399,11 +393,13 @@ class Agent:
             connections_max=bound_connections(1024),
             connections_per_ip_max=256,
         )
+        assert self._session is not None
+        grants = self._session.grants
         files = SandboxFiles(self.paths, lambda: self._loop.state)
         self._operators = OperatorServer(
-            files, self._containerizer, lambda: self._loop.state, series
+            files, self._containerizer, lambda: self._loop.state, series, grants
         )
-        self._server = Server(server_config, {LinkRole.OPERATOR: self._operators})
+        self._server = Server(server_config, {LinkRole.OPERATOR: self._operators}, directory=grants)
         actual_port = await self._server.start(host, port)
         return join_address(config.advertise or host, actual_port)
 

@@ -7,6 +7,7 @@ from typing import Annotated, Literal
 
 import msgspec
 
+from agent.paths import Paths
 from agent.resource_settings import separate_reservations
 from protocol.messages.values import Attribute, StaticReservation
 from protocol.model.task_permissions import validate_permission
@@ -78,6 +79,9 @@ class AgentConfig(TlsConfig, frozen=True, forbid_unknown_fields=True, kw_only=Tr
     principal: str = ""
     # Path of the credentials file, which has one `principal secret [role,…]` entry per line.
     credentials: str = ""
+    # Path of a file with a join token. The agent uses the token once to obtain its own principal,
+    # and then needs neither this file nor `credentials`.
+    join_token_file: str = ""
     # Disable authentication of masters and operators. For local testing only.
     insecure: bool = False
     # Unix user for tasks that do not specify one. If empty, tasks run as the agent's user.
@@ -175,7 +179,13 @@ class AgentConfig(TlsConfig, frozen=True, forbid_unknown_fields=True, kw_only=Tr
     @property
     def secrets(self) -> tuple[str, ...]:
         """Paths to hide from every task, even a root task, because they grant operator access."""
-        paths = (self.config, self.credentials, self.secrets_dir, self.image_logins)
+        paths: tuple[str, ...] = (
+            self.config,
+            self.credentials,
+            self.secrets_dir,
+            self.image_logins,
+        )
+        paths += (self.join_token_file, str(Paths(self.work_dir).secret.parent))
         return tuple(os.path.realpath(path) for path in (*paths, *self.tls_secrets) if path)
 
     def checked(self) -> "AgentConfig":
@@ -308,9 +318,12 @@ def _problems(config: AgentConfig) -> list[str]:
     found += _slack_problems(config)
     found += _permission_problems(config)
     found += config.tls_problems()
-    if bool(config.credentials) == config.insecure:
+    has_secret = bool(config.credentials or config.join_token_file)
+    has_joined = not config.insecure and os.path.exists(Paths(config.work_dir).secret)
+    if (has_secret or has_joined) == config.insecure:
         found.append(
-            "credentials: pass either --credentials FILE or, for local testing, --insecure"
+            "credentials: pass either --join-token-file FILE, --credentials FILE or, for local "
+            "testing, --insecure"
         )
     if config.silence_s < 2 * config.heartbeat_s:
         found.append(f"silence_s: must be at least twice heartbeat_s ({config.heartbeat_s:g})")

@@ -158,6 +158,15 @@ def run(
             show_default="none",
         ),
     ] = "",
+    join_token_file: Annotated[
+        str,
+        typer.Option(
+            metavar="FILE",
+            help="File with a token from `quorate token create`, with which the agent obtains its "
+            "own identity. It is needed only for the first start.",
+            show_default=False,
+        ),
+    ] = "",
     credentials: flags.Credentials = "",
     principal: flags.Principal = "",
     insecure: flags.Insecure = False,

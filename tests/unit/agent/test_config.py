@@ -47,7 +47,8 @@ def test_numbers_and_switches_may_be_set_as_text() -> None:
         (["silence_s=1"], "silence_s: must be at least twice heartbeat_s (2)"),
         (
             ["insecure=false"],
-            "credentials: pass either --credentials FILE or, for local testing, --insecure",
+            "credentials: pass either --join-token-file FILE, --credentials FILE or, for local "
+            "testing, --insecure",
         ),
         (["nonsense"], "--set nonsense: must be key=value"),
     ],
