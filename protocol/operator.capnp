@@ -184,7 +184,8 @@ struct VolumeView { agentId @0 :Text; hostname @1 :Text; volume @2 :V.Volume; ta
 # An operation. `volume` is the volume change that the agent has yet to complete.
 struct OperationView { status @0 :V.OperationStatus; hostname @1 :Text; volume @2 :Text; }
 
-struct Masters { call @0 :UInt64; masters @1 :List(MasterView); }
+# `hasAccessControl` is false in a release that would not answer `CheckAccess`.
+struct Masters { call @0 :UInt64; masters @1 :List(MasterView); hasAccessControl @2 :Bool; }
 struct Agents { call @0 :UInt64; agents @1 :List(AgentView); isMore @2 :Bool; }
 struct Frameworks { call @0 :UInt64; frameworks @1 :List(FrameworkView); isMore @2 :Bool; }
 struct Tasks { call @0 :UInt64; tasks @1 :List(TaskView); isMore @2 :Bool; }

@@ -2304,6 +2304,7 @@ def write_operation_view(message: OperationView, builder: Any) -> None:
 _MASTERS = _OPERATOR.Masters.schema.fields
 _MASTERS__CALL = _MASTERS["call"]
 _MASTERS__MASTERS = _MASTERS["masters"]
+_MASTERS__HAS_ACCESS_CONTROL = _MASTERS["hasAccessControl"]
 
 
 def read_masters(reader: Any) -> Masters:
@@ -2311,6 +2312,7 @@ def read_masters(reader: Any) -> Masters:
     return Masters(
         get(_MASTERS__CALL),
         loader.read_structs(get(_MASTERS__MASTERS), read_master_view, 17),
+        get(_MASTERS__HAS_ACCESS_CONTROL),
     )
 
 
@@ -2320,6 +2322,8 @@ def write_masters(message: Masters, builder: Any) -> None:
         put(_MASTERS__CALL, message.call)
     if message.masters:
         loader.write_structs(builder, _MASTERS__MASTERS, message.masters, write_master_view)
+    if message.has_access_control:
+        put(_MASTERS__HAS_ACCESS_CONTROL, message.has_access_control)
 
 
 _AGENTS = _OPERATOR.Agents.schema.fields
@@ -4275,7 +4279,7 @@ _OPERATOR_MESSAGE_READERS: dict[str, loader.Arm[OperatorMessage]] = {
     "removeFramework": (_OPERATOR_MESSAGE__REMOVE_FRAMEWORK, read_remove_framework, 2),
     "setWeight": (_OPERATOR_MESSAGE__SET_WEIGHT, read_set_weight, 4),
     "readFile": (_OPERATOR_MESSAGE__READ_FILE, read_read_file, 6),
-    "masters": (_OPERATOR_MESSAGE__MASTERS, read_masters, 2),
+    "masters": (_OPERATOR_MESSAGE__MASTERS, read_masters, 3),
     "agents": (_OPERATOR_MESSAGE__AGENTS, read_agents, 3),
     "frameworks": (_OPERATOR_MESSAGE__FRAMEWORKS, read_frameworks, 3),
     "tasks": (_OPERATOR_MESSAGE__TASKS, read_tasks, 3),

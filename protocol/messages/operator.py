@@ -763,8 +763,11 @@ class OperationView:
 
 @record
 class Masters:
+    """`has_access_control` is false in a release that would not answer `CheckAccess`."""
+
     call: int = 0
     masters: tuple[MasterView, ...] = ()
+    has_access_control: bool = False
 
 
 @record
