@@ -68,6 +68,7 @@ from protocol.codecs.values import (
     read_access_rule,
     read_attribute,
     read_booking,
+    read_constraint,
     read_container,
     read_discovery,
     read_draw,
@@ -85,6 +86,7 @@ from protocol.codecs.values import (
     write_access_rule,
     write_attribute,
     write_booking,
+    write_constraint,
     write_draw,
     write_label,
     write_operation_status,
@@ -630,6 +632,7 @@ _TASK_LAUNCHED__ROLE = _TASK_LAUNCHED["role"]
 _TASK_LAUNCHED__DESCRIPTION = _TASK_LAUNCHED["description"]
 _TASK_LAUNCHED__DRAWS = _TASK_LAUNCHED["draws"]
 _TASK_LAUNCHED__WAITED_NS = _TASK_LAUNCHED["waitedNs"]
+_TASK_LAUNCHED__CONSTRAINTS = _TASK_LAUNCHED["constraints"]
 
 
 def read_task_launched(reader: Any) -> TaskLaunched:
@@ -645,6 +648,7 @@ def read_task_launched(reader: Any) -> TaskLaunched:
         else TASK_DESCRIPTION_UNSET,
         loader.read_structs(get(_TASK_LAUNCHED__DRAWS), read_draw, 5),
         get(_TASK_LAUNCHED__WAITED_NS),
+        loader.read_structs(get(_TASK_LAUNCHED__CONSTRAINTS), read_constraint, 6),
     )
 
 
@@ -666,6 +670,10 @@ def write_task_launched(message: TaskLaunched, builder: Any) -> None:
         loader.write_structs(builder, _TASK_LAUNCHED__DRAWS, message.draws, write_draw)
     if message.waited_ns:
         put(_TASK_LAUNCHED__WAITED_NS, message.waited_ns)
+    if message.constraints:
+        loader.write_structs(
+            builder, _TASK_LAUNCHED__CONSTRAINTS, message.constraints, write_constraint
+        )
 
 
 _TASK_UPDATED = _EVENTS.TaskUpdated.schema.fields
@@ -1790,7 +1798,7 @@ _EVENT_READERS: dict[str, loader.Arm[Event]] = {
     "rolesRevived": (_EVENT__ROLES_REVIVED, read_roles_revived, 2),
     "agentAdmitted": (_EVENT__AGENT_ADMITTED, read_agent_admitted, 13),
     "agentUnreachable": (_EVENT__AGENT_UNREACHABLE, read_agent_unreachable, 1),
-    "taskLaunched": (_EVENT__TASK_LAUNCHED, read_task_launched, 61),
+    "taskLaunched": (_EVENT__TASK_LAUNCHED, read_task_launched, 62),
     "taskUpdated": (_EVENT__TASK_UPDATED, read_task_updated, 20),
     "updateAcknowledged": (_EVENT__UPDATE_ACKNOWLEDGED, read_update_acknowledged, 4),
     "killRequested": (_EVENT__KILL_REQUESTED, read_kill_requested, 4),

@@ -23,7 +23,7 @@ struct AgentAdmitted {
   reserved @9 :List(V.StaticReservation);
 }
 struct AgentUnreachable { agentId @0 :Text; }
-struct TaskLaunched { launch @0 :UInt64; frameworkId @1 :Text; agentId @2 :Text; role @3 :Text; description @4 :V.TaskDescription; draws @5 :List(V.Draw); waitedNs @6 :Int64; }
+struct TaskLaunched { launch @0 :UInt64; frameworkId @1 :Text; agentId @2 :Text; role @3 :Text; description @4 :V.TaskDescription; draws @5 :List(V.Draw); waitedNs @6 :Int64; constraints @7 :List(V.Constraint); }
 struct TaskUpdated { status @0 :V.TaskStatus; isFromAgent @1 :Bool; }
 struct UpdateAcknowledged { frameworkId @0 :Text; taskId @1 :Text; launch @2 :UInt64; sequence @3 :UInt64; }
 struct KillRequested { frameworkId @0 :Text; taskId @1 :Text; graceNs @2 :Int64; reason @3 :V.TaskReason; }

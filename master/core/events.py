@@ -15,6 +15,7 @@ from protocol.messages.values import (
     AccessRule,
     Attribute,
     Booking,
+    Constraint,
     Draw,
     Label,
     OperationStatus,
@@ -124,6 +125,7 @@ class TaskLaunched:
     description: TaskDescription = TASK_DESCRIPTION_UNSET
     draws: tuple[Draw, ...] = ()
     waited_ns: int = 0
+    constraints: tuple[Constraint, ...] = ()
 
 
 @record

@@ -6,6 +6,7 @@ from master.core.reservations.records import Reservation, Volume, unreserved_of
 from master.core.settings import SECOND_NS
 from protocol.messages.values import (
     Attribute,
+    Constraint,
     Draw,
     Label,
     OperationStatus,
@@ -60,6 +61,7 @@ class Task:
     resize: ResizeOrder | None = None
     resizes: int = 0  # Number of the latest resize.
     waited_ns: int = 0  # Time from the framework's resource request to the launch.
+    constraints: tuple[Constraint, ...] = ()  # The constraints of that request.
 
     @property
     def key(self) -> TaskKey:
