@@ -4,15 +4,22 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import socket
 from collections.abc import Awaitable, Callable, Iterator, Mapping
+from functools import partial
 from typing import Any, NamedTuple, TypeAlias
 from urllib.parse import parse_qsl
 
 import structlog
 import uvicorn
 from prometheus_client import CollectorRegistry, make_asgi_app
+from uvicorn.protocols.http.flow_control import FlowControl
 from uvicorn.protocols.http.h11_impl import H11Protocol
 
+from protocol.security.tls import ServerTls
+from protocol.security.tls_config import TlsConfig
+from protocol.security.tls_settings import TlsError
+from protocol.support.settings import ConfigError
 from protocol.transport.sockets import bind_listener, format_address
 
 log = structlog.get_logger()
@@ -91,6 +98,50 @@ class _Connection(H11Protocol):
         super().connection_lost(exc)
 
 
+class _TlsConnection(_Connection):
+    """A connection that starts TLS once it is accepted, so that the limits cover the handshake."""
+
+    def __init__(self, tls: ServerTls, **arguments: Any) -> None:
+        super().__init__(**arguments)
+        self._tls = tls
+        self._early: bytes | None = b""  # Data that is decrypted before `start_tls` returns.
+
+    def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
+        super().connection_made(transport)
+        if not transport.is_closing():
+            transport.pause_reading()
+            handshake = self.loop.create_task(self._start_tls(transport))
+            self.tasks.add(handshake)
+            handshake.add_done_callback(self.tasks.discard)
+
+    def data_received(self, data: bytes) -> None:
+        if self._early is None:
+            super().data_received(data)
+        else:
+            self._early += data
+
+    async def _start_tls(self, transport: asyncio.Transport) -> None:
+        secured = None
+        # A failed handshake raises OSError, and a transport that is already closed RuntimeError.
+        with contextlib.suppress(OSError, RuntimeError):
+            secured = await self.loop.start_tls(
+                transport,
+                self,
+                self._tls.current.context,
+                server_side=True,
+                ssl_handshake_timeout=CONNECTION_S_MAX,
+            )
+        if secured is None:
+            transport.abort()
+            if self in self.connections:
+                self.connection_lost(None)
+            return
+        self.transport, self.flow = secured, FlowControl(secured)
+        early, self._early = self._early, None
+        if early:
+            self.data_received(early)
+
+
 class _SignalFreeServer(uvicorn.Server):
     """A uvicorn server that leaves the daemon's signal handlers alone."""
 
@@ -113,12 +164,24 @@ class Exporter:
 
 
 async def serve(
-    host: str, port: int, registry: CollectorRegistry, routes: Mapping[str, Route] | None = None
+    host: str,
+    port: int,
+    registry: CollectorRegistry,
+    routes: Mapping[str, Route] | None = None,
+    security: TlsConfig | None = None,
 ) -> Exporter:
     """Serve `registry` at /metrics, and each route at its path. Port 0 selects a free port.
 
-    Raises: OSError, naming the address, if it cannot be bound.
+    `security` is the daemon's settings, which may select HTTPS.
+    Raises: OSError, naming the address, if it cannot be bound; ConfigError for a bad certificate.
     """
+    connection: Any = _Connection
+    if security is not None and security.has_metrics_tls:
+        try:
+            tls = ServerTls(security.http_tls, (host, socket.gethostname()))
+        except TlsError as error:
+            raise ConfigError(f"metrics: {error}") from None
+        connection = partial(_TlsConnection, tls)
     try:
         listener = bind_listener(host, port)
         listener.listen(CONNECTIONS_MAX)
@@ -131,7 +194,7 @@ async def serve(
         log_config=None,
         access_log=False,
         lifespan="off",
-        http=_Connection,
+        http=connection,
         ws="none",
         backlog=CONNECTIONS_MAX,
         headers=[("connection", "close")],
@@ -141,5 +204,6 @@ async def serve(
     server = _SignalFreeServer(config)
     address = format_address(host, listener.getsockname()[1])
     serving = asyncio.get_running_loop().create_task(server.serve(sockets=[listener]))
-    log.info("serving metrics", url=f"http://{address}/metrics")
+    scheme = "http" if connection is _Connection else "https"
+    log.info("serving metrics", url=f"{scheme}://{address}/metrics")
     return Exporter(server, serving, address)

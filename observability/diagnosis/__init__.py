@@ -1,0 +1,1 @@
+"""The checks that daemons run on themselves, for `quorate doctor` and `quorate config check`."""

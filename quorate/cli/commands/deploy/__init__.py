@@ -1,0 +1,1 @@
+"""The commands that prepare and check a deployment: `init`, `config check` and `doctor`."""
