@@ -27,6 +27,7 @@ from schedulers.run.operator_queries import (
     find_shortage,
     identify_reader,
 )
+from schedulers.run.permissions import advise_after_refusal
 from schedulers.run.progress import ProgressPrinter
 from schedulers.run.scheduler import JobScheduler
 
@@ -73,6 +74,7 @@ class Runner:
         self._job = job
         self._masters = framework.addresses
         self._role = framework.roles[0]
+        self._user = framework.user
         self._reader = reader
         self._progress = progress
         self._options = options
@@ -110,6 +112,8 @@ class Runner:
                 raise TakenOver
             self._driver.stop(failover=self._is_left)
             await driving
+            if self._scheduler.is_denied:
+                await self._advise()
             if self._is_detached:
                 self._on_detached(self._driver.framework_id, list(self._job.tasks))
         finally:
@@ -157,6 +161,11 @@ class Runner:
         assert self._exit_status is not None
         if not self._exit_status.done():
             self._exit_status.set_exception(TakenOver())
+
+    async def _advise(self) -> None:
+        advice = await advise_after_refusal(self._masters, self._reader, self._role, self._user)
+        if advice:
+            self._progress.warn(advice)
 
     async def _drive(self) -> None:
         try:

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Protocol
 
 from protocol.messages.framework import Offer
 from protocol.messages.values import TaskReason, TaskState, TaskStatus
+from protocol.model.access import DENIED
 from protocol.model.task import is_ended
 from schedulers.driver import Driver, Scheduler
 from schedulers.matching import Demand, explain_shortage, match_offers, want_all
@@ -77,6 +78,7 @@ class JobScheduler(Scheduler):
         self.newest: dict[str, TaskStatus] = {}
         self.exit_status = 0  # The first non-zero status.
         self._job = job
+        self.is_denied = False  # Whether the access rules have refused the job.
         self._listener = listener
         self._started: dict[str, None] = {}  # Tasks that were accepted or have a status.
         # Instances by the number of their accept call.
@@ -176,6 +178,7 @@ class JobScheduler(Scheduler):
             self._request(driver)
             driver.revive()
         else:
+            self.is_denied = reason == DENIED
             self._listener.aborted(f"the masters refused the tasks: {text or reason} ({reason})")
 
     def updated(self, driver: Driver, status: TaskStatus) -> None:
@@ -190,6 +193,7 @@ class JobScheduler(Scheduler):
         if self._journal is not None and reason in DEPOSED:
             self._listener.deposed()
             return
+        self.is_denied = reason == DENIED
         remedy = REMEDIES.get(reason, "")
         self._listener.aborted(f"{text or reason} ({reason}){remedy}")
 

@@ -5,6 +5,7 @@ from typing import Annotated
 import typer
 
 from protocol.parsing.numbers import INTEGER_MAX
+from protocol.support.flags import Yes, confirm
 from quorate.cli.commands.log.recover import recover_log
 from quorate.cli.options import FindTarget, Output, on_cluster, on_optional_cluster
 from quorate.cli.target import Target
@@ -106,6 +107,21 @@ def replay(
 
     with open_masters_log(data_dir) as archive:
         replay(load_archive(archive), until, digest_every, output)
+
+
+@app.command("upgrade")
+@on_cluster
+def upgrade(target: Target, *, yes: Yes = False, output: Output = "table") -> None:
+    """Raise the log to the newest version that all masters support.
+
+    Older releases cannot read the log afterwards, so take a backup first.
+    """
+    from protocol.messages.operator import Done, UpgradeLog
+    from quorate.cli.commands.access.requests import change, report
+
+    confirm("upgrade the log, so that older releases can no longer read it?", is_agreed=yes)
+    text = change(target, UpgradeLog()).text or "the log has the newest version"
+    report(Done(), text, output, {"text": text})
 
 
 @app.command("compact")

@@ -1,0 +1,1 @@
+"""Commands for principals, access rules, join tokens, the audit trail and stored contexts."""
