@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, replace
 
 from protocol.messages.link import LinkRole
 from protocol.parsing.text_files import FILE_BYTES_MAX, FileError, expand_home, read_stream
-from protocol.security.tls_settings import CLIENT_KEYS, TlsError, TlsSettings
+from protocol.security.tls_settings import BOOLEANS, CLIENT_KEYS, TlsError, TlsSettings
 
 CREDENTIALS_BYTES_MAX = FILE_BYTES_MAX
 PRINCIPALS_MAX = 1000  # At startup a server derives a key for each principal, at about 1 ms each.
@@ -136,13 +136,16 @@ def parse_credentials(text: str, source: str = "credentials", directory: str = "
     Raises: CredentialsError, which names the line but never includes the secret.
     """
     by_principal: dict[str, Credential] = {}
-    tls = TlsSettings()
+    tls, seen = TlsSettings(), set[str]()
     for number, line in enumerate(re.split(r"\r\n?|\n", text.removeprefix("\ufeff")), start=1):
         words = _without_comment(line.split())
         if not words:
             continue
         where = f"{source} line {number}"
         if setting := _SETTING.fullmatch(line):
+            if setting[1] in seen:
+                raise CredentialsError(f"{where}: {setting[1]} is set twice")
+            seen.add(setting[1])
             tls = _with_setting(tls, setting[1], setting[2], directory, where)
             continue
         principal, secret, roles = _split_line(words, where)
@@ -196,9 +199,7 @@ def _split_line(words: list[str], where: str) -> tuple[str, str, frozenset[LinkR
     """
     if words[0].startswith(("{", "[", '"', "//", ";")):
         raise CredentialsError(f"{where}: {_FORM}, not JSON; only `#` starts a comment")
-    # A misspelt setting, such as `require-tls = true`. Its value is not a list of roles.
-    if words[1:2] == ["="] and not set(",".join(words[2:]).lower().split(",")) <= {"", *_ROLES}:
-        raise CredentialsError(f"{where}: unknown setting; valid are {', '.join(CLIENT_KEYS)}")
+    _refuse_misspelt_setting(words, where)
     listed = re.sub(" ?, ?", ",", " ".join(words[2:]))
     if len(words) < 2 or " " in listed:
         raise CredentialsError(f"{where}: {_FORM}")
@@ -211,6 +212,22 @@ def _split_line(words: list[str], where: str) -> tuple[str, str, frozenset[LinkR
             f"{_FORM}"
         )
     return principal, secret, _parse_roles(listed, where, may_be_secret=ends_with_role)
+
+
+def _refuse_misspelt_setting(words: list[str], where: str) -> None:
+    """Refuse `require_tls true`, which would define a principal with every role and that secret."""
+    if words[1:2] == ["="]:
+        if not set(",".join(words[2:]).lower().split(",")) <= {"", *_ROLES}:
+            raise CredentialsError(f"{where}: unknown setting; valid are {', '.join(CLIENT_KEYS)}")
+        return
+    key = words[0].lower().replace("-", "_").rstrip(":=")
+    # Of the keys, only `kerberos` is a plausible name for a principal.
+    if (
+        key in CLIENT_KEYS
+        and len(words) == 2
+        and (key != "kerberos" or words[1].lower() in BOOLEANS)
+    ):
+        raise CredentialsError(f"{where}: {key} is a setting; write `{key} = VALUE`")
 
 
 def _parse_roles(listed: str, where: str, *, may_be_secret: bool) -> frozenset[LinkRole]:

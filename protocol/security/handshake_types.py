@@ -13,7 +13,7 @@ from protocol.security.directory import Account
 PROTOCOL_MIN = 1
 PROTOCOL_MAX = 1  # The newest version for an unencrypted connection.
 PROTOCOL_TLS = 2  # Version 1 inside TLS, with channel binding.
-TICKET_BYTES_MAX = 2048
+TICKET_BYTES_MAX = 2560
 NAME_CHARS_MAX = 255
 NO_MECHANISM = "NONE"
 HEARTBEAT_S_MIN = 0.01
@@ -50,8 +50,8 @@ class LinkIdentity:
     """A client's role, name and credentials for the handshake.
 
     If `cluster` or `expects` is not empty, the server must report that cluster or that name.
-    `ticket` is a grant for an agent. With `act_as`, a principal that has the role `replica` gets the
-    identity and the rights of another principal.
+    `ticket` is a grant for an agent. With `act_as`, a principal that has the role `replica` gets
+    the identity and the rights of another principal.
     Raises: ValueError if the credentials have no secret for the principal.
     """
 

@@ -1,5 +1,7 @@
 """The TLS and Kerberos settings that masters, agents and standalone log members share."""
 
+from dataclasses import replace
+
 import msgspec
 
 from protocol.credentials import Credentials
@@ -80,8 +82,12 @@ class TlsConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only
         return tuple(expand_home(path) for path in (native, http, self.kerberos_keytab) if path)
 
     def secure(self, credentials: Credentials) -> Credentials:
-        """Return the credentials with this daemon's TLS settings in place of a client's."""
-        return credentials.with_tls(self.tls)
+        """Return the credentials with this daemon's TLS settings in place of a client's.
+
+        `require_tls` also applies if only the credentials set it.
+        """
+        is_required = self.require_tls or credentials.tls.require_tls
+        return credentials.with_tls(replace(self.tls, require_tls=is_required))
 
     def tls_file_problems(self) -> list[str]:
         """Load the configured certificates, keys and keytab, and return the first error."""

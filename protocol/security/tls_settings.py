@@ -9,7 +9,7 @@ from protocol.parsing.text_files import expand_home
 _PATH_KEYS = ("tls_ca", "tls_cert", "tls_key")
 _SWITCH_KEYS = ("require_tls", "disable_tls", "kerberos")
 CLIENT_KEYS = (*_SWITCH_KEYS, *_PATH_KEYS)
-_BOOLEANS = dict.fromkeys(("true", "yes", "on", "1"), True) | dict.fromkeys(
+BOOLEANS = dict.fromkeys(("true", "yes", "on", "1"), True) | dict.fromkeys(
     ("false", "no", "off", "0"), False
 )
 
@@ -63,11 +63,13 @@ class TlsSettings:
         if key in _PATH_KEYS:
             if "\0" in text:
                 raise TlsError("a path must not contain a NUL character")
-            path = os.path.join(directory, expand_home(text)) if text else ""
+            if not text:  # An empty template variable must not turn verification off.
+                raise TlsError("the path is empty")
+            path = os.path.join(directory, expand_home(text))
             return replace(self, **{key: path})  # type: ignore[arg-type]
-        if text.lower() not in _BOOLEANS:
+        if text.lower() not in BOOLEANS:
             raise TlsError("expected true or false")
-        return replace(self, **{key: _BOOLEANS[text.lower()]})  # type: ignore[arg-type]
+        return replace(self, **{key: BOOLEANS[text.lower()]})  # type: ignore[arg-type]
 
     def with_environment(self, environ: Mapping[str, str] = os.environ) -> "TlsSettings":
         """Return a copy in which variables such as QUORATE_TLS_CA override the client settings.

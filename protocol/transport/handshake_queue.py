@@ -11,10 +11,10 @@ WAIT_S_MAX = 3.0
 
 
 class QueuedHandshake(Protocol):
-    """A connection whose ClientHello has arrived."""
+    """A connection on which messages of the TLS handshake have arrived."""
 
-    def start_tls(self) -> None:
-        """Answer the ClientHello."""
+    def advance_tls(self) -> None:
+        """Process the messages."""
 
     def shed(self) -> None:
         """Close the connection without the cost of a handshake. The client retries later."""
@@ -47,7 +47,7 @@ class HandshakeQueue:
                 if loop.time() - since_s > WAIT_S_MAX:
                     handshake.shed()
                 else:
-                    handshake.start_tls()
+                    handshake.advance_tls()
                 if time.perf_counter() >= until_s:
                     break
         finally:

@@ -174,7 +174,7 @@ class ReconnectingClient:
                 return secure.refusal
             if self._identity.credentials.tls.client_needs_tls:
                 self.failure = (
-                    "the server did not accept TLS, which is required; upgrade the server"
+                    "TLS is required, but the server hung up; it may be a release without TLS"
                 )
                 return None
         handshake = ClientHandshake(self._identity, supports_tls=self._supports_tls)

@@ -103,42 +103,46 @@ class AcceptedPeer(TlsPeer):
         self._tls = tls
         self._handshake_queue = queue
         self._is_plain = False
-        self._client_hello = b""
+        self._waiting = b""  # Bytes of the TLS handshake that wait in the queue.
         self._binding = b""
 
     def data_received(self, data: bytes) -> None:
         if self._ends_s is not None or self._transport is None:
             return
-        if self._stream is not None:
+        if self._stream is not None and self.is_encrypted:
             self._receive_records(self._stream, data)
-        elif self._client_hello:
-            self._client_hello += data  # The event loop had read it before reading was paused.
-        elif self._is_plain or data[0] != HANDSHAKE_RECORD:
+        elif self._waiting:
+            self._waiting += data  # The event loop had read it before reading was paused.
+        elif self._is_plain or (self._stream is None and data[0] != HANDSHAKE_RECORD):
             self._is_plain = True
             super().data_received(data)
         elif self._tls is None:
             self.drop("TLS is disabled")  # The client then connects without TLS.
         else:
-            self._client_hello = data
+            self._waiting = data
             self._transport.pause_reading()
-            self._handshake_queue.add(self, is_agent=AGENT_ALPN.encode() in data)
+            # A handshake that has begun does not wait behind the agents again.
+            is_new_agent = self._stream is None and AGENT_ALPN.encode() in data
+            self._handshake_queue.add(self, is_agent=is_new_agent)
 
-    def start_tls(self) -> None:
-        """Answer the queued ClientHello."""
-        data, self._client_hello = self._client_hello, b""
+    def advance_tls(self) -> None:
+        """Process the waiting messages of the TLS handshake."""
+        data, self._waiting = self._waiting, b""
         if self._ends_s is not None or self._transport is None:
             return
-        assert self._tls is not None
-        certificate = self._tls.current  # A reload must not separate the context and its binding.
-        self._stream, self._binding = TlsStream(certificate.context), certificate.binding
-        self._handshake_step_s = self._loop.time()
+        if self._stream is None:
+            assert self._tls is not None
+            certificate = self._tls.current  # The context and its binding are reloaded together.
+            self._stream, self._binding = TlsStream(certificate.context), certificate.binding
+            self._handshake_step_s = self._loop.time()
         self._transport.resume_reading()
         self._receive_records(self._stream, data)
 
     def shed(self) -> None:
         """Close the connection with an alert, so that the client does not retry without TLS."""
-        self._client_hello = b""
-        self._write_raw(INTERNAL_ERROR_ALERT)
+        self._waiting = b""
+        if self._stream is None:
+            self._write_raw(INTERNAL_ERROR_ALERT)
         self.close("too many TLS handshakes are waiting")
 
     def _tls_established(self, stream: TlsStream) -> None:

@@ -63,6 +63,7 @@ async def follow(cluster: EmbeddedCluster) -> RawLink:
     end.setblocking(False)
     await asyncio.get_running_loop().sock_connect(end, (host, int(port)))
     link = RawLink(*await asyncio.open_connection(sock=end))
+    await link.start_tls()
     credentials = load_credentials(cluster.target.credentials)
     await link.greet(LinkIdentity(LinkRole.OPERATOR, "deaf", "operator", credentials, ""))
     return link

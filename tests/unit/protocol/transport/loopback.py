@@ -14,6 +14,8 @@ import uvloop
 from protocol.credentials import Credential, Credentials
 from protocol.messages.link import Leader, LinkRole
 from protocol.security.handshake import ClientHandshake, LinkIdentity
+from protocol.security.tls import channel_binding, native_client_context
+from protocol.security.tls_settings import TlsSettings
 from protocol.transport.connection import Peer, Receiver
 from protocol.transport.frames import Body, Frame, decode_frame, encode_frame
 from protocol.transport.framing import FRAME_BYTES_HARD_MAX, FrameSplitter
@@ -125,11 +127,13 @@ def make_config(name: str = "m1", **changes: Any) -> ServerConfig:
     return ServerConfig(name=name, **settings)
 
 
-async def listen(recorder: Recorder | None = None, port: int = 0, **changes: Any) -> Listening:
+async def listen(
+    recorder: Recorder | None = None, port: int = 0, directory=None, **changes: Any
+) -> Listening:
     received = recorder or Recorder()
     roles = (LinkRole.AGENT, LinkRole.FRAMEWORK, LinkRole.OPERATOR)
     receivers: dict[LinkRole, Receiver] = dict.fromkeys(roles, received)
-    server = Server(make_config(**changes), receivers)
+    server = Server(make_config(**changes), receivers, directory=directory)
     actual = await server.start(HOST, port)
     return Listening(server, f"{HOST}:{actual}", received)
 
@@ -180,6 +184,20 @@ def call(
     return Calling(link, received, ended)
 
 
+@contextlib.asynccontextmanager
+async def connecting(server_tls=None, client_tls=None, directory=None, **identity):
+    """Yield a started server and a started client with these TLS settings, and stop both."""
+    own = CREDENTIALS.with_tls(server_tls or TlsSettings())
+    listening = await listen(directory=directory, credentials=own)
+    credentials = identity.pop("credentials", CREDENTIALS).with_tls(client_tls or TlsSettings())
+    calling = call(listening.address, make_identity(credentials=credentials, **identity))
+    try:
+        yield listening, calling
+    finally:
+        await calling.link.stop()
+        await listening.server.stop()
+
+
 def free_port() -> int:
     """A port on which nothing listens."""
     with socket.socket() as sock:
@@ -207,9 +225,17 @@ class RawLink:
         await raw.greet(identity or make_identity())
         return raw
 
+    async def start_tls(self) -> None:
+        """Encrypt the connection. Call this before `greet`."""
+        await self.writer.start_tls(
+            native_client_context(TlsSettings(), "quorate"), server_hostname=HOST
+        )
+
     async def greet(self, identity: LinkIdentity) -> None:
         """Return once it has been welcomed."""
         client = ClientHandshake(identity)
+        if tls := self.writer.get_extra_info("ssl_object"):
+            client.bind(channel_binding(tls.getpeercert(binary_form=True)))
         word: Body | None = client.first()
         while word is not None:
             self.say(word)
