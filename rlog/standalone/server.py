@@ -89,7 +89,7 @@ class StandaloneMember(ServedMember[State]):
             config.operations_per_s_max,
         )
         membership = MembershipManager(log_config, self._log)
-        handler = LogRequestHandler(
+        handler = self.log_requests = LogRequestHandler(
             partial(list_members, self._log, membership, VERSION),
             membership.begin,
             PrivateCopier(
