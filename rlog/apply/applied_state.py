@@ -6,6 +6,7 @@ from typing import Any, Generic
 
 from protocol.errors import Diverged
 from protocol.support.records import record
+from rlog.apply.observer import EntryObserver
 from rlog.core.state_machine import E, S, StateMachine
 from rlog.log import Committed, Log
 from rlog.snapshots.gc_freeze import gc_paused
@@ -33,6 +34,7 @@ class AppliedState(Generic[S, E]):
         self.state: S = machine.empty()
         self.committed = 0
         self.head = 0
+        self.observer = EntryObserver()
 
     @property
     def is_committed(self) -> bool:
@@ -44,6 +46,7 @@ class AppliedState(Generic[S, E]):
         self._in_flight.clear()
         self.state = self._machine.empty() if snapshot is None else self._machine.load(snapshot)
         self.committed = self.head = index
+        self.observer.restored(self.state, index)
 
     def extend(self, appended: InFlightEntry) -> None:
         """Record an appended entry whose events have already been applied."""
@@ -68,9 +71,10 @@ class AppliedState(Generic[S, E]):
             else:
                 if entry.index <= self.committed:
                     raise Diverged(f"entry {entry.index} was committed twice")
-                self._apply(entry.payload)
+                self._apply(entry)
                 self.head = entry.index
             self.committed = entry.index
+        self.observer.committed(self.committed)
         return own_entries
 
     def matches_in_flight(self, entries: Sequence[Committed]) -> bool:
@@ -88,14 +92,16 @@ class AppliedState(Generic[S, E]):
             self.restore(snapshot, index)
         for entry in entries:
             if index < entry.index <= committed:
-                self._apply(entry.payload)
+                self._apply(entry)
         self.committed = self.head = max(index, committed)
+        self.observer.committed(self.committed)
         for appended in in_flight if keep_in_flight else ():
-            self._apply(appended.payload)
+            self._apply(appended)
             self.extend(appended)
 
-    def _apply(self, payload: bytes) -> None:
-        stamp_ns, events = self._machine.decode(payload)
+    def _apply(self, entry: Committed | InFlightEntry) -> None:
+        stamp_ns, events = self._machine.decode(entry.payload)
         self.state.now_ns = stamp_ns
         for event in events:
             self._machine.apply(self.state, event)
+        self.observer.applied(self.state, entry.index, events)

@@ -14,6 +14,7 @@ from protocol.support.decision import Refused
 from rlog.apply.applied_state import AppliedState, InFlightEntry
 from rlog.apply.clock import LogClock
 from rlog.apply.command_queue import CommandQueue, Done, LoopLimits, Queued
+from rlog.apply.observer import EntryObserver
 from rlog.apply.outbox import Answer, Outbox
 from rlog.apply.ticker import Ticker
 from rlog.core.state_machine import C, E, F, R, S, StateMachine
@@ -161,6 +162,10 @@ class ApplyLoop(Generic[S, C, E, F, R]):
         """The term of this member's most recent leadership."""
         return self._term
 
+    def observe(self, observer: EntryObserver) -> None:
+        """Report every applied entry to `observer`. Call this before `start`."""
+        self._applied.observer = observer
+
     async def start(self) -> None:
         """Open the log and join the cluster."""
         await self._log.start(self)
@@ -235,6 +240,7 @@ class ApplyLoop(Generic[S, C, E, F, R]):
         is_ahead = self._mode is _Mode.FOLLOWING and not self._applied.is_committed
         if is_ahead or self._mode is _Mode.BROKEN:
             return None  # A deposed leader's in-flight entries may have been overwritten.
+        self._applied.observer.compacting()
         return Capture(self._applied.head, partial(self._machine.dump, self._applied.state))
 
     def lead(self, term: int) -> None:
@@ -336,6 +342,7 @@ class ApplyLoop(Generic[S, C, E, F, R]):
         except Exception as error:
             return error
         self._applied.extend(InFlightEntry(index, payload, asyncio.get_running_loop().time()))
+        self._applied.observer.applied(self._applied.state, index, events)
         return None
 
     def _undo(self, batch: list[Queued[C]], error: Exception) -> None:
