@@ -52,6 +52,7 @@ from agent.tasks.sandbox import list_permissions, restrict_sandboxes
 from agent.usage.oversubscription import Oversubscription, choose_estimator
 from agent.usage.series import Series
 from agent.usage.statistics import Statistics
+from observability.diagnosis.daemons import diagnose_agent
 from protocol.errors import Broken, QuorateError
 from protocol.messages.agent import RegisterAgent
 from protocol.messages.link import LinkRole
@@ -400,6 +401,7 @@ class Agent:
             files, self._containerizer, lambda: self._loop.state, series, grants
         )
         self._server = Server(server_config, {LinkRole.OPERATOR: self._operators}, directory=grants)
+        self._operators.diagnose = partial(diagnose_agent, config, self._server)
         actual_port = await self._server.start(host, port)
         return join_address(config.advertise or host, actual_port)
 

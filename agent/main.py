@@ -354,7 +354,7 @@ async def _export(
     if not config.metrics:
         return None
     host, port = split_address(config.metrics, port_min=0)
-    return await serve(host, port, registry, health_routes(agent.explain_unready))
+    return await serve(host, port, registry, health_routes(agent.explain_unready), config)
 
 
 def _exit_with_error(error: Exception | str, code: int) -> NoReturn:

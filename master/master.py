@@ -85,7 +85,7 @@ class Master(ServedMember[State]):
             submit, query, respond, config.requests_per_s_max, config.operations_per_s_max
         )
         self._sender.on_touched = self._spaces.touched
-        log_admin = LogRequestHandler(
+        log_admin = self.log_requests = LogRequestHandler(
             partial(list_members, self._log, membership, VERSION),
             membership.begin,
             PrivateCopier(

@@ -1,11 +1,13 @@
 """The command line that `quorate master` and `quorate rlog` share."""
 
 from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from typing import Annotated, Any, TypeVar
 
 import typer
 from prometheus_client import CollectorRegistry
 
+from observability.diagnosis.daemons import diagnose_member
 from observability.logs import configure
 from protocol.parsing.addresses import parse_address
 from protocol.support import flags
@@ -105,12 +107,13 @@ async def _serve(
         member = build(config, registry)
     except ValueError as error:
         raise ConfigError(str(error)) from None
+    member.log_requests.diagnose = partial(diagnose_member, member, config)
 
     async def export() -> Exporter:
         # The exporter is slow to import, and often not needed.
         from observability.metrics.exporter import health_routes, serve
 
         routes = {**member.http_routes, **health_routes(member.explain_unready)}
-        return await serve(*parse_address(config.metrics), registry, routes)
+        return await serve(*parse_address(config.metrics), registry, routes, config)
 
     await serve_until_stopped(member, config, export if config.metrics else None)

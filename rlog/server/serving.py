@@ -12,6 +12,7 @@ from protocol.messages.link import Leader
 from protocol.parsing.addresses import parse_address
 from protocol.transport.server import Server
 from protocol.transport.sockets import choose_listen_host
+from rlog.admin.handlers import LogRequestHandler
 from rlog.admin.scheduled_backups import BackupScheduler
 from rlog.apply.loop import ApplyLoop
 from rlog.core.state_machine import Timestamped
@@ -40,6 +41,7 @@ class ServedMember(Generic[StateT]):
 
     http_routes: Mapping[str, Any] = MappingProxyType({})  # Further routes of the metrics listener.
     backups: BackupScheduler | None = None  # Set while the daemon's process runs the member.
+    log_requests: LogRequestHandler
     _config: MemberConfig
     _log: ReplicatedLog
     _loop: ApplyLoop[StateT, Any, Any, Any, Any]
