@@ -4,6 +4,7 @@ from typing import NamedTuple
 
 WORK, CLUSTER, SHARING = "Run workloads", "Operate the cluster", "Share resources"
 STORAGE, LOCAL = "Replicated log and state", "Local cluster and shell"
+ACCESS = "Users and access"
 
 
 class Entry(NamedTuple):
@@ -42,6 +43,13 @@ COMMANDS = {
     "offer": _entry("scheduling.offer:app", SHARING, "List outstanding offers."),
     "operation": _entry("scheduling.operation:app", SHARING, "List pending offer operations."),
     "capacity": _entry("capacity.commands:app", SHARING, "Size services and plan capacity."),
+    "login": _entry("access.login:login_app", ACCESS, "Store a cluster's address and credentials."),
+    "logout": _entry("access.login:logout_app", ACCESS, "Delete a stored context."),
+    "context": _entry("access.login:context_app", ACCESS, "List and select stored contexts."),
+    "user": _entry("access.user:app", ACCESS, "Add, list, rotate and remove principals."),
+    "acl": _entry("access.acl:app", ACCESS, "Grant, revoke, list and check access rules."),
+    "token": _entry("access.token:app", ACCESS, "Manage the join tokens of agents."),
+    "audit": _entry("access.audit:app", ACCESS, "List recorded changes and entries into tasks."),
     "log": _entry("log.commands:app", STORAGE, "Inspect, back up and restore the log."),
     "replay": _entry("log.commands:replay_app", STORAGE, "Show the cluster at an earlier time."),
     "state": _entry("state.commands:app", STORAGE, "Read and change keys and leases."),
