@@ -1,13 +1,14 @@
 """Adapts the core to the replicated log by adding event encoding, version checks and the clock."""
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 import msgspec
 import structlog
 
 from master.codec import decode_batch, encode_batch
 from master.core import snapshot
+from master.core.acl.changes import SetUpCluster
 from master.core.clock_offset import ClockRead, next_read_ns
 from master.core.decision_builder import Outcome
 from master.core.events import Batch, Event
@@ -17,6 +18,7 @@ from master.core.reasons import Reason
 from master.core.settings import SECOND_NS
 from master.core.state import State
 from protocol.errors import CorruptLog, Malformed
+from protocol.security.bootstrap import Bootstrap
 from protocol.security.handshake import no_id
 from protocol.support.decision import Refused
 from rlog.core.versions import (
@@ -37,11 +39,14 @@ class MasterStateMachine(Machine):
 
     `identify` returns the id of the log. `slowest` returns the other master with the lowest log
     version. `wall_ns` reads the wall clock; without it, the log's time counts as wall-clock time.
+    `bootstrap` is the content of the bootstrap file, if the master has one.
     """
 
     identify: Callable[[], str] = no_id
     slowest: Callable[[], OldestMember] = no_other_members
     wall_ns: Callable[[], int] | None = None
+    bootstrap: Bootstrap | None = None
+    sets_up: bool = False  # A new cluster's first entry raises the log to the newest version.
 
     def take_over(self, term: int, address: str) -> TakeOver:
         return TakeOver(term, address, self.identify())
@@ -74,7 +79,21 @@ class MasterStateMachine(Machine):
             needed = needed_by(outcome.events, snapshot.SINCE)
             if objection := validate_upgrade(needed, state.version, self.slowest()):
                 return Refused(Reason.UPGRADE_UNFINISHED, objection)
+            if type(command) is TakeOver and self._may_set_up(state):
+                set_up = Machine.evaluate(self, state, SetUpCluster(self.bootstrap), now_ns)
+                assert not isinstance(set_up, Refused)
+                return replace(outcome, events=(*outcome.events, *set_up.events))
         return outcome
+
+    def _may_set_up(self, state: State) -> bool:
+        """Return whether a takeover founds the cluster and no master is too old for the set-up.
+
+        With a bootstrap file the set-up does not wait for absent masters, because the cluster would
+        have no administrator until the last one starts.
+        """
+        version = self.slowest().version
+        is_supported = version >= snapshot.VERSION or (version == 0 and self.bootstrap is not None)
+        return self.sets_up and state.leaderships == 0 and is_supported
 
     def encode(self, stamp_ns: int, events: Sequence[Event]) -> bytes:
         content = encode_batch(Batch(stamp_ns, tuple(events)))

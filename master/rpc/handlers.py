@@ -29,6 +29,7 @@ from master.core.tasks.resizes import ResizeTask
 from master.core.tasks.status_updates import AcknowledgeUpdates, UpdateStatuses
 from master.metrics_hooks import MasterHooks
 from master.rpc.effects import EffectSender
+from master.rpc.grants import GrantSigner
 from master.rpc.reconcile_pager import ReconcilePager
 from master.rpc.sessions import Connection, Sessions
 from protocol.codecs.agent import decode_agent_message
@@ -116,7 +117,9 @@ class AgentReceiver:
         sessions: Sessions,
         sender: EffectSender,
         hooks: MasterHooks,
+        signer: GrantSigner | None = None,
     ) -> None:
+        self._signer = signer or GrantSigner(sessions)
         self._submit = submit
         self._sessions = sessions
         self._sender = sender
@@ -146,6 +149,7 @@ class AgentReceiver:
         agent = self._sessions.agents.id_of(peer)
         match message:
             case Registration():
+                self._signer.observe(peer, message)
                 self._register(peer, message, len(payload))
             case StatusUpdates():
                 # An unregistered agent resends its statuses when it registers.
@@ -158,6 +162,7 @@ class AgentReceiver:
                 if agent is not None:
                     self._submit(PassToFramework(agent, message), None, len(payload))
             case AgentUsage():
+                self._signer.observe(peer, message)
                 if agent is not None:
                     self._hooks.usage(agent, message.frameworks)
                     if message.knows_slack:

@@ -1,6 +1,7 @@
 """Converts operators' change requests to commands of the core."""
 
 from master.allocator.quota_tracker import Quota
+from master.core.acl.changes import ChangeAccess
 from master.core.agents.drain import ActivateAgent, DeactivateAgent, DeclareGone, DrainAgent
 from master.core.agents.failure_guard import LiftGuard
 from master.core.agents.maintenance import EndWindow, ScheduleWindow
@@ -37,12 +38,14 @@ from protocol.messages.operator import SetQuota as SetQuotaCall
 from protocol.messages.operator import SetWeight as SetWeightCall
 from protocol.messages.operator import UnreserveByOperator as UnreserveCall
 from protocol.model.ids import AgentId, FrameworkId, TaskId
-from protocol.model.operator_calls import Change, DrainStateChange
+from protocol.model.operator_calls import AccessChange, Change, DrainStateChange
 from protocol.model.quantities import amounts_of
 
 
 def command_of(request: Change, peer: Connection) -> Command:
     """Return the command for an operator's change request."""
+    if isinstance(request, AccessChange):
+        return ChangeAccess(request, peer.principal)
     match request:
         case KillTaskByOperator():
             framework, task = FrameworkId(request.framework_id), TaskId(request.task_id)

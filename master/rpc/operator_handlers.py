@@ -1,97 +1,55 @@
 """Handles operator requests: linearizable or local reads of the state, and changes."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, Protocol, TypeAlias
 
 from master.core import idempotency
+from master.core.acl.operator_changes import plan_authorized
+from master.core.acl.records import FilePrincipals
+from master.core.acl.requirements import Asking, authorize
+from master.core.acl.rights import rights_of
 from master.core.agents.drain_safety import need_of
 from master.core.decision_builder import OperatorReply
 from master.core.machine import Command
-from master.core.reservations.view import (
-    view_bookings,
-    view_operations,
-    view_reservations,
-    view_volumes,
-)
 from master.core.state import State
-from master.core.views import listings as view
+from master.core.views.visible import show_findings
 from master.metrics_hooks import MasterHooks
 from master.rpc.operator_commands import command_of
+from master.rpc.operator_lists import Recipient, list_visible, send_page
+from master.rpc.operator_log import GuardedLogRequests
 from master.rpc.sessions import Connection
 from protocol.codecs.operator import decode_operator_message, encode_operator_message
 from protocol.errors import Malformed, QuorateError
 from protocol.messages.link import Leader
 from protocol.messages.operator import (
-    Agents,
     AskMember,
-    Bookings,
     ChangeOnce,
     Done,
     Explain,
     Explanation,
     Failed,
     Finding,
-    Frameworks,
     GuardView,
-    ListAgents,
-    ListBookings,
-    ListFrameworks,
-    ListOffers,
-    ListOperations,
-    ListPolicies,
-    ListQuotas,
-    ListReservations,
-    ListRoles,
-    ListTasks,
-    ListVolumes,
-    ListWindows,
-    OfferList,
-    Operations,
     OperatorMessage,
-    Policies,
-    Quotas,
-    Reservations,
-    Roles,
+    ReadHistory,
+    ReadPlacement,
+    RemoveUser,
     ShowGuard,
     ShowNeed,
-    Tasks,
     ToldByMember,
-    Volumes,
-    Windows,
 )
 from protocol.model.ids import AgentId
-from protocol.model.operator_calls import Change, List, ReadRequest
+from protocol.model.operator_calls import AccessList, Change, ReadRequest
 from protocol.support.decision import Refused
 from rlog.admin.handlers import LogRequest, LogRequestHandler, failed
 from rlog.apply.replies import Outcome, Submit, reason_of
 
-PAGE_ITEMS_MAX = 1000
 ENVELOPE_BYTES = 1024  # Space for the envelope of a response: the master's name and a few numbers.
 
-Page: TypeAlias = (
-    Agents
-    | Frameworks
-    | Tasks
-    | OfferList
-    | Roles
-    | Quotas
-    | Policies
-    | Reservations
-    | Volumes
-    | Windows
-    | Bookings
-    | Operations
-)
 
-
-class Recipient(Protocol):
-    """The destination of a response, with its size limit."""
-
-    @property
-    def payload_bytes_max(self) -> int: ...
-    def send(self, payload: bytes, epoch: int = 0) -> None: ...
+PlanningRead: TypeAlias = ReadHistory | ReadPlacement
 
 
 class StateReader(Protocol):
@@ -124,6 +82,11 @@ class QueryHandlers:
     as_of: Callable[[], AsOf]
     now_ns: Callable[[], int]  # The wall clock. The log's time does not advance while it is idle.
     excludes: frozenset[str] = frozenset()  # Resources that do not count towards shares.
+    file: FilePrincipals | None = None  # None disables authorization.
+    on_user_removed: Callable[[str], None] = lambda principal: None
+    # Answers an authorized request for the task history or the placement.
+    planning: Callable[[PlanningRead, Callable[[OperatorMessage], None]], None] | None = None
+    applied: Callable[[], State] = State  # The state against which those are authorized.
 
 
 class OperatorReceiver:
@@ -133,7 +96,7 @@ class OperatorReceiver:
         self,
         submit: Submit[Command],
         query: StateReader,
-        log_admin: LogRequestHandler,
+        log_admin: LogRequestHandler | GuardedLogRequests,
         answers: QueryHandlers,
         hooks: MasterHooks,
     ) -> None:
@@ -142,6 +105,11 @@ class OperatorReceiver:
         self._log_admin = log_admin
         self._answers = answers
         self._hooks = hooks
+        self._routes: dict[type, Callable[[Connection, Any], None]] = {}
+
+    def route(self, requests: Iterable[type], handle: Callable[[Connection, Any], None]) -> None:
+        """Pass further kinds of request to `handle`, which must authorize them."""
+        self._routes |= dict.fromkeys(requests, handle)
 
     def connected(self, peer: Connection) -> None:
         return
@@ -157,8 +125,8 @@ class OperatorReceiver:
         request = decode_operator_message(payload)
         self._hooks.received(type(request).__name__)
         match request:
-            case _ if isinstance(request, ReadRequest):
-                self._show(peer, request, self._query)
+            case _ if isinstance(request, ReadRequest | AccessList):
+                self._show(peer, peer.principal, request, self._query)
             case AskMember():
                 self._show_local(peer, request)
             case _ if isinstance(request, Change):
@@ -167,86 +135,93 @@ class OperatorReceiver:
                 self._change(peer, _change_in(request), request.token)
             case _ if isinstance(request, LogRequest):
                 self._log_admin.answer(request, peer, partial(_send, peer))
+            case ReadHistory() | ReadPlacement():
+                self._read_for_planning(peer, request)
+            case _ if type(request) in self._routes:
+                self._routes[type(request)](peer, request)
             case _:
                 raise Malformed(f"unexpected {type(request).__name__} from an operator")
 
-    def _show_local(self, peer: Connection, request: AskMember) -> None:
-        """Serve a read from this master's applied state. Raises: Malformed."""
-        question = decode_operator_message(request.question)
-        if not isinstance(question, ReadRequest):
-            raise Malformed(f"{type(question).__name__} must be sent to the leader")
-        self._show(
-            _Envelope(peer, request.call, self._answers.as_of), question, self._answers.local_read
-        )
+    def _read_for_planning(self, peer: Connection, request: PlanningRead) -> None:
+        answers = self._answers
+        if refused := authorize(Asking(answers.applied(), peer.principal, answers.file), request):
+            _send(peer, _failed(request.call, refused))
+        elif answers.planning is None:
+            _send(peer, Failed(request.call, "NO_HISTORY", "this master keeps no task history"))
+        else:
+            answers.planning(request, partial(_send, peer))
 
-    def _show(self, peer: Recipient, request: ReadRequest, query: StateReader) -> None:
+    def _show_local(self, peer: Connection, request: AskMember) -> None:
+        """Serve a read from this master's applied state and rules. Raises: Malformed."""
+        question = decode_operator_message(request.question)
+        if not isinstance(question, ReadRequest | AccessList):
+            raise Malformed(f"{type(question).__name__} must be sent to the leader")
+        envelope = _Envelope(peer, request.call, self._answers.as_of)
+        self._show(envelope, peer.principal, question, self._answers.local_read)
+
+    def _show(
+        self, peer: Recipient, principal: str, request: ReadRequest | AccessList, query: StateReader
+    ) -> None:
+        """Authorize and serve a read from one and the same state."""
+
+        def read(state: State) -> Sequence[Any]:
+            asking = Asking(state, principal, self._answers.file)
+            refused = authorize(asking, request)
+            return (refused,) if refused else self._view(asking, request)
+
+        def answer(views: Sequence[Any] | QuorateError) -> None:
+            if isinstance(views, QuorateError):
+                _send(peer, _failed(request.call, views))
+            elif views and isinstance(views[0], Refused):
+                _send(peer, _failed(request.call, views[0]))
+            elif isinstance(request, Explain):
+                _send(peer, Explanation(request.call, tuple(views)))
+            elif isinstance(request, ShowGuard):
+                _send(peer, replace(views[0], call=request.call))
+            elif isinstance(request, ShowNeed):
+                _send(peer, Done(request.call, views[0]))
+            else:
+                send_page(peer, request, views)
+
+        query(read, answer)
+
+    def _view(self, asking: Asking, request: ReadRequest | AccessList) -> Sequence[Any]:
+        state, answers = asking.state, self._answers
         match request:
             case Explain():
-                self._answer_explain(peer, request, query)
+                rights = rights_of(state.access, asking.principal, asking.file)
+                return show_findings(state, rights, request, answers.explain(state, request))
             case ShowGuard():
-                self._answer_guard(peer, request, query)
+                return (answers.guard(state),)
             case ShowNeed():
-                self._answer_need(peer, request, query)
+                span = (request.start_ns, request.end_ns)
+                return (need_of(state, map(AgentId, request.agents), span),)
             case _:
-                self._answer_list(peer, request, query)
-
-    def _answer_list(self, peer: Recipient, request: List, query: StateReader) -> None:
-        def answer(views: Sequence[Any] | QuorateError) -> None:
-            if isinstance(views, QuorateError):
-                _send(peer, _failed(request.call, views))
-            else:
-                _send_page(peer, request, views)
-
-        excludes, now_ns = self._answers.excludes, self._answers.now_ns
-        query(lambda state: list_views(state, request, excludes, now_ns()), answer)
-
-    def _answer_explain(self, peer: Recipient, request: Explain, query: StateReader) -> None:
-        def answer(findings: Sequence[Any] | QuorateError) -> None:
-            if isinstance(findings, QuorateError):
-                _send(peer, _failed(request.call, findings))
-            else:
-                _send(peer, Explanation(request.call, tuple(findings)))
-
-        query(lambda state: self._answers.explain(state, request), answer)
-
-    def _answer_guard(self, peer: Recipient, request: ShowGuard, query: StateReader) -> None:
-        def answer(views: Sequence[Any] | QuorateError) -> None:
-            if isinstance(views, QuorateError):
-                _send(peer, _failed(request.call, views))
-            else:
-                _send(peer, replace(views[0], call=request.call))
-
-        query(lambda state: (self._answers.guard(state),), answer)
-
-    def _answer_need(self, peer: Recipient, request: ShowNeed, query: StateReader) -> None:
-        def answer(texts: Sequence[Any] | QuorateError) -> None:
-            if isinstance(texts, QuorateError):
-                _send(peer, _failed(request.call, texts))
-            else:
-                _send(peer, Done(request.call, texts[0]))
-
-        agent_ids, span = map(AgentId, request.agents), (request.start_ns, request.end_ns)
-        query(lambda state: (need_of(state, agent_ids, span),), answer)
+                return list_visible(asking, request, answers.excludes, answers.now_ns())
 
     def _change(self, peer: Connection, request: Change, token: str = "") -> None:
         def answer(outcome: Outcome) -> None:
             if isinstance(outcome, (Refused, QuorateError)):
                 _send(peer, _failed(request.call, outcome))
-            else:
-                _send(
-                    peer,
-                    Done(request.call, outcome.text if isinstance(outcome, OperatorReply) else ""),
-                )
+                return
+            if isinstance(request, RemoveUser):
+                self._answers.on_user_removed(request.name)
+            text = outcome.text if isinstance(outcome, OperatorReply) else ""
+            _send(peer, Done(request.call, text))
+
+        def plan(state: State) -> Sequence[Any]:
+            asking = Asking(state, peer.principal, self._answers.file)
+            return (plan_authorized(asking, request, lambda: self._answers.plan(state, command)),)
 
         def answer_plan(outcomes: Sequence[Any] | QuorateError) -> None:
             answer(outcomes if isinstance(outcomes, QuorateError) else outcomes[0])
 
         command = command_of(request, peer)
         if getattr(request, "plan", False):
-            self._query(lambda state: (self._answers.plan(state, command),), answer_plan)
+            self._query(plan, answer_plan)
         else:
             by = peer.principal or peer.name
-            self._submit(idempotency.ChangeOnce(token, command, by), answer)
+            self._submit(idempotency.ChangeOnce(token, command, by, request), answer)
 
 
 class _Envelope:
@@ -265,79 +240,6 @@ class _Envelope:
         as_of = self._as_of()
         wrapped = ToldByMember(self._call, payload, as_of.master, as_of.index, as_of.stamp_ns)
         self._peer.send(encode_operator_message(wrapped), epoch)
-
-
-def list_views(state: State, request: List, excludes: frozenset[str], now_ns: int) -> Sequence[Any]:
-    """Return one page of views, plus one extra view if another page follows."""
-    page = view.Page(request.after, PAGE_ITEMS_MAX + 1)
-    match request:
-        case ListAgents():
-            return view.view_agents(state, page)
-        case ListFrameworks():
-            return view.view_frameworks(state, is_all=request.all, page=page)
-        case ListTasks():
-            named = {"framework_id": request.framework_id, "task": request.task}
-            named["agent_id"] = request.agent_id
-            return view.view_tasks(state, is_all=request.all, page=page, **named)
-        case ListOffers():
-            return view.view_offers(state, page)
-        case ListRoles():
-            return view.view_roles(state, page, excludes)
-        case ListQuotas():
-            return view.view_quotas(state, page)
-        case ListReservations():
-            return view_reservations(state, page, now_ns)
-        case ListPolicies():
-            return view.view_policies(state, page)
-        case ListVolumes():
-            return view_volumes(state, page)
-        case ListWindows():
-            return view.view_windows(state, page)
-        case ListBookings():
-            return view_bookings(state, page, now_ns)
-        case ListOperations():
-            return view_operations(state, page)
-
-
-def page_of(request: List, views: Sequence[Any], items_max: int) -> Page:
-    """Build a response from the first `items_max` views."""
-    items, is_more = tuple(views[:items_max]), len(views) > items_max
-    match request:
-        case ListAgents():
-            return Agents(request.call, items, is_more)
-        case ListFrameworks():
-            return Frameworks(request.call, items, is_more)
-        case ListTasks():
-            return Tasks(request.call, items, is_more)
-        case ListOffers():
-            return OfferList(request.call, items, is_more)
-        case ListRoles():
-            return Roles(request.call, items, is_more)
-        case ListQuotas():
-            return Quotas(request.call, items, is_more)
-        case ListReservations():
-            return Reservations(request.call, items, is_more)
-        case ListPolicies():
-            return Policies(request.call, items, is_more)
-        case ListVolumes():
-            return Volumes(request.call, items, is_more)
-        case ListWindows():
-            return Windows(request.call, items, is_more)
-        case ListBookings():
-            return Bookings(request.call, items, is_more)
-        case ListOperations():
-            return Operations(request.call, items, is_more)
-
-
-def _send_page(peer: Recipient, request: List, views: Sequence[Any]) -> None:
-    """Send as many items as fit in a frame, and at least one."""
-    items_max = PAGE_ITEMS_MAX
-    while True:
-        content = encode_operator_message(page_of(request, views, items_max))
-        if len(content) <= peer.payload_bytes_max or items_max == 1:
-            peer.send(content)
-            return
-        items_max //= 2
 
 
 def _change_in(request: ChangeOnce) -> Change:

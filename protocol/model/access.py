@@ -59,7 +59,7 @@ ANY_OS_USER = "*"
 NAME_CHARS_MAX = 128
 GROUPS_MAX = 32  # Per principal. A check reads the rules of each group.
 OS_USERS_MAX = 64  # Per rule.
-ROLE_DEPTH_MAX = 16
+ROLE_DEPTH_MAX = 8
 
 # A Kerberos principal such as `build/host@EXAMPLE.ORG` is a valid name.
 _NAME = re.compile(r"\w[\w.@/+$-]*")

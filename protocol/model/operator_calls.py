@@ -4,41 +4,69 @@ from typing import TypeAlias
 
 from protocol.messages.operator import (
     ActivateAgent,
+    AddUser,
     ChangeVolume,
+    CreateJoinToken,
     DeactivateAgent,
     DeclareGone,
     DrainAgent,
     EndWindow,
+    EnforceRules,
     Explain,
+    GrantAccess,
+    JoinAgent,
     KillTaskByOperator,
     LiftGuard,
     ListAgents,
+    ListAudit,
     ListBookings,
     ListFrameworks,
+    ListJoinTokens,
     ListOffers,
     ListOperations,
     ListPolicies,
     ListQuotas,
     ListReservations,
     ListRoles,
+    ListRules,
     ListTasks,
+    ListUsers,
     ListVolumes,
     ListWindows,
     RemoveBooking,
     RemoveFramework,
+    RemoveJoinToken,
+    RemoveUser,
     ReserveByOperator,
     ResizeTaskByOperator,
+    RevokeAccess,
+    RotateUser,
     ScheduleWindow,
     SetBooking,
+    SetGroups,
     SetPolicy,
     SetQuota,
     SetWeight,
     ShowGuard,
     ShowNeed,
     UnreserveByOperator,
+    UpgradeLog,
 )
 
 DrainStateChange: TypeAlias = DeactivateAgent | ActivateAgent | DrainAgent | DeclareGone
+AccessChange: TypeAlias = (
+    AddUser
+    | RotateUser
+    | RemoveUser
+    | SetGroups
+    | GrantAccess
+    | RevokeAccess
+    | EnforceRules
+    | CreateJoinToken
+    | RemoveJoinToken
+    | JoinAgent
+    | UpgradeLog
+)
 Change: TypeAlias = (
     KillTaskByOperator
     | ResizeTaskByOperator
@@ -55,6 +83,7 @@ Change: TypeAlias = (
     | ScheduleWindow
     | EndWindow
     | DrainStateChange
+    | AccessChange
 )
 
 
@@ -72,4 +101,5 @@ List: TypeAlias = (
     | ListBookings
     | ListOperations
 )
+AccessList: TypeAlias = ListUsers | ListRules | ListJoinTokens | ListAudit
 ReadRequest: TypeAlias = List | Explain | ShowGuard | ShowNeed

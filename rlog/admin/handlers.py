@@ -10,6 +10,7 @@ from protocol.messages.link import Leader
 from protocol.messages.operator import (
     AddMaster,
     CompactLog,
+    Diagnose,
     Done,
     Failed,
     ListMasters,
@@ -34,7 +35,9 @@ from rlog.raft.conf_change import ChangeRefused
 from rlog.replicated_log import ReplicatedLog
 
 MemberChange: TypeAlias = AddMaster | PromoteMaster | RemoveMaster | TransferLeadership
-LogRequest: TypeAlias = ListMasters | ReadSnapshot | ReadEntries | CompactLog | MemberChange
+LogRequest: TypeAlias = (
+    ListMasters | ReadSnapshot | ReadEntries | CompactLog | Diagnose | MemberChange
+)
 
 VERBS = {  # The operation names of `rlog.admin.membership.MembershipManager`.
     AddMaster: "add",
@@ -74,12 +77,18 @@ class LogRequestHandler:
         self._list_members = list_members
         self._change_members = change_members
         self._copier = copier
+        # Returns the response to `Diagnose`, given its call number. The daemon replaces it.
+        self.diagnose: Callable[[int], OperatorMessage] = lambda call: Failed(
+            call, "UNSUPPORTED", "this member does not check itself"
+        )
 
     def answer(self, request: LogRequest, caller: Caller, send: Send) -> None:
         """Handle a request. The response may wait for a commit or a compaction."""
         match request:
             case ListMasters():
-                send(Masters(request.call, self._list_members()))
+                send(Masters(request.call, self._list_members(), has_access_control=True))
+            case Diagnose():
+                send(self.diagnose(request.call))
             case ReadSnapshot() | ReadEntries():
                 self._copier.answer(request, caller, send)
             case CompactLog():

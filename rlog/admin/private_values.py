@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Sequence
 from dataclasses import replace
+from operator import is_
 from typing import Any, Protocol
 
 from protocol.credentials import Credentials
@@ -84,21 +85,29 @@ class PrivateCopier:
         if not isinstance(answer, EntriesPart):
             return answer
         try:
-            entries = tuple(self._hide_in_entry(each, principal) for each in answer.entries)
+            entries = tuple(
+                self._hide_in_entry(each, request, principal) for each in answer.entries
+            )
         except QuorateError as error:
             return Failed(request.call, "CORRUPT_LOG", str(error))
         if entries != answer.entries and not request.hides_values:
             return self._refusal(request.call, principal)  # A backup must never be incomplete.
         return replace(answer, entries=entries)
 
-    def _hide_in_entry(self, entry: LogEntry, principal: str) -> LogEntry:
+    def _hide_in_entry(self, entry: LogEntry, request: ReadEntries, principal: str) -> LogEntry:
         if kind_of(entry.command) != PAYLOAD:
             return entry
         stamp_ns, events = self._codec.decode(entry.command[1:])
-        shown = [self._hide_in_event(each, principal) for each in events]
-        if all(each is event for each, event in zip(shown, events, strict=True)):
+        shown = self._show_events(events, request, principal)
+        if len(shown) == len(events) and all(map(is_, shown, events)):
             return entry
         return replace(entry, command=entry.command[:1] + self._codec.encode(stamp_ns, shown))
+
+    def _show_events(
+        self, events: Sequence[Any], request: ReadEntries, principal: str
+    ) -> list[Any]:
+        """Return one entry's events as the principal may see them."""
+        return [self._hide_in_event(each, principal) for each in events]
 
     def _hide_in_event(self, event: object, principal: str) -> object:
         """Hide the values unless the principal owns the space. A removed space has no owner."""

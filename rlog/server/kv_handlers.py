@@ -51,8 +51,14 @@ class SpaceReceiver:
         requests_per_s: int,
         operations_per_s: int,
         clock_s: Callable[[], float] = loop_time_s,
+        *,
+        authorize_read: Callable[[Any, str], Refused | None] = lambda state, principal: None,
     ) -> None:
-        """`send` writes an encoded response to the given connection."""
+        """`send` writes an encoded response to the given connection.
+
+        `authorize_read` can refuse a principal's read. The state machine authorizes changes.
+        """
+        self._authorize_read = authorize_read
         self._submit = submit
         self._send_content = send
         self._query = query
@@ -93,6 +99,8 @@ class SpaceReceiver:
 
         def read(state: HasSpaces) -> object:
             nonlocal read_cost
+            if refused := self._authorize_read(state, peer.principal):
+                return refused
             read_cost = cost_of(state.spaces, request)
             return view(state.spaces, request, peer.principal)
 

@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterable, Iterator, Set
 from dataclasses import dataclass
 from heapq import nsmallest
 from itertools import chain, islice
-from typing import TypeVar
+from typing import Any, TypeVar
 
 from master.allocator.role_tree import lineage, sum_up
 from master.core.agents.inverse_offers import answers_of
@@ -44,23 +44,31 @@ class Page:
     """Selects at most `count_max` records with ids greater than `after`, in id order.
 
     Views are built only for the selected records, so listing a large cluster does not stall the
-    event loop. Tasks are ordered by launch number, and `after` is then a launch number.
+    event loop. Tasks are ordered by launch number, and `after` is then a launch number. If `is_shown`
+    is given, it selects the records first.
     """
 
     after: str
     count_max: int
+    is_shown: Callable[[Any], bool] | None = None
 
     def take(self, records: Iterable[T], key: Callable[[T], str]) -> list[T]:
-        return nsmallest(self.count_max, (r for r in records if key(r) > self.after), key=key)
+        later = (each for each in records if key(each) > self.after)
+        return nsmallest(self.count_max, self._shown(later), key=key)
 
     def take_tasks(self, live: Iterable[Task], past: Iterable[Task]) -> list[Task]:
         """Select a page of tasks. `live` must already be in launch order."""
         after = int(self.after) if self.after.isdecimal() else 0
-        first = islice((task for task in live if task.launch > after), self.count_max)
+        first = islice(self._shown(task for task in live if task.launch > after), self.count_max)
         others = nsmallest(
-            self.count_max, (task for task in past if task.launch > after), key=_launch_of
+            self.count_max,
+            self._shown(task for task in past if task.launch > after),
+            key=_launch_of,
         )
         return sorted((*first, *others), key=_launch_of)[: self.count_max]
+
+    def _shown(self, records: Iterable[T]) -> Iterable[T]:
+        return records if self.is_shown is None else filter(self.is_shown, records)
 
 
 def view_agents(state: State, page: Page | None = None) -> tuple[AgentView, ...]:

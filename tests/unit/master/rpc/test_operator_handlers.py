@@ -17,7 +17,8 @@ from master.core.roles.quotas import SetQuota
 from master.core.roles.weights import SetWeight
 from master.core.tasks.lifecycle import KillByOperator
 from master.metrics_hooks import NullMasterHooks
-from master.rpc.operator_handlers import AsOf, OperatorReceiver, QueryHandlers, page_of
+from master.rpc.operator_handlers import AsOf, OperatorReceiver, QueryHandlers
+from master.rpc.operator_lists import page_of
 from protocol.codecs.operator import decode_operator_message, encode_operator_message
 from protocol.errors import Malformed, NotLeader, QuorateError, TimedOut
 from protocol.messages.framework import Reserve
