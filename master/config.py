@@ -27,6 +27,10 @@ class MasterConfig(MemberConfig, frozen=True, forbid_unknown_fields=True, kw_onl
     # Path of the file with the first administrator and join token, as `quorate init` writes it.
     # It is applied once, to a cluster that has never had access control, and enforces the rules.
     bootstrap: str = ""
+    # The host:port on which a gateway process serves the web console. If empty, there is none.
+    http: str = ""
+    # The URL of the Prometheus server from which the console's capacity page reads its history.
+    prometheus: str = ""
     # Seconds that an agent may be disconnected before the master marks it unreachable.
     agent_timeout_s: Seconds = 10.0
     # Largest fraction of the agents, in the cluster or in one zone, that may be disconnected at

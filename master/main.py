@@ -8,6 +8,7 @@ from prometheus_client import CollectorRegistry
 from master.config import MasterConfig, load_config
 from master.core.views.listings import view_frameworks
 from master.core.views.totals import totals
+from master.gateway_process import running_gateway
 from master.master import Master
 from observability.metrics.cluster import ClusterTotals, FrameworkAllocation, Share
 from observability.metrics.master import MasterMetrics
@@ -36,7 +37,7 @@ def build(config: MasterConfig, registry: CollectorRegistry) -> Master:
     return master
 
 
-app = member_command(COMMAND, DESCRIPTION, MasterConfig(), load_config, build)
+app = member_command(COMMAND, DESCRIPTION, MasterConfig(), load_config, build, running_gateway)
 
 
 def read_totals(master: Master) -> ClusterTotals | None:

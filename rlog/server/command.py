@@ -1,6 +1,7 @@
 """The command line that `quorate master` and `quorate rlog` share."""
 
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import AbstractAsyncContextManager, nullcontext
 from functools import partial
 from typing import Annotated, Any, TypeVar
 
@@ -18,6 +19,7 @@ from rlog.server.daemon import Exporter, exit_with_error, run_member, serve_unti
 from rlog.server.serving import ServedMember
 
 Config = TypeVar("Config", bound=MemberConfig)
+Gateway = Callable[[Config], AbstractAsyncContextManager[object]]
 
 
 def member_command(
@@ -26,10 +28,12 @@ def member_command(
     defaults: Config,
     load_config: Callable[[str, Mapping[str, object], Sequence[str]], Config],
     build: Callable[[Config, CollectorRegistry], ServedMember[Any]],
+    gateway: Gateway[Config] | None = None,
 ) -> typer.Typer:
     """Return the command that starts one member of a replicated log.
 
     `build` makes the member and registers its metrics. It raises ValueError for a bad setting.
+    `gateway` serves the address of `--http` for as long as the member runs.
     """
     noun = defaults.NOUN
     app = typer.Typer(
@@ -82,10 +86,20 @@ def member_command(
         insecure: flags.Insecure = False,
         repair: flags.Repair = "",
         metrics: flags.Metrics = "",
+        http: Annotated[
+            str,
+            typer.Option(
+                metavar="ADDRESS",
+                help="The host:port on which to serve the web console.",
+                hidden=gateway is None,
+            ),
+        ] = "",
         log_format: flags.LogFormat = "",
         config: flags.ConfigFile = "",
         settings: flags.Settings = None,
     ) -> None:
+        if http and gateway is None:
+            exit_with_error(command, "--http: only a master serves the web console", 2)
         arguments = locals()
         given = {key: arguments[key] for key in defaults.__struct_fields__ if arguments.get(key)}
         try:
@@ -94,13 +108,15 @@ def member_command(
             raise_descriptor_limit()
         except ConfigError as error:
             exit_with_error(command, str(error), 2)
-        run_member(command, chosen, lambda: _serve(chosen, build))
+        run_member(command, chosen, lambda: _serve(chosen, build, gateway))
 
     return app
 
 
 async def _serve(
-    config: Config, build: Callable[[Config, CollectorRegistry], ServedMember[Any]]
+    config: Config,
+    build: Callable[[Config, CollectorRegistry], ServedMember[Any]],
+    gateway: Gateway[Config] | None,
 ) -> None:
     registry = CollectorRegistry()
     try:
@@ -116,4 +132,5 @@ async def _serve(
         routes = {**member.http_routes, **health_routes(member.explain_unready)}
         return await serve(*parse_address(config.metrics), registry, routes, config)
 
-    await serve_until_stopped(member, config, export if config.metrics else None)
+    async with gateway(config) if gateway else nullcontext():
+        await serve_until_stopped(member, config, export if config.metrics else None)
