@@ -4,28 +4,34 @@ import importlib.metadata
 import random
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import Any
+from typing import Any, get_args
 
 from master.config import MasterConfig
+from master.core.acl.guard import authorize_space
+from master.core.acl.rights import file_principals
 from master.core.agents.failure_guard import view_guard
 from master.core.settings import SECOND_NS, Settings
 from master.core.state import State, log_time_of
 from master.core.views.explain_framework import explain
 from master.metrics_hooks import MasterHooks, NullMasterHooks
+from master.rpc.access_control import AccessControl
 from master.rpc.effects import EffectSender
+from master.rpc.grants import GrantSigner
 from master.rpc.handlers import AgentReceiver, FrameworkReceiver
+from master.rpc.operator_access import AccessRequest, AccessRequests
 from master.rpc.operator_handlers import AsOf, OperatorReceiver, QueryHandlers
+from master.rpc.operator_log import FilteredCopier, GuardedLogRequests
 from master.rpc.sessions import Sessions
 from master.state_machine import MasterStateMachine
 from protocol.credentials import Credentials, load_credentials
 from protocol.errors import QuorateError
 from protocol.messages.link import LinkRole
+from protocol.security.bootstrap import load_bootstrap
 from protocol.security.handshake import LinkIdentity
 from protocol.transport.server import Server
 from rlog.admin.handlers import LogRequestHandler, list_members
 from rlog.admin.log_stream import LogCopier
 from rlog.admin.membership import MembershipManager
-from rlog.admin.private_values import PrivateCopier
 from rlog.apply.loop import ApplyLoop
 from rlog.replicated_log import ReplicatedLog
 from rlog.server.kv_handlers import SpaceReceiver
@@ -51,7 +57,7 @@ class Master(ServedMember[State]):
         """Build the master. The optional arguments replace the metrics hooks, the snapshot writer
         (by default snapshots are written inline) and the log writer.
 
-        Raises: CredentialsError if the credentials cannot be used.
+        Raises: CredentialsError or ConfigError if the credentials or the bootstrap file are unusable.
         """
         hooks = hooks or NullMasterHooks()
         self._config = config
@@ -71,9 +77,16 @@ class Master(ServedMember[State]):
             writer,
         )
         membership = MembershipManager(log_config, self._log)
-        settings = self.settings = _settings(config)
+        settings = self.settings = _settings(config, credentials)
+        file = settings.file_principals
+        bootstrap = load_bootstrap(config.bootstrap) if config.bootstrap else None
         machine = MasterStateMachine(
-            settings, lambda: self._log.cluster_id, self._log.slowest, clock_ns
+            settings,
+            lambda: self._log.cluster_id,
+            self._log.slowest,
+            clock_ns,
+            bootstrap,
+            sets_up=True,
         )
         self._loop = ApplyLoop(machine, self._log, self._sender.perform, clock_ns, hooks)
         submit, query, respond = (
@@ -82,34 +95,54 @@ class Master(ServedMember[State]):
             self._sender.send_kv_response,
         )
         self._spaces = SpaceReceiver(
-            submit, query, respond, config.requests_per_s_max, config.operations_per_s_max
+            submit,
+            query,
+            respond,
+            config.requests_per_s_max,
+            config.operations_per_s_max,
+            authorize_read=lambda state, principal: authorize_space(state, principal, file),
         )
         self._sender.on_touched = self._spaces.touched
         log_admin = self.log_requests = LogRequestHandler(
             partial(list_members, self._log, membership, VERSION),
             membership.begin,
-            PrivateCopier(
+            FilteredCopier(
                 LogCopier(self._log, config.cluster, clock_ns),
                 machine,
-                lambda: self.state.spaces,
+                lambda: self.state,
                 credentials,
-                LinkRole.FRAMEWORK,
             ),
         )
+        self._access = AccessControl(self._loop, self._log, credentials, bootstrap, clock_ns)
+        self._signer = GrantSigner(self._sessions)
+        guarded_log = GuardedLogRequests(log_admin, lambda: self.state, submit, credentials)
+        answers = self._answers(settings, clock_ns, machine)
+        operators = OperatorReceiver(submit, query, guarded_log, answers, hooks)
+        checks = AccessRequests(submit, query, self._signer, file, clock_ns)
+        operators.route(get_args(AccessRequest), checks.answer)
         self._server = Server(
             config.server(credentials),
             {
-                LinkRole.AGENT: AgentReceiver(submit, self._sessions, self._sender, hooks),
+                LinkRole.AGENT: AgentReceiver(
+                    submit, self._sessions, self._sender, hooks, self._signer
+                ),
                 LinkRole.FRAMEWORK: FrameworkReceiver(
                     submit, self._sessions, self._sender, self._spaces, hooks
                 ),
-                LinkRole.OPERATOR: OperatorReceiver(
-                    submit, query, log_admin, self._answers(settings, clock_ns, machine), hooks
-                ),
+                LinkRole.OPERATOR: operators,
                 LinkRole.REPLICA: self._log.receiver,
             },
             self._log.admit,
+            directory=self._access.directory,
         )
+
+    async def stop(self) -> None:
+        await super().stop()
+        self._access.stop()
+
+    def _committed(self) -> None:
+        super()._committed()
+        self._access.committed(self._server)
 
     def _answers(
         self, settings: Settings, clock_ns: Callable[[], int], machine: MasterStateMachine
@@ -127,6 +160,9 @@ class Master(ServedMember[State]):
             guard=lambda state: view_guard(state, settings, now_ns(state)),
             now_ns=clock_ns,
             excludes=settings.fairness_excludes,
+            file=settings.file_principals,
+            on_user_removed=lambda name: self._signer.revoke(name, self._loop.epoch),
+            applied=lambda: self.state,
         )
 
     def _local_read(
@@ -145,6 +181,7 @@ class Master(ServedMember[State]):
         self._sender.clear_bindings()
         self._sender.begin(term)
         super()._lead(term)
+        self._access.lead()
 
     def _follow(self, leader: str) -> None:
         self._sender.clear_bindings()
@@ -152,7 +189,7 @@ class Master(ServedMember[State]):
         super()._follow(leader)
 
 
-def _settings(config: MasterConfig) -> Settings:
+def _settings(config: MasterConfig, credentials: Credentials) -> Settings:
     return Settings(
         agent_timeout_ns=config.agent_timeout_ns,
         offer_timeout_ns=config.offer_timeout_ns,
@@ -168,4 +205,5 @@ def _settings(config: MasterConfig) -> Settings:
         zone_attribute=config.zone_attribute,
         region=config.region,
         spaces=config.space_limits,
+        file_principals=file_principals(credentials),
     )

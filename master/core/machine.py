@@ -6,6 +6,9 @@ from typing import Any, TypeAlias
 
 from master.core import events as of
 from master.core import idempotency, kv, leader_state, leadership, snapshot
+from master.core.acl import changes as access
+from master.core.acl.audit import AppendAudit
+from master.core.acl.guard import decide_guarded
 from master.core.agents import drain, failure_guard, inverse_offers, maintenance, registration
 from master.core.agents.busy_ports import ReportBusyPorts, decide_busy_ports
 from master.core.agents.drain import ActivateAgent, DeactivateAgent, DeclareGone, DrainAgent
@@ -52,7 +55,6 @@ from master.core.tasks.lifecycle import KillByOperator, KillTasks, ReconcileTask
 from master.core.tasks.resizes import ResizeTask
 from master.core.tasks.status_updates import AcknowledgeUpdates, UpdateStatuses
 from protocol.support.decision import Refused
-from rlog.core.versions import needed_by
 from rlog.kv.commands import APPLY as SPACE_EVENTS
 from rlog.kv.commands import ChangeSpace
 
@@ -104,6 +106,9 @@ Command: TypeAlias = (
     | ReconcileTasks
     | ChangeSpace
     | ChangeOnce
+    | access.ChangeAccess
+    | access.SetUpCluster
+    | AppendAudit
     | UpdateStatuses
     | AcknowledgeUpdates
 )
@@ -113,7 +118,7 @@ def _decide_once(state: State, command: ChangeOnce, now_ns: int, settings: Setti
     def decide(change: Command) -> Outcome:
         return _DECIDE[type(change)](state, change, now_ns, settings)
 
-    return idempotency.decide_once(state, command, decide)
+    return idempotency.decide_once(state, command, decide, settings.file_principals)
 
 
 _DECIDE: dict[type, Callable[[State, Any, int, Settings], Outcome]] = {
@@ -164,10 +169,12 @@ _DECIDE: dict[type, Callable[[State, Any, int, Settings], Outcome]] = {
     UpdateStatuses: status_updates.decide_update,
     AcknowledgeUpdates: status_updates.decide_acknowledge,
     ChangeOnce: _decide_once,
+    **access.DECIDE,
 }
 
 _APPLY: dict[type, Callable[[State, Any], None]] = {
     **dict.fromkeys(SPACE_EVENTS, kv.apply_event),
+    **access.APPLY,
     of.LeadershipTaken: leadership.apply_leadership_taken,
     of.ClusterFounded: leadership.apply_cluster_founded,
     of.LogRestored: leadership.apply_log_restored,
@@ -228,7 +235,7 @@ class Machine:
 
     def evaluate(self, state: State, command: Command, now_ns: int) -> Outcome:
         """Return a command's outcome. This is the part of `decide` that a dry run shares."""
-        return _DECIDE[type(command)](state, command, now_ns, self.settings)
+        return decide_guarded(_DECIDE[type(command)], state, command, now_ns, self.settings)
 
     def dry_run(self, state: State, command: Command) -> OperatorReply | Refused:
         """Describe the result that a command would have now, without applying it."""
@@ -247,8 +254,8 @@ class Machine:
 
     def apply(self, state: State, event: Event) -> None:
         _APPLY[type(event)](state, event)
-        if snapshot.SINCE:
-            state.version = max(state.version, needed_by((event,), snapshot.SINCE))
+        if version_of := snapshot.SINCE.get(type(event)):
+            state.version = max(state.version, version_of(event))
 
     def apply_soft(self, state: State, event: object) -> None:
         leader_state.APPLY[type(event)](state, event)

@@ -86,7 +86,7 @@ class ServedMember(Generic[StateT]):
         Raises: QuorateError or OSError, with a message for the operator.
         """
         self._log.membership_logger.on_members = self._announce
-        self._log.on_turn = self._loop.on_answered = self._server.flush
+        self._log.on_turn, self._loop.on_answered = self._server.flush, self._committed
         self._loop.on_lead, self._loop.on_follow = self._lead, self._follow
         host, port = parse_address(self._config.listen)
         host = choose_listen_host(host, parse_address(self._config.name)[0])
@@ -101,6 +101,10 @@ class ServedMember(Generic[StateT]):
         """Transfer the leadership if this member has it, and close the log and the server."""
         await self._loop.stop()
         await self._server.stop()
+
+    def _committed(self) -> None:
+        """Send the responses that a commit has released."""
+        self._server.flush()
 
     def _lead(self, term: int) -> None:
         log.info(f"this {self._config.NOUN} is the leader", term=term)
