@@ -75,7 +75,7 @@ def view_agents(state: State, page: Page | None = None) -> tuple[AgentView, ...]
     agents: Iterable[Agent] = state.agents.values()
     if page is not None:
         agents = page.take(agents, _id_of)
-    return tuple(_view_agent(state, agent) for agent in agents)
+    return tuple(view_agent(state, agent) for agent in agents)
 
 
 def view_frameworks(
@@ -123,7 +123,7 @@ def view_tasks(
         found = page.take_tasks(live, past)
     else:
         found = sorted((*live, *past), key=_launch_of)
-    return tuple(_view_task(state, each) for each in found)
+    return tuple(view_task(state, each) for each in found)
 
 
 def view_offers(state: State, page: Page | None = None) -> tuple[OfferView, ...]:
@@ -251,7 +251,7 @@ def _launch_of(task: Task) -> int:
     return task.launch
 
 
-def _view_agent(state: State, agent: Agent) -> AgentView:
+def view_agent(state: State, agent: Agent) -> AgentView:
     drain = agent.drain
     asked, accepted, declined = answers_of(state, agent.id)
     return AgentView(
@@ -320,7 +320,7 @@ def _past_tasks(state: State, framework_id: str) -> Iterator[Task]:
             yield from framework.history.values()
 
 
-def _view_task(state: State, task: Task) -> TaskView:
+def view_task(state: State, task: Task) -> TaskView:
     agent = state.agents.get(task.agent_id)
     return TaskView(
         status=task.status,
