@@ -63,6 +63,7 @@ class Decider(Generic[S, C, E, F, R]):
         if isinstance(decision, Refused):
             self._hooks.refused(decision.reason.name)
             return Answer(queued.done, decision)
+        self._hooks.decided(state, decision)
         try:
             for event in decision.events:
                 machine.apply(state, event)
