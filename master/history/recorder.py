@@ -17,7 +17,7 @@ from msgspec import Raw
 
 from master.config import MasterConfig
 from master.core.events import Event, LogRestored, WindowBegun, WindowEnded
-from master.core.settings import DAY_NS
+from master.core.settings import DAY_NS, SECOND_NS
 from master.core.state import State
 from master.history.extraction import Change, all_records, changes_of
 from master.history.records import Period
@@ -27,7 +27,7 @@ from rlog.apply.observer import EntryObserver
 FLUSH_S = 1.0  # A crash loses the unwritten changes, but the restart replays them from the log.
 FLUSH_ROWS = 2000  # Encoding a batch holds the GIL, for about 5 ms at this size.
 BUFFER_ROWS_MAX = 1_000_000  # Twice the limit on tasks. Beyond it, the disk has stalled.
-TRIM_S = 600.0
+TRIM_NS = 600 * SECOND_NS  # Old records are deleted in steps of this length.
 RETRY_S = 30.0  # The time from a failure to the next attempt, which copies the whole state.
 
 T = TypeVar("T")
@@ -168,7 +168,7 @@ class HistoryRecorder(EntryObserver):
     async def _write_forever(self) -> None:
         while True:
             with suppress(TimeoutError):
-                await asyncio.wait_for(self._is_due.wait(), TRIM_S)
+                await asyncio.wait_for(self._is_due.wait(), TRIM_NS / SECOND_NS)
             async with self._lock:
                 await self._flush()
 
@@ -179,6 +179,7 @@ class HistoryRecorder(EntryObserver):
             self._timer.cancel()
         batches, self._batches, self._timer = self._batches, deque(), None
         oldest_ns = self._clock_ns() - self._retention_ns
+        oldest_ns -= oldest_ns % TRIM_NS  # Readers need a start that does not move constantly.
 
         def write(store: HistoryStore) -> None:
             for batch in batches:

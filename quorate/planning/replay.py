@@ -1,0 +1,160 @@
+"""Replays a recorded workload on a model cluster, in virtual time.
+
+A task arrives when its framework requested it. It starts when the allocator offers resources for
+it, and then runs for as long as it did in the recording.
+"""
+
+import heapq
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from functools import partial
+from itertools import count
+
+from master.core.records import Task
+from master.core.settings import SECOND_NS
+from master.history.records import AgentRecord, RoleRecord, TaskRecord
+from protocol.resources import Resources
+from quorate.planning.fit import remote_agents
+from quorate.planning.history import History, RecordedTask
+from quorate.planning.model import ModelCluster
+from quorate.planning.scenario import Scenario
+from quorate.planning.scheduler import ModelSchedulers, units_of
+
+IDLE_NS_MAX = 3600 * SECOND_NS  # Longer than any hold or backoff after the last event.
+
+
+@dataclass(slots=True)
+class Run:
+    """The course of one task. The times are None if it never started or never ended."""
+
+    task: RecordedTask
+    requested_ns: int | None  # None if the task kept running from before the period.
+    agent_id: str = ""
+    sizes: list[tuple[int, Resources]] = field(default_factory=list)  # From the start on.
+    started_ns: int | None = None
+    ended_ns: int | None = None
+
+
+@dataclass(slots=True)
+class Timeline:
+    """The tasks and the changes of agents of a recording or a replay."""
+
+    runs: list[Run]
+    agents: list[tuple[int, AgentRecord]]
+    refused_resizes: int = 0
+
+
+def recorded_timeline(history: History) -> Timeline:
+    """Return the course that the tasks really took."""
+    runs = []
+    for task in history.tasks:
+        record, since_ns = task.record, history.period.since_ns
+        started_ns = max(record.launched_ns, since_ns)
+        requested_ns = _requested_ns(record) if record.launched_ns >= since_ns else None
+        sizes = [(started_ns, record.resources), *task.resizes]
+        runs.append(Run(task, requested_ns, record.agent_id, sizes, started_ns, task.ended_ns))
+    return Timeline(runs, [(at, e) for at, e in history.changes if isinstance(e, AgentRecord)])
+
+
+def replay(history: History, scenario: Scenario) -> Timeline:
+    """Return the course that the tasks take under the scenario. Raises: PlanningError."""
+    return _Replay(history, scenario).run()
+
+
+class _Replay:
+    def __init__(self, history: History, scenario: Scenario) -> None:
+        self._history, self._scenario = history, scenario
+        self._since_ns = history.period.since_ns
+        self._model = ModelCluster(history.settings, self._since_ns)
+        records = [each.record for each in history.tasks]
+        remote = remote_agents(history.agents, history.settings)
+        self._schedulers = ModelSchedulers(self._model, records, remote)
+        self._runs = {each.record.launch: Run(each, None) for each in history.tasks}
+        self._timeline = Timeline(list(self._runs.values()), [])
+        self._events: list[tuple[int, int, Callable[[], None]]] = []
+        self._order = count()
+        # The changes of agents that wait until the replayed tasks there leave room for them.
+        self._deferred: dict[str, AgentRecord] = {}
+
+    def run(self) -> Timeline:
+        self._load_cluster()
+        self._at(self._since_ns, self._load_tasks)  # After the agents that existed at the start.
+        model, events, last_ns = self._model, self._events, self._since_ns
+        while True:
+            due_ns = model.due_ns
+            if events and (due_ns is None or events[0][0] <= due_ns):
+                last_ns = model.state.now_ns = max(events[0][0], model.state.now_ns)
+                while events and events[0][0] <= last_ns:
+                    heapq.heappop(events)[2]()
+            elif due_ns is not None and (events or due_ns < last_ns + IDLE_NS_MAX):
+                model.tick(due_ns)
+            else:
+                return self._timeline
+            for record, task in self._schedulers.schedule():
+                self._start(record, task)
+
+    def _load_cluster(self) -> None:
+        history, scenario = self._history, self._scenario
+        roles = {role: RoleRecord(role) for role in scenario.roles}
+        changes: list[tuple[int, AgentRecord | RoleRecord]]
+        changes = [(self._since_ns, each) for each in roles.values()] + history.changes
+        roles |= {each.role: each for _, each in changes if isinstance(each, RoleRecord)}
+        self._model.check_quotas([scenario.change_role(each) for each in roles.values()])
+        for at_ns, record in changes:
+            if isinstance(record, RoleRecord):
+                self._at(at_ns, partial(self._model.set_role, scenario.change_role(record)))
+            elif not scenario.removes(record):
+                self._timeline.agents.append((at_ns, record))
+                self._at(at_ns, partial(self._set_agent, record))
+        for record in scenario.new_agents(history.agents):
+            self._timeline.agents.append((self._since_ns, record))
+            self._set_agent(record)
+
+    def _load_tasks(self) -> None:
+        for unit in units_of([each.record for each in self._history.tasks]):
+            if unit[0].launched_ns >= self._since_ns:
+                waiting, requested_ns = list(unit), _requested_ns(unit[0])
+            else:
+                placed = [(each, self._schedulers.place(each)) for each in unit]
+                for record, task in placed:
+                    if task is not None:
+                        self._start(record, task)
+                waiting, requested_ns = [e for e, task in placed if task is None], self._since_ns
+            for record in waiting:
+                self._runs[record.launch].requested_ns = requested_ns
+            if waiting:
+                self._at(requested_ns, partial(self._schedulers.submit, waiting))
+
+    def _at(self, at_ns: int, action: Callable[[], None]) -> None:
+        heapq.heappush(self._events, (at_ns, next(self._order), action))
+
+    def _set_agent(self, record: AgentRecord) -> None:
+        self._deferred.pop(record.agent_id, None)
+        if not self._model.set_agent(record):
+            self._deferred[record.agent_id] = record
+
+    def _start(self, record: TaskRecord, task: Task) -> None:
+        run, now_ns = self._runs[record.launch], self._model.state.now_ns
+        run.agent_id, run.started_ns = task.agent_id, now_ns
+        run.sizes.append((now_ns, record.resources))
+        shift_ns = now_ns - max(record.launched_ns, self._since_ns)
+        for at_ns, resources in run.task.resizes:
+            self._at(at_ns + shift_ns, partial(self._resize, run, task, resources))
+        if run.task.ended_ns is not None:
+            self._at(run.task.ended_ns + shift_ns, partial(self._end, run, task))
+
+    def _resize(self, run: Run, task: Task, resources: Resources) -> None:
+        if self._model.resize(task, resources):
+            run.sizes.append((self._model.state.now_ns, resources))
+        else:
+            self._timeline.refused_resizes += 1
+
+    def _end(self, run: Run, task: Task) -> None:
+        run.ended_ns = self._model.state.now_ns
+        self._schedulers.finish(run.task.record, task)
+        if task.agent_id in self._deferred:
+            self._set_agent(self._deferred[task.agent_id])
+
+
+def _requested_ns(record: TaskRecord) -> int:
+    return record.launched_ns - record.waited_ns
