@@ -34,9 +34,15 @@ def pytest_configure(config: pytest.Config) -> None:
         signal.signal(signal.SIGINT, signal.default_int_handler)
     if config.getoption("--long"):
         os.environ[effort.VARIABLE] = "1"
+    config.addinivalue_line("markers", "long: a campaign that runs only in `make test-all`")
     if beside := getattr(config, "workerinput", None):
         place = int(beside["workerid"].removeprefix("gw"))
         processes.PORTS = processes.PORTS[place :: beside["workercount"]]
+
+
+def pytest_runtest_setup(item: pytest.Item) -> None:
+    if item.get_closest_marker("long") and not effort.effort(False, True):
+        pytest.skip("a long campaign; `make test-all` or --long runs it")
 
 
 @pytest.fixture(scope="module")

@@ -8,6 +8,7 @@ import sys
 from collections import defaultdict
 from collections.abc import Iterator
 from functools import lru_cache
+from itertools import islice
 
 import numpy as np
 
@@ -19,11 +20,11 @@ from protocol.parsing.times import parse_time_ns
 
 FILE_BYTES_MAX = 256 << 20  # About five million samples, which take 2 GiB to read.
 COLUMNS = ("time", "name", "resource", "value")
+TITLE_ROWS_MAX = 10  # Rows above the header, which spreadsheets and export tools add.
 TIME_S_MAX = 10**10  # The year 2286. Larger numbers are probably milliseconds.
 VALUE_MAX = 1e19
 UNKNOWN_VALUES = frozenset({"", "nan", "na", "n/a", "#n/a", "null"})
 
-_SEPARATOR_HINT = re.compile(r"sep=.\n")  # The first line in some files for spreadsheets.
 _GROUPED = re.compile(r"[1-9][0-9]{0,2},[0-9]{3}")
 
 
@@ -52,8 +53,7 @@ def parse_csv(text: str, source: str) -> list[Series]:
             if value.lower() in UNKNOWN_VALUES:
                 continue
             amount = _parse_value(value, has_decimal_comma=delimiter != ",")
-            resource = canonical_name(resource)
-            if samples[name, resource].setdefault(time_s, amount) != amount:
+            if samples[name, canonical_name(resource)].setdefault(time_s, amount) != amount:
                 raise ValueError(
                     f"{show(name)} has two values of {show(resource)} at {format_time(time_s)}; "
                     "keep one"
@@ -70,22 +70,22 @@ def parse_csv(text: str, source: str) -> list[Series]:
 
 def _find_delimiter(text: str) -> str:
     lines = text[:4096].lower().split("\n")
-    header = next((line for line in lines if COLUMNS[2] in line), "")
+    header = next((line for line in lines if all(each in line for each in COLUMNS)), "")
     return max(",;\t", key=header.count)
 
 
 def _read_rows(text: str, delimiter: str, source: str) -> Iterator[tuple[int, list[str]]]:
     """Yield each row's line number and its four cells, in the order of `COLUMNS`."""
     reader = csv.reader(io.StringIO(text), delimiter=delimiter, skipinitialspace=True, strict=True)
-    if _SEPARATOR_HINT.match(text):
-        next(reader)
     try:
         rows = (cells for row in reader if any(cells := [cell.strip() for cell in row]))
-        header = [cell.lower() for cell in next(rows, [])]
-        if any(header.count(column) != 1 for column in COLUMNS):
+        headers = ([cell.lower() for cell in cells] for cells in islice(rows, TITLE_ROWS_MAX + 1))
+        header = next((each for each in headers if all(each.count(c) == 1 for c in COLUMNS)), None)
+        if header is None:
+            first = text[:200].lstrip().partition("\n")[0]
             raise HistoryError(
                 f"{source}: the first line must name each of the columns {','.join(COLUMNS)} "
-                f"once, but it is {show(delimiter.join(header))}"
+                f"once, but it is {show(first)}"
             )
         positions = [header.index(column) for column in COLUMNS]
         for cells in rows:

@@ -112,9 +112,8 @@ def _forecast_series(series: Series, capacity: float | None, horizon_days: int) 
     if len(set(known % WEEK)) < WEEK or not len(errors):
         return replace(result, reason="the gaps in the history hide the weekly pattern")
     expected, trend, trend_error = _predict(peaks, horizon_days)
-    # The back-test measures the first week. After that, the uncertain trend widens the range.
-    beyond_days = np.maximum(np.arange(horizon_days) - WEEK + 1, 0)
-    widths = np.hypot(np.quantile(errors, RANGE_QUANTILE), 2 * trend_error * beyond_days)
+    # The back-test gives the range of the next days, and the uncertain trend widens it from there.
+    widths = np.quantile(errors, RANGE_QUANTILE) + trend_error * np.arange(horizon_days)
     days = tuple(
         Day(_date(first_day + len(peaks) + ahead), peak, max(peak - width, 0), peak + width)
         for ahead, (peak, width) in enumerate(zip(expected.tolist(), widths.tolist(), strict=True))

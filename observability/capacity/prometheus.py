@@ -74,11 +74,8 @@ class Prometheus:
         used = self._query(f"max by (cluster,{by},resource) ({cpus} or {mem})", WORKLOAD, metric)
         requested = self._over_step("last_over_time", "quorate_workload_requested")
         tasks = self._over_step("last_over_time", "quorate_workload_tasks")
-        requests = self._query(
-            f"max by (cluster,{by},resource) ({requested} / ignoring (resource) group_left {tasks})",
-            WORKLOAD,
-            is_latest=True,
-        )
+        each = f"{requested} / ignoring (resource) group_left {tasks}"
+        requests = self._query(f"max by (cluster,{by},resource) ({each})", WORKLOAD, is_latest=True)
         counts = Counter(labels[-1] for labels in {labels for labels, _ in used})
         # A workload's name is qualified only if another framework or role has the same one.
         names = {key: key[-1] if counts[key[-1]] == 1 else ":".join(key) for key, _ in used}

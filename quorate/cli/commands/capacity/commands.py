@@ -5,7 +5,6 @@ from typing import Annotated, Literal
 import typer
 
 from protocol.support.flag_values import duration_flag, number_flag
-from protocol.support.flags import Yes
 from quorate.cli.commands.capacity.sources import Source, on_history, reporting_history_errors
 from quorate.cli.commands.frameworks.options import SchedulerTarget
 from quorate.cli.options import Credentials, Insecure, Masters, Output
@@ -55,7 +54,6 @@ def size(
     apply: Annotated[
         bool, typer.Option("--apply", help="Resize the services, each in a rolling update.")
     ] = False,
-    yes: Yes = False,
     scheduler: Annotated[
         str, typer.Option(metavar="NAME", help="The --name of the services scheduler, for --apply.")
     ] = "services",
@@ -71,7 +69,7 @@ def size(
         rows = reports.show_sizes(source, names or [], min_history, saving / 100, output)
     if apply:
         target = SchedulerTarget("service", scheduler, "", masters, credentials, insecure)
-        resize.resize_services(target, rows, is_agreed=yes)
+        resize.resize_services(target, rows)
 
 
 @app.command("forecast")

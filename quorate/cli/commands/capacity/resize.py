@@ -11,7 +11,6 @@ import typer
 
 from observability.capacity.series import CPUS, MEM
 from observability.capacity.sizing import MIB, Recommendation
-from protocol.support.flags import confirm
 from protocol.support.text import escape
 from quorate.cli.commands.frameworks.client import ApiError, SchedulerClient
 from quorate.cli.commands.frameworks.options import SchedulerTarget
@@ -24,9 +23,7 @@ SMALLEST = {CPUS: 0.01, MEM: 32}
 CHANGE_MIN = 0.05  # A smaller change does not justify a restart.
 
 
-def resize_services(
-    scheduler: SchedulerTarget, rows: Sequence[Recommendation], *, is_agreed: bool
-) -> None:
+def resize_services(scheduler: SchedulerTarget, rows: Sequence[Recommendation]) -> None:
     """Deploy each resized service in turn. Progress goes to stderr, after the report on stdout.
 
     Raises: CommandError if a deployment fails. The remaining services are then unchanged.
@@ -50,9 +47,9 @@ def resize_services(
         if (resized := _resize(definition, by_container)) != definition:
             changed[service] = resized
     if not changed:
-        typer.echo(f"no changes: all sizes are within {CHANGE_MIN:.0%} of the advice", err=True)
-        return
-    confirm(f"Resize and restart {escape(', '.join(changed))}?", is_agreed=is_agreed)
+        typer.echo(
+            f"no changes: all sizes are within {CHANGE_MIN:.0%} of the recommendation", err=True
+        )
     for service, definition in changed.items():
         try:
             started = client.request("POST", f"{API}/apply", definition, is_idempotent=True)

@@ -1,0 +1,1 @@
+"""Benchmarks of capacity planning."""
