@@ -9,6 +9,7 @@ from master.config import MasterConfig, load_config
 from master.core.views.listings import view_frameworks
 from master.core.views.totals import totals
 from master.gateway_process import running_gateway
+from master.history.recorder import HistoryRecorder
 from master.master import Master
 from observability.metrics.cluster import ClusterTotals, FrameworkAllocation, Share
 from observability.metrics.master import MasterMetrics
@@ -32,7 +33,13 @@ def build(config: MasterConfig, registry: CollectorRegistry) -> Master:
     metrics = MasterMetrics(registry, lambda: read_totals(master), lambda id_: name_of(master, id_))
     hooks = metrics if config.metrics else None  # counting slows every request
     master = Master(
-        config, time.time_ns, random.Random(), hooks, ForkingDumper(), LogWriter(INLINE_WRITE_S_MAX)
+        config,
+        time.time_ns,
+        random.Random(),
+        hooks,
+        ForkingDumper(),
+        LogWriter(INLINE_WRITE_S_MAX),
+        history=HistoryRecorder(config, time.time_ns) if config.history_days else None,
     )
     return master
 

@@ -13,6 +13,8 @@ from master.core.agents.failure_guard import view_guard
 from master.core.settings import SECOND_NS, Settings
 from master.core.state import State, log_time_of
 from master.core.views.explain_framework import explain
+from master.history.handler import PlanningHandler
+from master.history.recorder import HistoryRecorder
 from master.metrics_hooks import MasterHooks, NullMasterHooks
 from master.rpc.access_control import AccessControl
 from master.rpc.effects import EffectSender
@@ -53,9 +55,11 @@ class Master(ServedMember[State]):
         hooks: MasterHooks | None = None,
         dumper: Dumper | None = None,
         writer: LogWriter | None = None,
+        *,
+        history: HistoryRecorder | None = None,
     ) -> None:
         """Build the master. The optional arguments replace the metrics hooks, the snapshot writer
-        (by default snapshots are written inline) and the log writer.
+        (by default snapshots are written inline) and the log writer. `history` records tasks.
 
         Raises: CredentialsError or ConfigError if the credentials or the bootstrap file are unusable.
         """
@@ -89,6 +93,9 @@ class Master(ServedMember[State]):
             sets_up=True,
         )
         self._loop = ApplyLoop(machine, self._log, self._sender.perform, clock_ns, hooks)
+        self._history = history
+        if history is not None:
+            self._loop.observe(history)
         submit, query, respond = (
             self._loop.submit,
             self._loop.query,
@@ -138,6 +145,8 @@ class Master(ServedMember[State]):
 
     async def stop(self) -> None:
         await super().stop()
+        if self._history is not None:
+            await self._history.stop()
         self._access.stop()
 
     def _committed(self) -> None:
@@ -152,7 +161,14 @@ class Master(ServedMember[State]):
         def now_ns(state: State) -> int:
             return log_time_of(state, clock_ns())
 
+        def leader_now_ns() -> int | None:
+            return now_ns(self.state) if self.is_leading else None
+
+        planning = PlanningHandler(
+            self._config.name, settings, self._history, self._loop.query, leader_now_ns
+        )
         return QueryHandlers(
+            planning=planning.answer,
             local_read=self._local_read,
             as_of=lambda: AsOf(self._log.name, self._log.applied, self.state.now_ns),
             explain=lambda state, question: explain(settings, state, question, now_ns(state)),

@@ -5,6 +5,8 @@ from typing import Annotated, Literal
 import typer
 
 from protocol.support.flag_values import duration_flag, number_flag
+from quorate.cli.commands.capacity.fit import fit
+from quorate.cli.commands.capacity.simulate import simulate
 from quorate.cli.commands.capacity.sources import Source, on_history, reporting_history_errors
 from quorate.cli.commands.frameworks.options import SchedulerTarget
 from quorate.cli.options import Credentials, Insecure, Masters, Output
@@ -137,3 +139,7 @@ def cost(
 
     with reporting_history_errors():
         reports.show_costs(source, bill, price, capacity, depth, output)
+
+
+app.command("fit")(fit)
+app.command("simulate")(simulate)

@@ -40,7 +40,7 @@ class Source:
         """Return the server's history. Raises: MisuseError."""
         from observability.capacity.prometheus import Prometheus
 
-        end_s = _parse_moment("--until", self.until or "now", time.time())
+        end_s = parse_moment("--until", self.until or "now", time.time())
         start_s = self._find_start(self.since or self.default_since, end_s)
         return Prometheus(self.url, start_s, end_s, int(self.step_s), self.cluster)
 
@@ -51,18 +51,18 @@ class Source:
 
         history = read_csv(self.file)
         end_s = max(max(each.end_s, each.times_s[-1] + 1) for each in history)
-        end_s = _parse_moment("--until", self.until, time.time()) if self.until else end_s
+        end_s = parse_moment("--until", self.until, time.time()) if self.until else end_s
         start_s = self._find_start(self.since, end_s) if self.since else 0
         return select_period(history, start_s, end_s)
 
     def _find_start(self, since: str, end_s: float) -> float:
-        start_s = _parse_moment("--since", since, end_s)
+        start_s = parse_moment("--since", since, end_s)
         if start_s >= end_s:
             raise MisuseError("--since is not before the end of the period; choose an earlier time")
         return start_s
 
 
-def _parse_moment(flag: str, text: str, reference_s: float) -> float:
+def parse_moment(flag: str, text: str, reference_s: float) -> float:
     """Parse a time, or a duration before `reference_s`, into Unix seconds."""
     try:
         return reference_s - parse_duration_ns(text) / SECOND_NS
