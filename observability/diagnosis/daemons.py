@@ -40,10 +40,9 @@ def diagnose_member(member: ServedMember[Any], config: MemberConfig, call: int) 
     return _respond(call, checks)
 
 
-def diagnose_agent(config: AgentSettings, server: Server | None, call: int) -> Diagnosis:
+def diagnose_agent(config: AgentSettings, server: Server, call: int) -> Diagnosis:
     """Return the checks of an agent."""
     assert isinstance(config, TlsConfig)
-    assert server is not None
     return _respond(call, [*check_agent_settings(config), *_check_server(config, server)])
 
 

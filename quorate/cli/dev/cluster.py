@@ -3,7 +3,6 @@
 import asyncio
 import contextlib
 import os
-import secrets
 import shutil
 import time
 from collections.abc import Sequence
@@ -18,7 +17,6 @@ from protocol.messages.operator import (
     RemoveFramework,
     TaskView,
 )
-from protocol.support.private_files import open_private
 from quorate.cli.client import ask, fetch_list, query_all_masters
 from quorate.cli.dev.processes import (
     Child,
@@ -28,6 +26,7 @@ from quorate.cli.dev.processes import (
     remove_network,
     stop_all,
 )
+from quorate.cli.dev.security import EnforcedRules, SharedCredentials
 from quorate.cli.target import CommandError, Target
 
 POLL_S = 0.03
@@ -36,14 +35,8 @@ DRAIN_S_MAX = 4.0  # Tasks that still run after this time are killed directly.
 SWEEPS_MAX = 5
 FOR_AGENTS = "agents."  # The prefix of a setting that applies to agents.
 TASK_PORTS_FROM, TASK_PORTS = 31_000, 200  # Agents on one host must offer disjoint port ranges.
-PRINCIPALS = (
-    "master replica",
-    "agent agent",
-    "framework framework",
-    "operator operator",
-    "scheduler framework,operator",
-)
 SCHEDULERS = {"service": ("services", 8080), "cron": ("cron", 4400)}  # framework name, usual port
+CONSOLE_PORT = 5050
 
 
 class EmbeddedCluster:
@@ -58,17 +51,24 @@ class EmbeddedCluster:
         resources: str = "",
         settings: Sequence[str] = (),
         task_ports_from: int = TASK_PORTS_FROM,
+        *,
+        is_secure: bool = False,
+        has_console: bool = False,
     ) -> None:
         """`resources` gives each agent's resources, without ports. The default divides the host.
 
         `settings` are `--set` values for the masters, or for the agents if prefixed with `agents.`.
+        With `is_secure`, the cluster requires TLS and enforces access rules. With `has_console`,
+        the first master serves the web console at the address `console`.
         """
         self.directory = directory
         self.schedulers: dict[str, Child] = {}  # By HTTP address.
         self._task_ports_from, self._has_usual_ports = task_ports_from, bool(port)
         ports = free_ports(masters, port)
         self.addresses = tuple(f"127.0.0.1:{each}" for each in ports)
-        self.target = Target(self.addresses, str(directory / "credentials"))
+        self._security = (EnforcedRules if is_secure else SharedCredentials)(directory)
+        self.target = Target(self.addresses, str(self._security.path))
+        self.console = self._choose_address(CONSOLE_PORT) if has_console else ""
         # True selects the agents' settings.
         self._settings: dict[bool, list[str]] = {True: [], False: []}
         for each in settings:
@@ -90,15 +90,16 @@ class EmbeddedCluster:
         Raises: CommandError with the log of the daemon that failed.
         """
         self.directory.mkdir(parents=True, exist_ok=True)
-        _write_credentials(Path(self.target.credentials))
+        self._security.write_files()
         for child in self.children:
             child.start()
         await self.settle()
+        await self._security.grant_rules(self.target)
 
     async def start_schedulers(self) -> None:
         """Start the services and cron schedulers, and wait for them. Raises: CommandError."""
         for group, (name, usual_port) in SCHEDULERS.items():
-            address = f"127.0.0.1:{free_ports(1, usual_port if self._has_usual_ports else 0)[0]}"
+            address = self._choose_address(usual_port)
             arguments = [
                 *(group, "serve", "--listen", address, "--principal", "scheduler"),
                 *("--masters", ",".join(self.addresses), "--credentials", self.target.credentials),
@@ -184,13 +185,17 @@ class EmbeddedCluster:
         while await self.list_tasks():  # noqa: ASYNC110 - The tasks run in other processes.
             await asyncio.sleep(POLL_S)
 
+    def _choose_address(self, usual_port: int) -> str:
+        return f"127.0.0.1:{free_ports(1, usual_port if self._has_usual_ports else 0)[0]}"
+
     def _master(self, index: int) -> Child:
         name = f"m{index + 1}"
         arguments = [
             *("--listen", self.addresses[index]),
             *("--peers", ",".join(self.addresses)),
             *("--data-dir", str(self.directory / name)),
-            *("--credentials", self.target.credentials),
+            *self._security.master_flags,
+            *(("--http", self.console) if self.console and not index else ()),
             *self._settings[False],
         ]
         return Child(name, "master", arguments, self.directory / f"{name}.log")
@@ -201,7 +206,7 @@ class EmbeddedCluster:
         arguments = [
             *("--masters", ",".join(self.addresses)),
             *("--work-dir", str(self.directory / name)),
-            *("--credentials", self.target.credentials),
+            *self._security.agent_flags,
             *("--hostname", name),
             # Allow tasks to fetch from local addresses in a development cluster.
             *("--set", "fetch_blocked="),
@@ -222,12 +227,3 @@ def share_host(agents: int, directory: Path) -> str:
     disk_gib = shutil.disk_usage(index).free // 2 // agents >> 30
     disk = f";disk:{disk_gib}GiB" if disk_gib else ""
     return f"cpus:{cpus_milli / 1000:g};mem:{memory_mib}MiB{disk}"
-
-
-def _write_credentials(path: Path) -> None:
-    lines = [
-        f"{principal} {secrets.token_urlsafe(24)} {role}\n"
-        for principal, role in (each.split() for each in PRINCIPALS)
-    ]
-    with open(path, "w", encoding="utf-8", opener=open_private) as file:
-        file.writelines(lines)
