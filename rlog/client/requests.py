@@ -115,6 +115,11 @@ class RequestClient:
             self._timer.cancel()
             self._timer = None
 
+    @property
+    def is_connected(self) -> bool:
+        """Whether a connection to the leader is open."""
+        return self._peer is not None
+
     # Callbacks from the connections
 
     def leader_found(self, peer: Peer, epoch: int) -> None:
