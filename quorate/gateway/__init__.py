@@ -1,0 +1,1 @@
+"""The HTTP gateway of a master, which serves the web console."""

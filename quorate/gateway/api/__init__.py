@@ -1,0 +1,1 @@
+"""The JSON routes behind the pages of the console."""

@@ -1,0 +1,106 @@
+"""The gateway's connections to masters and agents, each on behalf of one principal."""
+
+import asyncio
+from collections.abc import Awaitable, Callable, Hashable
+from dataclasses import dataclass, replace
+from functools import partial
+
+from master.config import MasterConfig
+from protocol.credentials import Credentials, load_credentials
+from protocol.messages.link import LinkRole
+from protocol.messages.operator import TaskView
+from protocol.security.handshake import LinkIdentity
+from protocol.transport.agent_client import connect_with_grant, request_for
+from protocol.transport.operator_client import OperatorClient
+
+CLIENTS_MAX = 512
+IDLE_S = 60.0
+DEADLINE_S = 6.0  # Longer than a leader election.
+
+Connect = Callable[[], Awaitable[OperatorClient]]
+
+
+@dataclass(slots=True)
+class _Pooled:
+    connecting: "asyncio.Future[OperatorClient]"
+    used_s: float = 0.0
+
+
+class Connections:
+    """A pool of operator clients. The empty principal stands for the gateway itself.
+
+    The gateway authenticates with its master's credentials and names the principal that it acts
+    as, so the masters apply that principal's rules and record it in the audit trail.
+    The methods that connect raise Unavailable or Denied.
+    """
+
+    def __init__(self, config: MasterConfig) -> None:
+        """Raises: CredentialsError."""
+        self._address = config.name
+        self.credentials = config.secure(
+            Credentials.insecure() if config.insecure else load_credentials(config.credentials)
+        )
+        principal = config.principal or self.credentials.principal_for(LinkRole.REPLICA)
+        name = f"gateway@{config.name}"
+        self._identity = LinkIdentity(
+            LinkRole.OPERATOR, name, principal, self.credentials, config.cluster
+        )
+        self._pool: dict[Hashable, _Pooled] = {}  # The most recently used is last.
+
+    async def local(self, principal: str = "") -> OperatorClient:
+        """Return a client for the gateway's own master."""
+        return await self.master(self._address, principal)
+
+    async def master(self, address: str, principal: str) -> OperatorClient:
+        """Return a client for one master, whether it leads or not."""
+        connect = partial(OperatorClient.connect_agent, address, self._as(principal), DEADLINE_S)
+        return await self._get((principal, address), connect)
+
+    async def leader(self, principal: str = "") -> OperatorClient:
+        """Return a client that follows the leader."""
+        connect = partial(OperatorClient.connect, (self._address,), self._as(principal), DEADLINE_S)
+        return await self._get(principal, connect)
+
+    async def agent(self, principal: str, task: TaskView, action: str) -> OperatorClient:
+        """Return a client for a task's agent, with the principal's grant for `action`."""
+        leader, request = await self.leader(principal), request_for(task, action, "web console")
+        connect = partial(
+            connect_with_grant, leader, self._as(principal), request, task.agent_address, DEADLINE_S
+        )
+        return await self._get((leader, task.status.launch, action), connect)
+
+    async def verify(self, principal: str, secret: str) -> None:
+        """Check a secret through a handshake with the gateway's own master."""
+        credentials = self.credentials.with_secret(principal, secret)
+        identity = replace(self._identity, principal=principal, credentials=credentials)
+        client = await OperatorClient.connect_agent(self._address, identity, DEADLINE_S)
+        await client.close()
+
+    async def close_idle(self, idle_s: float = IDLE_S) -> None:
+        now_s = asyncio.get_running_loop().time()
+        for key in [key for key, each in self._pool.items() if now_s - each.used_s >= idle_s]:
+            await self._close(key)
+
+    def _as(self, principal: str) -> LinkIdentity:
+        return replace(self._identity, act_as=principal or self._identity.principal)
+
+    async def _get(self, key: Hashable, connect: Connect) -> OperatorClient:
+        pooled = self._pool.pop(key, None)
+        if pooled is None or _has_failed(pooled.connecting):
+            pooled = _Pooled(asyncio.ensure_future(connect()))
+            pooled.connecting.add_done_callback(_has_failed)  # Its callers may have timed out.
+        pooled.used_s = asyncio.get_running_loop().time()
+        self._pool[key] = pooled
+        if len(self._pool) > CLIENTS_MAX:
+            await self._close(next(iter(self._pool)))
+        return await asyncio.shield(pooled.connecting)
+
+    async def _close(self, key: Hashable) -> None:
+        if (pooled := self._pool.pop(key, None)) is not None:
+            await asyncio.wait([pooled.connecting])
+            if not _has_failed(pooled.connecting):
+                await pooled.connecting.result().close()
+
+
+def _has_failed(connecting: "asyncio.Future[OperatorClient]") -> bool:
+    return connecting.done() and (connecting.cancelled() or connecting.exception() is not None)

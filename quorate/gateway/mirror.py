@@ -1,0 +1,102 @@
+"""Keep a copy of the cluster's state by following the log of the gateway's own master.
+
+Pages are computed from this copy, so their number and size do not affect the master.
+"""
+
+import asyncio
+from collections.abc import Iterable
+
+import structlog
+
+from master.core.state import State
+from protocol.errors import QuorateError
+from protocol.messages.operator import EntriesPart, Failed, LogEntry, ReadEntries
+from protocol.transport.operator_client import OperatorClient
+from quorate.cli.commands.log.log_types import MASTERS
+from quorate.cli.commands.log.remote_reader import INDEX_MAX, Compacted, EntryReader
+from quorate.cli.commands.log.replay import Replay
+from quorate.cli.commands.log.sources import read_snapshot
+from quorate.cli.target import CommandError
+from quorate.gateway.connections import Connections
+from rlog.log import Committed
+from rlog.messages import Entry
+from rlog.raft.membership import PAYLOAD, kind_of
+from rlog.snapshots.gc_freeze import gc_paused
+
+WAIT_NS = 2_000_000_000  # The long-poll timeout for new entries.
+BATCH_S = 0.1  # Entries collect for this long, so the master answers at most 10 reads per second.
+RETRY_S = 0.3
+
+log = structlog.get_logger()
+
+
+async def load_snapshot(client: OperatorClient) -> Replay:
+    """Return a replay that starts at the master's snapshot. Raises: Compacted, CommandError."""
+    content, index = await read_snapshot(EntryReader(client))
+    with gc_paused(len(content)):
+        return Replay(MASTERS, content if index else None, index)
+
+
+def apply_entries(replay: Replay, entries: Iterable[Entry | LogEntry]) -> bool:
+    """Apply the entries. Return False if the replay's time limit stopped it before the last."""
+    for entry in entries:
+        if kind_of(entry.command) == PAYLOAD:
+            replay.run([Committed(entry.index, entry.term, entry.command[1:])], lambda _: None)
+            if replay.index < entry.index:
+                return False
+        replay.index = entry.index
+    return True
+
+
+def state_of(replay: Replay) -> State:
+    assert isinstance(replay.state, State)
+    return replay.state
+
+
+class Mirror:
+    """The committed state. `error` says why it is not current, and is empty while it is."""
+
+    def __init__(self, connections: Connections) -> None:
+        self._connections = connections
+        self._replay = Replay(MASTERS, None, 0)
+        self.error = "the gateway is loading the cluster's state"
+        self.loaded = asyncio.Event()  # Set once the copy has caught up for the first time.
+
+    @property
+    def state(self) -> State:
+        return state_of(self._replay)
+
+    @property
+    def index(self) -> int:
+        return self._replay.index
+
+    async def run(self) -> None:
+        """Follow the log until cancelled, and start again from a snapshot after a gap."""
+        while True:
+            try:
+                await self._follow(await self._connections.local())
+            except (QuorateError, CommandError, Compacted) as error:
+                reason = str(error) or "it was compacted during the read"
+                text = f"the gateway cannot read its master's log: {reason}"
+                if text != self.error and self.loaded.is_set():
+                    log.warning("the console's state is stale; retrying", reason=reason)
+                self.error = text
+                await asyncio.sleep(RETRY_S)
+
+    async def _follow(self, client: OperatorClient) -> None:
+        replay = self._replay if self.index else await load_snapshot(client)
+        while True:
+            wait_ns = 0 if self.error else WAIT_NS
+            request = ReadEntries(first=replay.index + 1, last=INDEX_MAX, wait_ns=wait_ns)
+            part = await client.ask(request)
+            if isinstance(part, Failed) and part.reason == "COMPACTED":
+                replay = await load_snapshot(client)
+                continue
+            if not isinstance(part, EntriesPart):
+                raise CommandError(part.text if isinstance(part, Failed) else "unexpected response")
+            apply_entries(replay, part.entries)
+            if replay.index >= part.committed:
+                if replay.index:
+                    self._replay, self.error = replay, ""
+                    self.loaded.set()
+                await asyncio.sleep(BATCH_S)
