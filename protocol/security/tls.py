@@ -15,6 +15,7 @@ from protocol.support.reloading import reload_on_hangup
 
 PEM_BYTES_MAX = 1 << 20  # Five times the size of a system's bundle of public CAs.
 CLIENT_CONTEXTS_MAX = 64
+OPENSSL_3_5 = 0x30500000
 
 _Stamps = tuple[tuple[int, int] | None, ...]
 _client_contexts: dict[tuple[TlsSettings, str], tuple[_Stamps, ssl.SSLContext]] = {}
@@ -44,7 +45,7 @@ class ServerTls:
         self._settings = settings
         self._generated = b"" if settings.tls_cert else _generate(tuple(hosts), store)
         self.current = self._load()
-        if settings.tls_cert or settings.tls_client_auth:
+        if settings.tls_cert or settings.tls_ca:
             reload_on_hangup(self)
 
     @property
@@ -120,6 +121,10 @@ def native_client_context(settings: TlsSettings, alpn: str) -> ssl.SSLContext:
         if not settings.tls_ca:
             context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
         context.set_alpn_protocols([alpn])
+        # With Debian's OpenSSL 3.0, the default X25519 costs a server five times as much CPU time
+        # per handshake. From 3.5 on, the default is a post-quantum exchange, which is worth more.
+        if ssl.OPENSSL_VERSION_NUMBER < OPENSSL_3_5:
+            context.set_ecdh_curve("prime256v1")
     except TlsError as error:
         if cached is None:
             raise

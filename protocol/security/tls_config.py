@@ -9,6 +9,7 @@ from protocol.parsing.text_files import expand_home
 from protocol.security.kerberos import Acceptor
 from protocol.security.tls import ServerTls, native_client_context
 from protocol.security.tls_settings import TlsSettings
+from protocol.support.settings import ConfigError
 
 
 class TlsConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
@@ -106,6 +107,11 @@ class TlsConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only
         except ValueError as error:
             return [f"http_{error}"]  # The message starts with the name of the native setting.
         return []
+
+    def check_tls_files(self) -> None:
+        """Fail before a daemon starts if one of those files is unusable. Raises: ConfigError."""
+        for problem in self.tls_file_problems():
+            raise ConfigError(problem)
 
     def tls_problems(self) -> list[str]:
         """Return the contradictions among the settings, without reading any file."""

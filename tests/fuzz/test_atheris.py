@@ -8,12 +8,11 @@ import pytest
 
 from protocol.codecs.loader import ROOT
 from tests.fuzz.targets import TARGETS
-from tests.support.effort import effort
 
 RUNS = 100_000
 
 
-@pytest.mark.skipif(effort(quick=True, long=False), reason="only `make test-all` runs atheris")
+@pytest.mark.long
 @pytest.mark.skipif(not importlib.util.find_spec("atheris"), reason="atheris is not installed")
 @pytest.mark.parametrize("name", TARGETS)
 def test_fuzzer_finds_no_defect(name, tmp_path):
