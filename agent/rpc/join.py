@@ -37,7 +37,6 @@ RETRY_FIRST_S, RETRY_MAX_S = 0.25, 5.0
 # A new cluster refuses its first token until it has a leader, and a follower learns of a new token
 # or principal slightly after the leader. A refusal counts after this many attempts.
 REFUSALS_MAX = 5
-TOKEN_REMEDY = "write a new token to the file with `quorate token create`"
 _SECRET = re.compile(f"[0-9a-f]{{{2 * SECRET_BYTES}}}")
 
 
@@ -210,5 +209,8 @@ def _read_secret(path: Path) -> str:
 
 def _explain(error: Exception) -> str:
     if isinstance(error, Denied) and error.code == "WRONG_SECRET":
-        return f"the join token has expired, is used up or is unknown; {TOKEN_REMEDY}"
+        return (
+            "the join token has expired, is used up or is unknown; write a new one to the file "
+            "with `quorate token create`"
+        )
     return str(error)

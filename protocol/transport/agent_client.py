@@ -140,9 +140,9 @@ class AgentClient(OperatorClient):
         """Return the leader's grant, or None if it cannot issue any."""
         identity = self._own_identity
         # A master without TLS may predate grants, and would close the connection.
-        if identity.credentials.is_insecure or not await self._masters.is_encrypted():
-            if not identity.act_as:
-                return None
+        has_grants = not identity.credentials.is_insecure and await self._masters.is_encrypted()
+        if not has_grants and not identity.act_as:
+            return None
         answer = await self._masters.ask(self._request)
         if isinstance(answer, Failed):
             raise Denied(answer.reason, answer.text)

@@ -31,7 +31,7 @@ OsUsers = Annotated[
     typer.Option(
         "--os-user",
         metavar="USER",
-        help="An operating-system user that the subject's tasks may name, or * for all. Repeatable.",
+        help="An operating-system user that tasks may run as, or * for all. Repeatable.",
     ),
 ]
 

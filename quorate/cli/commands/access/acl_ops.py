@@ -92,12 +92,12 @@ def list_rules(target: Target, form: str) -> None:
 
 def grant(target: Target, rule: AccessRule, form: str) -> None:
     """Add to a subject's rights. Raises: CommandError."""
-    report(change(target, GrantAccess(rule=rule)), _describe(rule, "granted"), form, asdict(rule))
+    report(change(target, GrantAccess(rule=rule)), form, asdict(rule))
 
 
 def revoke(target: Target, rule: AccessRule, form: str) -> None:
     """Remove a rule or a part of it. Raises: CommandError."""
-    report(change(target, RevokeAccess(rule=rule)), _describe(rule, "revoked"), form, asdict(rule))
+    report(change(target, RevokeAccess(rule=rule)), form, asdict(rule))
 
 
 def check(target: Target, principal: str, permissions: tuple[Permission, ...], form: str) -> bool:
@@ -127,9 +127,8 @@ def enforce(target: Target, form: str, *, is_enforced: bool, is_agreed: bool) ->
     """Start or stop applying the rules to the credentials files. Raises: CommandError."""
     if not is_enforced:
         confirm("give every principal of the credentials files all rights?", is_agreed=is_agreed)
-    text = "the rules are enforced for all principals" if is_enforced else NOT_ENFORCED
     done = change(target, EnforceRules(is_enforced=is_enforced))
-    report(done, text, form, {"is_enforced": is_enforced})
+    report(done, form, {"is_enforced": is_enforced})
 
 
 def _split(listed: Sequence[str]) -> tuple[str, ...]:
@@ -142,9 +141,3 @@ def _parse_role(role: str | None) -> str:
     if role is not None and not role.strip("/ "):
         raise MisuseError("--role is empty; name a role, or omit the flag for the whole cluster")
     return (role or "").rstrip("/")
-
-
-def _describe(rule: AccessRule, verb: str) -> str:
-    parts = [*rule.actions, *(f"user {name}" for name in rule.os_users)]
-    listed = ", ".join(parts) or "all rights"
-    return f"{rule.subject}: {verb} {listed} {access.describe_scope(rule.role)}"

@@ -9,6 +9,7 @@ from typing import Any, TypeVar
 
 from protocol.errors import TimedOut
 from protocol.messages.operator import Done, OperatorMessage
+from protocol.support.text import escape
 from protocol.transport.operator_client import OperatorClient
 from quorate.cli.client import connect, run, send_over
 from quorate.cli.target import Target
@@ -72,10 +73,9 @@ def print_note(text: str) -> None:
         sys.stderr.write(f"quorate: {text}\n")
 
 
-def report(done: Done, text: str, form: str, record: dict[str, object]) -> None:
-    """Print the outcome of a change as `text` or as `record`, and the masters' remark on it."""
+def report(done: Done, form: str, record: dict[str, object]) -> None:
+    """Print the masters' description of a change. `-o json` adds it to `record`."""
     if form == "json":
-        print_json(record)
+        print_json(record | {"text": done.text})
     else:
-        sys.stdout.write(f"{text}\n")
-    print_note(done.text)
+        sys.stdout.write(f"{escape(done.text)}\n")

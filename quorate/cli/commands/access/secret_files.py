@@ -4,14 +4,29 @@ import getpass
 import os
 import sys
 from collections.abc import Callable, Iterable
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from protocol.credentials import SECRET_CHARS_MAX, Credentials, CredentialsError, parse_credentials
+from protocol.errors import TimedOut
 from protocol.messages.operator import Done
 from protocol.parsing.text_files import FileError, expand_home, read_stream
 from protocol.security.directory import ALL_ROLES
 from protocol.support.private_files import replace_private, sync_directory
-from quorate.cli.target import CommandError, MisuseError, RefusedError
+from quorate.cli.commands.access.requests import print_note, report
+from quorate.cli.target import CommandError, MisuseError
+
+
+@dataclass(frozen=True, slots=True)
+class NewSecret:
+    """The `content` of a secret's file, and its `key` and `value` in `-o json`.
+
+    The value is empty if the user has chosen the secret, which then is not printed.
+    """
+
+    content: str = field(repr=False)
+    key: str
+    value: str = field(repr=False)
 
 
 def read_secret(*, is_from_stdin: bool) -> str:
@@ -44,14 +59,29 @@ def format_credentials(credentials: Credentials, principals: Iterable[str]) -> s
     return "".join(f"{line}\n" for line in (*lines, *credentials.tls.to_lines()))
 
 
-def deliver(send: Callable[[], Done], text: str, out: str) -> Done:
-    """Send the change that makes a secret valid, and store the secret's `text` in the file `out`.
-
-    The text is stored under another name first, so that an unwritable path prevents the change, and
-    an uncertain outcome keeps both the old and the new secret. Without `out`, the caller prints the
-    text after a success, and this function prints it if the outcome is uncertain.
+def issue_secret(
+    send: Callable[[], Done], secret: NewSecret, out: str, form: str, record: dict[str, object]
+) -> None:
+    """Send the change that makes a secret valid, and write the secret to `out` or to stdout.
 
     Raises: CommandError, OSError.
+    """
+    done = _send_and_store(send, secret.content, out)
+    if out:
+        report(replace(done, text=f"{done.text}; wrote {out}"), form, record | {"file": out})
+    elif not secret.value:
+        report(done, form, record)
+    elif form == "json":
+        report(done, form, record | {secret.key: secret.value})
+    else:
+        sys.stdout.write(secret.content)
+        print_note(f"{done.text}; save the output with mode 600, because it is not shown again")
+
+
+def _send_and_store(send: Callable[[], Done], content: str, out: str) -> Done:
+    """Stage the file first, so that an unwritable path prevents the change.
+
+    An uncertain outcome keeps both the old and the new secret.
     """
     path = Path(expand_home(out))
     staged = Path(f"{path}.new")
@@ -59,22 +89,20 @@ def deliver(send: Callable[[], Done], text: str, out: str) -> Done:
         if os.path.lexists(staged):
             raise MisuseError(f"{staged} may hold a secret from an earlier attempt; move it away")
         try:
-            replace_private(staged, text)
+            replace_private(staged, content)
         except OSError as error:
             raise CommandError(f"cannot write {out}: {error.strerror}") from None
     try:
         done = send()
     except CommandError as error:
-        if isinstance(error, RefusedError | MisuseError) or "may still be applied" not in str(
-            error
-        ):
+        if not isinstance(error.__context__, TimedOut):
             if out:
                 staged.unlink()
             raise
         if not out:
-            sys.stdout.write(text)
-        where = f"in {staged}" if out else "printed above"
-        raise CommandError(f"{error}; if it was applied, the new secret is {where}") from None
+            sys.stdout.write(content)
+        where = f"in {staged}" if out else "in the output"
+        raise CommandError(f"{error}; if the change was applied, its secret is {where}") from None
     if out:
         staged.replace(path)
         sync_directory(path.parent)

@@ -10,8 +10,8 @@ from protocol.security.directory import make_secret_verifier
 from protocol.security.tokens import TokenError, is_token_id, new_token, parse_token
 from protocol.support.tables import Column, print_table
 from quorate.cli.client import now_ns
-from quorate.cli.commands.access.requests import change, fetch_pages, print_json, print_note, report
-from quorate.cli.commands.access.secret_files import deliver
+from quorate.cli.commands.access.requests import change, fetch_pages, print_json, report
+from quorate.cli.commands.access.secret_files import NewSecret, issue_secret
 from quorate.cli.output.tables import format_when
 from quorate.cli.target import MisuseError, Target
 
@@ -43,15 +43,9 @@ def create_token(target: Target, ttl_s: float, uses_max: int, out: str, form: st
     request = CreateJoinToken(
         token_id=token.token_id, verifier=verifier, ttl_ns=ttl_ns, uses_max=uses_max
     )
-    done = deliver(partial(change, target, request), f"{token.text}\n", out)
-    text = f"{token.token_id}: created; it expires {format_when(ttl_ns)}"
     record: dict[str, object] = {"token_id": token.token_id, "ttl_ns": ttl_ns, "uses_max": uses_max}
-    if out:
-        report(done, f"{text}; token in {out}", form, record | {"file": out})
-        return
-    report(done, token.text, form, record | {"token": token.text})
-    if form != "json":
-        print_note(text)
+    secret = NewSecret(f"{token.text}\n", "token", token.text)
+    issue_secret(partial(change, target, request), secret, out, form, record)
 
 
 def remove_token(target: Target, name: str, form: str) -> None:
@@ -61,7 +55,7 @@ def remove_token(target: Target, name: str, form: str) -> None:
     except TokenError:
         raise MisuseError("expected the ID of a token; see `quorate token list`") from None
     done = change(target, RemoveJoinToken(token_id=token_id))
-    report(done, f"{token_id}: removed", form, {"token_id": token_id})
+    report(done, form, {"token_id": token_id})
 
 
 def _holds_token(path: str) -> bool:

@@ -36,8 +36,13 @@ from quorate.cli.commands.access.requests import (
     print_note,
     report,
 )
-from quorate.cli.commands.access.secret_files import deliver, format_credentials, read_secret
-from quorate.cli.output.tables import format_age, format_when
+from quorate.cli.commands.access.secret_files import (
+    NewSecret,
+    format_credentials,
+    issue_secret,
+    read_secret,
+)
+from quorate.cli.output.tables import format_when
 from quorate.cli.target import CommandError, MisuseError, Target
 
 SECRET_BYTES = 24
@@ -84,13 +89,13 @@ def add_user(
     if is_kerberos:
         if options.out or options.is_from_stdin:
             raise MisuseError("--kerberos creates no secret; omit --out and --secret-stdin")
-        report(change(target, request), f"{name}: added", options.form, record)
+        report(change(target, request), options.form, record)
         return
     if options.out and os.path.lexists(expand_home(options.out)):
         raise MisuseError(f"--out: {options.out} exists; choose another path")
     made = _make_credentials(name, options, _new_settings(target))
     request = replace(request, verifier=make_secret_verifier(made.secret_of(name) or ""))
-    _issue(partial(change, target, request), made, options, f"{name}: added", record)
+    _issue(partial(change, target, request), made, options, record)
 
 
 def rotate_user(target: Target, name: str, overlap_s: float, options: SecretOptions) -> None:
@@ -101,31 +106,31 @@ def rotate_user(target: Target, name: str, overlap_s: float, options: SecretOpti
     overlap_ns = int(overlap_s * 1e9) if view.salt else 0  # A Kerberos principal has no secret yet.
     if overlap_ns:  # One challenge must serve both secrets.
         verifier = make_secret_verifier(secret, view.salt, view.iterations)
-        outcome = f"the previous secret stays valid for {format_age(overlap_ns)}"
     else:
         verifier = make_secret_verifier(secret)
-        outcome = "the previous secret is no longer valid"
     request = RotateUser(name=name, verifier=verifier, overlap_ns=overlap_ns)
     record: dict[str, object] = {"name": name, "overlap_ns": overlap_ns}
-    _issue(partial(change, target, request), made, options, f"{name}: rotated; {outcome}", record)
+    _issue(partial(change, target, request), made, options, record)
     _update_context(target, name, secret)
 
 
 def remove_user(target: Target, name: str, form: str, *, is_agreed: bool) -> None:
     """Remove a principal after confirmation. Raises: CommandError."""
     confirm(f"remove the principal {name} and its rules?", is_agreed=is_agreed)
-    report(change(target, RemoveUser(name=name)), f"{name}: removed", form, {"name": name})
+    report(change(target, RemoveUser(name=name)), form, {"name": name})
 
 
 def show_groups(target: Target, name: str, form: str) -> None:
     """Print a principal's groups. Raises: CommandError."""
-    _report_groups(Done(), name, _find_user(target, name).groups, form)
+    groups = _find_user(target, name).groups
+    text = f"{name} is in {', '.join(groups) or 'no group'}"
+    report(Done(text=text), form, {"name": name, "groups": groups})
 
 
 def set_groups(target: Target, name: str, groups: Sequence[str], form: str) -> None:
     """Replace a principal's groups. Raises: CommandError."""
     request = SetGroups(name=name, groups=_parse_groups(groups))
-    _report_groups(change(target, request), name, request.groups, form)
+    report(change(target, request), form, {"name": name, "groups": request.groups})
 
 
 def import_users(target: Target, path: str, groups: Sequence[str], form: str) -> None:
@@ -145,13 +150,14 @@ def import_users(target: Target, path: str, groups: Sequence[str], form: str) ->
         async with open_leader(target) as client:
             for name in found.principals:
                 skipped = "the log already has it" if name in known else _explain_skip(found, name)
+                text = f"skipped {name}: {skipped}"
                 if not skipped:
                     verifier = make_secret_verifier(found.secret_of(name) or "")
                     request = AddUser(name=name, verifier=verifier, groups=members)
-                    print_note((await send_over(client, request, Done)).text)
-                outcomes.append({"name": name, "is_added": not skipped, "reason": skipped})
+                    text = (await send_over(client, request, Done)).text
+                outcomes.append({"name": name, "is_added": not skipped, "text": text})
                 if form != "json":
-                    sys.stdout.write(f"{name}: {f'skipped; {skipped}' if skipped else 'added'}\n")
+                    sys.stdout.write(f"{text}\n")
 
     run(add_all())
     if form == "json":
@@ -191,29 +197,17 @@ def _kept_settings(target: Target, name: str, out: str) -> TlsSettings:
         previous = Credentials.insecure()
     if previous.principals != (name,):
         raise MisuseError(
-            f"--out: {out} exists and is not a credentials file for {name} alone; choose another path"
+            f"--out: {out} exists and is not a credentials file of only {name}; choose another"
         )
     return previous.tls
 
 
 def _issue(
-    send: Callable[[], Done],
-    made: Credentials,
-    options: SecretOptions,
-    text: str,
-    record: dict[str, object],
+    send: Callable[[], Done], made: Credentials, options: SecretOptions, record: dict[str, object]
 ) -> None:
-    """Send a change and deliver its secret. On stdout, the credentials file stands alone."""
-    content = format_credentials(made, made.principals)
-    done = deliver(send, content, options.out)
-    if options.out:
-        text, record = f"{text}; credentials in {options.out}", record | {"file": options.out}
-    elif not options.is_from_stdin:
-        record = record | {"secret": made.secret_of(made.principals[0])}
-        if options.form != "json":
-            print_note(f"{text}; save the output with mode 600, because it is not shown again")
-        text = content.rstrip()
-    report(done, text, options.form, record)
+    shown = "" if options.is_from_stdin else made.secret_of(made.principals[0]) or ""
+    secret = NewSecret(format_credentials(made, made.principals), "secret", shown)
+    issue_secret(send, secret, options.out, options.form, record)
 
 
 def _update_context(target: Target, name: str, secret: str) -> None:
@@ -231,11 +225,6 @@ def _parse_groups(listed: Sequence[str]) -> tuple[str, ...]:
     if error := validate_groups(groups):
         raise MisuseError(error)
     return groups
-
-
-def _report_groups(done: Done, name: str, groups: tuple[str, ...], form: str) -> None:
-    text = f"{name}: {', '.join(groups) or 'no groups'}"
-    report(done, text, form, {"name": name, "groups": groups})
 
 
 def _fetch_users(target: Target, name: str = "") -> list[UserView]:

@@ -116,12 +116,11 @@ def upgrade(target: Target, *, yes: Yes = False, output: Output = "table") -> No
 
     Older releases cannot read the log afterwards, so take a backup first.
     """
-    from protocol.messages.operator import Done, UpgradeLog
+    from protocol.messages.operator import UpgradeLog
     from quorate.cli.commands.access.requests import change, report
 
     confirm("upgrade the log, so that older releases can no longer read it?", is_agreed=yes)
-    text = change(target, UpgradeLog()).text or "the log has the newest version"
-    report(Done(), text, output, {"text": text})
+    report(change(target, UpgradeLog()), output, {})
 
 
 @app.command("compact")
