@@ -212,6 +212,7 @@ def run(
             overrides["mounts"] = split_flags("--mount", "NAME=DIRECTORY", mount)
         chosen = load_config(config, overrides, settings or ())
         configure(chosen.log_format, chosen.log_level)
+        chosen.check_tls_files()
         os.umask(0o022)
         raise_descriptor_limit()
         protect_from_oom()

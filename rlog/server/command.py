@@ -105,6 +105,7 @@ def member_command(
         try:
             chosen = load_config(config, given, settings or ())
             configure(chosen.log_format, chosen.log_level)
+            chosen.check_tls_files()
             raise_descriptor_limit()
         except ConfigError as error:
             exit_with_error(command, str(error), 2)

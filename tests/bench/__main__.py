@@ -17,6 +17,7 @@ QUICK = {
     "etcd": ("--quick",),
     "failover": ("--quick",),
     "full": ("--quick",),
+    "handshakes": ("--agents", "500"),
     "hogs": ("--quick",),
     "launch": ("20", "20"),
     "link": ("--count", "5000"),
@@ -28,6 +29,7 @@ QUICK = {
     "spaces": ("--quick",),
     "standby": ("--quick",),
     "tasks": ("--quick",),
+    "tls": ("--quick",),
 }
 PREFIX = "bench_"
 
