@@ -63,8 +63,6 @@ async def simulate_change(call: Call) -> Json:
 
 async def _poll(call: Call, prepare: Callable[[], Awaitable[Job]]) -> Json:
     return await call.gateway.analyses.poll(str(call.request.url), prepare)
-        (call.request.url.path, call.request.url.query), prepare
-    )
 
 
 def _scenario(call: Call) -> Scenario:
