@@ -20,16 +20,22 @@ class SchedulerTokens:
 
     def issue(self, user: str, scheduler: str, now_ns: int) -> str:
         """Return a token that only the principal `scheduler` can use."""
-        claims = f"{quote(user, safe='')}:{now_ns + TTL_NS}"
-        return f"{claims}:{self._sign(claims, scheduler)}"
+        claims = f"{quote(user, safe='')}:{quote(scheduler, safe='')}:{now_ns + TTL_NS}"
+        return f"{claims}:{self._sign(claims)}"
 
-    def verify(self, token: str, scheduler: str, now_ns: int) -> str | None:
-        """Return the token's user, or None if it is forged, expired or for another scheduler."""
+    def verify(
+        self, token: str, caller: str, now_ns: int, *, may_check: bool = False
+    ) -> str | None:
+        """Return the token's user, or None if it is forged, expired or for another scheduler.
+
+        A caller with the permission `check` can name any user anyway, so it may use any token.
+        """
         claims, _, signature = token.rpartition(":")
-        if not token.isascii() or not hmac.compare_digest(signature, self._sign(claims, scheduler)):
+        if not token.isascii() or not hmac.compare_digest(signature, self._sign(claims)):
             return None
-        user, _, expiry_ns = claims.partition(":")
-        return unquote(user) if now_ns < int(expiry_ns) else None
+        user, scheduler, expiry_ns = claims.split(":")
+        is_valid = now_ns < int(expiry_ns) and (may_check or unquote(scheduler) == caller)
+        return unquote(user) if is_valid else None
 
-    def _sign(self, claims: str, scheduler: str) -> str:
-        return hmac.new(self._key, f"{claims} {scheduler}".encode(), "sha256").hexdigest()
+    def _sign(self, claims: str) -> str:
+        return hmac.new(self._key, claims.encode(), "sha256").hexdigest()

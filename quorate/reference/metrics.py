@@ -8,6 +8,7 @@ from observability.metrics.agent import AgentMetrics
 from observability.metrics.cluster import ClusterTotals
 from observability.metrics.master import MasterMetrics
 from observability.metrics.rlog import LogMetrics
+from observability.metrics.schedulers import SchedulerMetrics
 from quorate.reference.markdown import table
 
 HEADER = ("Metric", "Type", "Labels", "Description")
@@ -29,6 +30,9 @@ def render() -> Iterator[str]:
     yield table(HEADER, (row for row in master if row not in log))
     yield "## Agents"
     yield table(HEADER, _rows(AgentMetrics))
+    yield "## Service and cron schedulers"
+    yield "Only the leading replica exports the metrics of services and jobs."
+    yield table(HEADER, _rows(lambda registry: SchedulerMetrics(registry, "", tuple)))
 
 
 def _rows(register: Callable[[CollectorRegistry], object]) -> list[tuple[str, str, str, str]]:

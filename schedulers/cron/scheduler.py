@@ -1,6 +1,6 @@
 """The cron scheduler: it stores the jobs and creates their runs when they are due."""
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence
 from functools import partial
 from typing import Any, Literal
@@ -36,6 +36,8 @@ class CronScheduler(DeclarativeScheduler):
         self.runs = RunTable(self.store)
         self.runner = Runner(term, self.instances, self.jobs, self.runs, self._run_ended)
         self.outbox = Outbox(term, channels)
+        # The ended runs of each job during this term.
+        self.outcome_counts: defaultdict[str, Counter[str]] = defaultdict(Counter)
         self._children: defaultdict[str, dict[str, None]] = defaultdict(dict)
 
     def started(self) -> None:
@@ -59,6 +61,20 @@ class CronScheduler(DeclarativeScheduler):
         assert run is not None
         return tasks.add_run(task, run)
 
+    def role_of(self, job: Job) -> str:
+        """Return the role in which a job runs."""
+        return job.role or self.term.framework.roles[0]
+
+    def with_descendants(self, names: Iterable[str]) -> list[str]:
+        """Return these jobs and all that depend on them, directly or not."""
+        found: dict[str, None] = {}
+        waiting = list(names)[::-1]
+        while waiting:
+            if (child := waiting.pop()) not in found:
+                found[child] = None
+                waiting += self.children_of(child)
+        return list(found)
+
     def children_of(self, name: str) -> list[str]:
         """Return the jobs that have this job as a parent."""
         return list(self._children.get(name, ()))
@@ -80,6 +96,7 @@ class CronScheduler(DeclarativeScheduler):
                 waiting += self._children.pop(name, ())
                 self._link(self.jobs.pop(name), None)
                 del self.states[name]
+                self.outcome_counts.pop(name, None)
                 self.timers.cancel(("due", name))
                 self.runner.forget(name)
 
@@ -149,11 +166,13 @@ class CronScheduler(DeclarativeScheduler):
     def _run_ended(self, run: Run) -> None:
         job, is_error = self.jobs[run.job], outcomes.is_error(run)
         state = self.states[job.name] = outcomes.count(self.states[job.name], run)
+        is_skipped = run.state == "missed" and run.message == OVERLAP_MESSAGE
+        self.outcome_counts[job.name]["skipped" if is_skipped else run.state] += 1
         self.runs.trim(job.name, len(self.jobs))
         if is_error and 0 < job.disable_after_failures <= state.errors_since_success:
             job = self.jobs[job.name] = replace(job, disabled=True)
             self._set_timer(job)
-        if is_error or (run.state == "missed" and run.message != OVERLAP_MESSAGE):
+        if is_error or (run.state == "missed" and not is_skipped):
             self.outbox.add(job, run)
         if run.state == "succeeded" or (is_error and job.soft_error):
             for child in self.children_of(job.name):

@@ -3,16 +3,20 @@
 import asyncio
 import os
 import random
+import secrets
 import socket
 import time
+from collections import Counter
 from collections.abc import Callable
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
 from typing import Generic, TypeVar
 
 from protocol.errors import Denied, Unavailable
 from protocol.messages.values import Label
+from protocol.model import scheduler_labels
+from protocol.security import delegation
 from protocol.support.library_logging import log
-from rlog.client import Election, Leadership, Refusal
+from rlog.client import Change, Election, Leadership, Refusal
 from rlog.client.election import TTL_S
 from schedulers.identity import Framework
 from schedulers.keeper import StateClient
@@ -23,12 +27,22 @@ from schedulers.sdk.session import Session
 from schedulers.sdk.store import Store
 from schedulers.sdk.timers import Timers
 
-ADDRESS_LABEL = "quorate.http"  # the framework label that publishes the leader's HTTP address
+ADDRESS_LABEL = scheduler_labels.ADDRESS_LABEL
 ADDRESS_KEY = "leader-address"
+CERTIFICATE_KEY = "leader-certificate"
 FAILOVER_TIMEOUT_S = 7 * 86_400.0  # tasks outlive a week without any replica
 DEPOSED = ("FENCED", "REPLACED")  # another replica has taken over
 
 S = TypeVar("S", bound=DeclarativeScheduler)
+
+
+@dataclass(frozen=True, slots=True)
+class LeaderRecord:
+    """The HTTP endpoint that a leader stores for the other replicas."""
+
+    address: str = ""
+    certificate: str = ""  # Empty if it serves only plain HTTP.
+    key: bytes = field(default=b"", repr=False)  # It signs requests on behalf of users.
 
 
 class Replica(Generic[S]):
@@ -55,6 +69,8 @@ class Replica(Generic[S]):
         """
         self.scheduler: S | None = None
         self.address = address
+        self.gateway_key = secrets.token_bytes(32) if address else b""
+        self.response_counts: Counter[int] = Counter()  # by HTTP status
         labels = (Label(ADDRESS_LABEL, address),) if address else ()
         self.framework = replace(
             framework,
@@ -66,6 +82,17 @@ class Replica(Generic[S]):
         self._client = StateClient(self.framework, framework.name, rng=self._rng)
         self._holder = f"{socket.gethostname()}-{os.getpid()}"
         self._token = self._removed_token = ""  # of the current and of a removed framework
+
+    @property
+    def is_connected(self) -> bool:
+        """Whether this replica is connected to a leading master."""
+        return self._client.requests.is_connected
+
+    def add_label(self, name: str, value: str) -> None:
+        """Add a label to the framework. Call it before `run`."""
+        self.framework = replace(
+            self.framework, labels=(*self.framework.labels, Label(name, value))
+        )
 
     async def run(self) -> None:
         """Lead whenever elected, until cancelled. Tasks keep running when this ends.
@@ -94,8 +121,32 @@ class Replica(Generic[S]):
 
     async def leader_address(self) -> str:
         """Return the HTTP address of the latest leader, or "". Raises: TimedOut."""
-        item = (await self._client.fetch(ADDRESS_KEY)).get(ADDRESS_KEY)
-        return item.value.decode() if item else ""
+        return (await self.leader_record()).address
+
+    async def leader_record(self) -> LeaderRecord:
+        """Internal: return the endpoint of the latest leader. Raises: TimedOut."""
+        items = await self._client.fetch(ADDRESS_KEY, CERTIFICATE_KEY, delegation.KEY_NAME)
+        if (address := items.get(ADDRESS_KEY)) is None:
+            return LeaderRecord()
+        # A leader of an earlier release stores only its address, and leaves the other keys behind.
+        values = {
+            name: each.value for name, each in items.items() if each.version == address.version
+        }
+        certificate = values.get(CERTIFICATE_KEY, b"").decode()
+        return LeaderRecord(
+            address.value.decode(), certificate, values.get(delegation.KEY_NAME, b"")
+        )
+
+    async def _store_record(self, leadership: Leadership) -> None:
+        labels = {each.name: each.value for each in self.framework.labels}
+        values = {
+            ADDRESS_KEY: self.address.encode(),
+            CERTIFICATE_KEY: labels.get(scheduler_labels.CERTIFICATE_LABEL, "").encode(),
+            delegation.KEY_NAME: self.gateway_key,
+        }
+        await self._client.transact(
+            [Change(*each) for each in values.items()], held=[leadership.held]
+        )
 
     async def _lead(self, leadership: Leadership) -> None:
         store = Store(self._client, self._holder)
@@ -117,7 +168,7 @@ class Replica(Generic[S]):
         async def subscribe() -> None:
             await store.flush()  # A token that is lost would orphan the framework's tasks.
             self.scheduler = scheduler
-            await self._client.store(ADDRESS_KEY, self.address.encode(), held=[leadership.held])
+            await self._store_record(leadership)
             log.info("leading", framework=framework.name, epoch=leadership.token)
             await session.driver.run()
 

@@ -72,6 +72,7 @@ class Deployments:
 
     def start(self, plan: Plan, rollback_of: str = "") -> Deployment:
         """Store the plan's records and start its first step. It takes over locked services."""
+        touched = [*plan.services.values(), *map(self._catalog.services.get, plan.services)]
         deployment = Deployment(
             str(uuid.UUID(int=self._term.rng.getrandbits(128), version=4)),
             plan.version,
@@ -79,6 +80,9 @@ class Deployments:
             rolls_back=plan.rolls_back and not rollback_of,
             rollback_of=rollback_of,
             groups_before={each: self._catalog.groups.get(each) for each in plan.groups},
+            roles=tuple(
+                sorted({each.role(self._term.framework.roles) for each in touched if each})
+            ),
         )
         # A rollback must not return to a definition that never finished deploying.
         originals = {each: self._last_deployed(each) for each in plan.services}
@@ -92,11 +96,15 @@ class Deployments:
         self._enter_step(deployment)
         return self._running.get(deployment.id) or self._ended[deployment.id]
 
-    def roll_back(self, deployment: Deployment) -> Deployment:
-        """Cancel a running deployment, and return the deployment that reverses it."""
-        originals = {
+    def originals(self, deployment: Deployment) -> dict[str, Service | None]:
+        """Return the records that a rollback of a running deployment restores."""
+        return {
             each.service_id: self._originals.get(each.service_id) for each in deployment.actions
         }
+
+    def roll_back(self, deployment: Deployment) -> Deployment:
+        """Cancel a running deployment, and return the deployment that reverses it."""
+        originals = self.originals(deployment)
         return self._reverse(deployment, originals, "canceled", "a rollback was requested")
 
     def cancel(self, deployment: Deployment) -> None:

@@ -2,13 +2,14 @@
 
 import asyncio
 from collections import deque
-from collections.abc import Collection, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import contextmanager
 from functools import partial
 from typing import Any
 
 import msgspec
 
+from protocol.messages.operator import Permission
 from schedulers.sdk import Term
 from schedulers.services.errors import Conflict
 from schedulers.services.records import timestamp
@@ -16,11 +17,14 @@ from schedulers.services.records import timestamp
 SUBSCRIBERS_MAX = 256
 BACKLOG_BYTES_MAX = 16 << 20  # of one subscriber; a slower one is disconnected
 
+Filter = Callable[[Iterable[Permission]], bool]  # whether a subscriber has these permissions
+
 
 class Subscriber:
     """The undelivered events of one connection, in the format of server-sent events."""
 
-    def __init__(self, types: Collection[str]) -> None:
+    def __init__(self, types: Collection[str], has: Filter = lambda _: True) -> None:
+        self.has = has
         self.types = types  # Empty: all types.
         self.is_overrun = False
         self._frames: deque[bytes] = deque()
@@ -65,9 +69,11 @@ class EventBus:
             )
 
     @contextmanager
-    def subscribe(self, types: Collection[str], address: str) -> Iterator[Subscriber]:
+    def subscribe(
+        self, types: Collection[str], address: str, has: Filter = lambda _: True
+    ) -> Iterator[Subscriber]:
         """Receive the events of these types, or of all types, until the block ends."""
-        subscriber = Subscriber(types)
+        subscriber = Subscriber(types, has)
         self._subscribers.append(subscriber)
         self.publish("event_stream_attached", {"remoteAddress": address})
         try:
@@ -76,9 +82,26 @@ class EventBus:
             self._subscribers.remove(subscriber)
             self.publish("event_stream_detached", {"remoteAddress": address})
 
-    def publish(self, kind: str, fields: dict[str, Any]) -> None:
-        """Send an event once all changes made so far are durable."""
-        receivers = [each for each in self._subscribers if not each.types or kind in each.types]
+    def publish(
+        self,
+        kind: str,
+        fields: dict[str, Any],
+        roles: Collection[str] | None = None,
+        action: str = "view",
+    ) -> None:
+        """Send an event once all changes made so far are durable.
+
+        A receiver needs the action in all `roles`, which default to those of the scheduler.
+        """
+        needs = [
+            Permission(action, each)
+            for each in (self._term.framework.roles if roles is None else roles)
+        ]
+        receivers = [
+            each
+            for each in self._subscribers
+            if (not each.types or kind in each.types) and each.has(needs)
+        ]
         if receivers:
             event = {"eventType": kind, "timestamp": timestamp(self._term.now()), **fields}
             frame = b"event: %b\ndata: %b\n\n" % (kind.encode(), msgspec.json.encode(event))

@@ -1,5 +1,6 @@
 """The stored state of the services scheduler. A field is never renamed; a new one has a default."""
 
+from collections.abc import Sequence
 from datetime import UTC, datetime
 from typing import Literal
 
@@ -37,6 +38,11 @@ class Service(Record, frozen=True):
         """The id, which also names the replica set."""
         return self.definition.id
 
+    def role(self, roles: Sequence[str]) -> str:
+        """Return the role in which a scheduler with these roles runs the service."""
+        named = self.definition.role
+        return named if named and named != "*" else roles[0]
+
 
 class Group(Record, frozen=True):
     """A group. Its members are the services and groups whose ids start with its own."""
@@ -67,6 +73,7 @@ class Deployment(Record, frozen=True):
     reason: str = ""  # Why it failed or was canceled.
     rollback_id: str = ""  # The deployment that reverses this one.
     ended_at: float = 0
+    roles: tuple[str, ...] = ()  # Of its services, before and after. Earlier releases store none.
 
     @property
     def actions(self) -> list[Action]:

@@ -1,5 +1,6 @@
 """The services scheduler, which connects the catalog and the deployments to the SDK."""
 
+from collections import Counter
 from collections.abc import Sequence
 
 from protocol.messages.values import TaskDescription
@@ -35,7 +36,17 @@ class ServicesScheduler(DeclarativeScheduler):
         self.failures = self.store.table("services.failures", TaskFailure)
         self.catalog.on_change = self.endpoints.invalidate
         self.deployments.on_progress = self._deployment_progressed
+        self.failure_counts: Counter[str] = Counter()  # by service, during this term
+        self.outcome_counts: Counter[str] = Counter()  # of the deployments that ended in this term
         self._listed_at = 0.0
+
+    def roles_of(self, deployment: Deployment) -> Sequence[str]:
+        """Return the roles that a deployment concerns, or all roles if it does not record them."""
+        return deployment.roles or (self.term.framework.roles if deployment.actions else ())
+
+    def role_of_instance(self, instance: Instance) -> str:
+        """Return the role in which an instance runs."""
+        return self._role_of_spec(instance.spec_id)
 
     async def refresh_agents(self) -> None:
         """Update the list of agents. Await it before building the change for `deploy`."""
@@ -73,7 +84,8 @@ class ServicesScheduler(DeclarativeScheduler):
         if not is_forced:
             self._require_possible(plan)
         deployment = self.deployments.start(plan)
-        self.events.publish("group_change_success", {"groupId": "/", "version": plan.version})
+        fields = {"groupId": "/", "version": plan.version}
+        self.events.publish("group_change_success", fields, self.roles_of(deployment))
         return deployment
 
     def kill(self, instances: Sequence[Instance], *, wipes: bool = False) -> None:
@@ -105,12 +117,13 @@ class ServicesScheduler(DeclarativeScheduler):
 
     def instance_changed(self, before: Instance | None, after: Instance | None) -> None:
         self.endpoints.instance_changed(before, after)
-        if self.events.has_subscribers:
+        if self.events.has_subscribers and before is not None:
             for event in marathon_events.instance_events(before, after):
-                self.events.publish(*event)
+                self.events.publish(*event, [self.role_of_instance(before)])
         if before is None or after is None or after.last is None or after.last is before.last:
             return
         if is_failure(launch := after.last) and (status := launch.status) is not None:
+            self.failure_counts[after.group] += 1
             self.failures[after.group] = TaskFailure(
                 status.task_id,
                 launch.agent_id,
@@ -126,7 +139,12 @@ class ServicesScheduler(DeclarativeScheduler):
             self.deployments.replica_set_changed(changed.name)
         if after is None and before is not None:
             self.failures.pop(before.name, None)
-            self.events.publish("app_terminated_event", {"appId": before.name})
+            self.failure_counts.pop(before.name, None)
+            roles = [self._role_of_spec(before.target.spec_id)]
+            self.events.publish("app_terminated_event", {"appId": before.name}, roles)
+
+    def _role_of_spec(self, spec_id: str) -> str:
+        return self.instances.spec_of(spec_id).role or self.term.framework.roles[0]
 
     def _require_possible(self, plan: Plan) -> None:
         if conflicts := self.deployments.conflicts(plan.services):
@@ -144,6 +162,8 @@ class ServicesScheduler(DeclarativeScheduler):
         return replica_set is not None and replica_set.state in ("paused", "failed")
 
     def _deployment_progressed(self, deployment: Deployment, moment: Moment) -> None:
+        if moment == "ended" and deployment.outcome:
+            self.outcome_counts[deployment.outcome] += 1
         if self.events.has_subscribers:
             for event in marathon_events.deployment_events(deployment, moment):
-                self.events.publish(*event)
+                self.events.publish(*event, self.roles_of(deployment))

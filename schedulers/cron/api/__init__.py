@@ -32,12 +32,12 @@ _SCHEDULER: list[Route[CronScheduler]] = [
 
 ROUTES: list[Route[CronScheduler] | LocalRoute[CronScheduler]] = [
     *(
-        Route(each.method, prefix + each.path, each.handler)
+        Route(each.method, prefix + each.path, each.handler, checks_access=True)
         for prefix in ("/v1/scheduler", "/scheduler")  # Chronos 2 has no version in its paths.
         for each in _SCHEDULER
     ),
-    Route("GET", "/leader", queries.get_leader),
+    Route("GET", "/leader", queries.get_leader, checks_access=True),
     Route("GET", "/metrics", queries.get_metrics),
-    LocalRoute("GET", "/isMaster", queries.is_leader),
-    LocalRoute("GET", "/v1/scheduler/isMaster", queries.is_leader),
+    LocalRoute("GET", "/isMaster", queries.is_leader, checks_access=True),
+    LocalRoute("GET", "/v1/scheduler/isMaster", queries.is_leader, checks_access=True),
 ]

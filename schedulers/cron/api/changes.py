@@ -8,6 +8,7 @@ import msgspec
 from msgspec.structs import replace
 
 from schedulers.cron import validation
+from schedulers.cron.api.permissions import Access
 from schedulers.cron.api.queries import find_job
 from schedulers.cron.job import Definition, Job
 from schedulers.cron.runner import ACTIVE_MAX
@@ -38,7 +39,7 @@ def put_scheduled_job(scheduler: CronScheduler, request: Request) -> None:
     job = _parse(scheduler, read_json(request), "")
     if not job.schedule:
         raise HttpError(400, "post a job with parents to /dependency", field="schedule")
-    _store(scheduler, [job], {job.name: ""})
+    _store(scheduler, request, [job], {job.name: ""})
 
 
 def put_dependent_job(scheduler: CronScheduler, request: Request) -> None:
@@ -46,7 +47,7 @@ def put_dependent_job(scheduler: CronScheduler, request: Request) -> None:
     job = _parse(scheduler, read_json(request), "")
     if not job.parents:
         raise HttpError(400, "post a job with a schedule to /iso8601", field="parents")
-    _store(scheduler, [job], {job.name: ""})
+    _store(scheduler, request, [job], {job.name: ""})
 
 
 async def apply_jobs(scheduler: CronScheduler, request: Request) -> dict[str, Change]:
@@ -67,7 +68,7 @@ async def apply_jobs(scheduler: CronScheduler, request: Request) -> dict[str, Ch
         paths[job.name] = path
         if len(jobs) % YIELD_EVERY == 0:
             await asyncio.sleep(0)
-    return _store(scheduler, jobs, paths)
+    return _store(scheduler, request, jobs, paths)
 
 
 def run_job(scheduler: CronScheduler, request: Request) -> None:
@@ -76,24 +77,26 @@ def run_job(scheduler: CronScheduler, request: Request) -> None:
         arguments = tuple(shlex.split(request.query_params.get("arguments", "")))
     except ValueError as error:
         raise HttpError(400, str(error).lower(), field="arguments") from None
-    _start(scheduler, find_job(scheduler, request), arguments or None)
+    _start(scheduler, request, arguments or None)
 
 
 def create_run(scheduler: CronScheduler, request: Request) -> Response:
     """Run a job now, and return the run's number."""
     body = read_json(request, RunRequest) if request.state.body else RunRequest()
-    number = _start(scheduler, find_job(scheduler, request), body.arguments)
+    number = _start(scheduler, request, body.arguments)
     return json_response({"number": number}, 201)
 
 
 def mark_succeeded(scheduler: CronScheduler, request: Request) -> None:
     """Record a success without running the job."""
-    scheduler.mark_succeeded(find_job(scheduler, request).name)
+    job = find_job(scheduler, request, "run")
+    scheduler.mark_succeeded(job.name)
+    Access(scheduler, request).audit("run", "record a success of", [job])
 
 
 def report_progress(scheduler: CronScheduler, request: Request) -> None:
     """Add to the number of elements that a running task has processed."""
-    job, task = find_job(scheduler, request), request.path_params["task"]
+    job, task = find_job(scheduler, request, "run"), request.path_params["task"]
     progress: Progress = read_json(request, Progress)
     added = progress.num_additional_elements_processed
     for run in scheduler.runs.active(job.name):
@@ -106,25 +109,43 @@ def report_progress(scheduler: CronScheduler, request: Request) -> None:
 
 def kill_runs(scheduler: CronScheduler, request: Request) -> None:
     """Stop a job's active runs."""
-    scheduler.runner.cancel(find_job(scheduler, request).name, "killed on request")
+    job = find_job(scheduler, request, "kill")
+    scheduler.runner.cancel(job.name, "killed on request")
+    Access(scheduler, request).audit("kill", "kill the runs of", [job])
 
 
 def remove_job(scheduler: CronScheduler, request: Request) -> None:
     """Remove a job. If it has children, the query's `children` must say what happens to them."""
-    job, choice = find_job(scheduler, request), request.query_params.get("children", "")
+    job, choice = find_job(scheduler, request, "kill"), request.query_params.get("children", "")
     if choice not in ("", "delete", "reparent"):
         raise HttpError(400, "expected delete or reparent", field="children")
     if (children := sorted(scheduler.children_of(job.name))) and not choice:
         named = ", ".join(children[:CHILDREN_NAMED_MAX])
         message = f"other jobs depend on {job.name} ({named}); set children to delete or reparent"
         raise HttpError(409, message)
-    scheduler.remove(job.name, "reparent" if choice == "reparent" else "delete")
+    access = Access(scheduler, request)
+    if choice == "reparent":
+        access.require("run", [scheduler.jobs[name] for name in children])
+        access.audit("kill", "remove", [job])
+        access.audit("run", "reparent", [scheduler.jobs[name] for name in children])
+        scheduler.remove(job.name, "reparent")
+    else:
+        _remove_with_descendants(scheduler, access, [job.name])
 
 
 def remove_all_jobs(scheduler: CronScheduler, request: Request) -> None:
-    """Remove every job."""
-    for name in [job.name for job in scheduler.jobs.values() if job.schedule]:
-        scheduler.remove(name, "delete")
+    """Remove every job that the caller can see."""
+    access = Access(scheduler, request)
+    _remove_with_descendants(scheduler, access, [job.name for job in access.jobs()])
+
+
+def _remove_with_descendants(scheduler: CronScheduler, access: Access, names: list[str]) -> None:
+    jobs = [scheduler.jobs[name] for name in scheduler.with_descendants(names)]
+    access.require("kill", jobs)
+    access.audit("kill", "remove", jobs)
+    for name in names:
+        if name in scheduler.jobs:
+            scheduler.remove(name, "delete")
 
 
 def _parse(scheduler: CronScheduler, value: Any, path: str) -> Job:
@@ -136,17 +157,23 @@ def _parse(scheduler: CronScheduler, value: Any, path: str) -> Job:
     return job
 
 
-def _store(scheduler: CronScheduler, jobs: list[Job], paths: dict[str, str]) -> dict[str, Change]:
+def _store(
+    scheduler: CronScheduler, request: Request, jobs: list[Job], paths: dict[str, str]
+) -> dict[str, Change]:
     """Store valid jobs. `paths` has each job's prefix for the fields in errors."""
-    known = scheduler.jobs
+    known, access = scheduler.jobs, Access(scheduler, request)
+    access.require_for_definitions(jobs)
     if len(known) + sum(job.name not in known for job in jobs) > JOBS_MAX:
         raise HttpError(409, f"a scheduler holds at most {JOBS_MAX} jobs; remove some")
     if scheduler.store.is_full and any(_grows(known.get(job.name), job) for job in jobs):
         raise HttpError(409, "the scheduler's state is full; remove jobs or shorten them")
     try:
-        return scheduler.apply(jobs)
+        changes = scheduler.apply(jobs)
     except InvalidJob as error:
         raise HttpError(400, error.message, field=paths[error.job] + error.field) from None
+    for change, verb in (("created", "create"), ("updated", "update")):
+        access.audit("run", verb, [job for job in jobs if changes[job.name] == change])
+    return changes
 
 
 def _grows(old: Job | None, new: Job) -> bool:
@@ -157,9 +184,11 @@ def _grows(old: Job | None, new: Job) -> bool:
     return sizes[1] > sizes[0]
 
 
-def _start(scheduler: CronScheduler, job: Job, arguments: tuple[str, ...] | None) -> int:
+def _start(scheduler: CronScheduler, request: Request, arguments: tuple[str, ...] | None) -> int:
+    job = find_job(scheduler, request, "run")
     if arguments is not None:
         _parse(scheduler, msgspec.to_builtins(replace(job, arguments=arguments)), "")
     if len(scheduler.runs.active(job.name)) >= ACTIVE_MAX:
         raise HttpError(409, f"the job has {ACTIVE_MAX} active runs; wait for them or kill them")
+    Access(scheduler, request).audit("run", "start", [job])
     return scheduler.run_now(job.name, arguments)

@@ -2,7 +2,10 @@
 
 from collections import Counter
 
+from msgspec.structs import replace
+
 from schedulers.cron import views
+from schedulers.cron.api.permissions import Access
 from schedulers.cron.job import Job
 from schedulers.cron.scheduler import CronScheduler
 from schedulers.cron.views import Json
@@ -10,23 +13,29 @@ from schedulers.sdk import Replica
 from schedulers.sdk.http import HttpError, PlainTextResponse, Request, Response
 from schedulers.sdk.replica import ADDRESS_LABEL
 
+HIDDEN = "(hidden)"
 
-def find_job(scheduler: CronScheduler, request: Request) -> Job:
-    """Return the job that the path names. Raises: HttpError."""
+
+def find_job(scheduler: CronScheduler, request: Request, action: str = "view") -> Job:
+    """Return the job that the path names, if the caller may perform the action on it.
+
+    Raises: HttpError.
+    """
     name = request.path_params["name"]
     if name not in scheduler.jobs:
         raise HttpError(404, f"there is no job {name}")
+    Access(scheduler, request).require(action, [scheduler.jobs[name]])
     return scheduler.jobs[name]
 
 
 def list_jobs(scheduler: CronScheduler, request: Request) -> list[Json]:
     """List all definitions."""
-    return [views.job_view(job, scheduler.states[job.name]) for job in _sorted_jobs(scheduler)]
+    return [_definition(scheduler, request, job) for job in Access(scheduler, request).jobs()]
 
 
 def summarize_jobs(scheduler: CronScheduler, request: Request) -> Json:
     """List the state of all jobs."""
-    return {"jobs": [_summary(scheduler, job) for job in _sorted_jobs(scheduler)]}
+    return {"jobs": [_summary(scheduler, job) for job in Access(scheduler, request).jobs()]}
 
 
 def search_jobs(scheduler: CronScheduler, request: Request) -> list[Json]:
@@ -36,19 +45,19 @@ def search_jobs(scheduler: CronScheduler, request: Request) -> list[Json]:
     )
     found = [
         job
-        for job in _sorted_jobs(scheduler)
+        for job in Access(scheduler, request).jobs()
         if name in job.name.lower()
         and command in job.command.lower()
         and (either in job.name.lower() or either in job.command.lower())
     ]
     page = found[_number(request, "offset", 0) :][: _number(request, "limit", len(found))]
-    return [views.job_view(job, scheduler.states[job.name]) for job in page]
+    return [_definition(scheduler, request, job) for job in page]
 
 
 def get_job(scheduler: CronScheduler, request: Request) -> Json:
     """Return one definition."""
     job = find_job(scheduler, request)
-    return views.job_view(job, scheduler.states[job.name])
+    return _definition(scheduler, request, job)
 
 
 def get_job_statistics(scheduler: CronScheduler, request: Request) -> Json:
@@ -61,7 +70,9 @@ def get_status(scheduler: CronScheduler, request: Request) -> Json:
     job = find_job(scheduler, request)
     return _summary(scheduler, job) | {
         "command": job.command,
-        "children": sorted(scheduler.children_of(job.name)),
+        "children": [
+            each.name for each in Access(scheduler, request).jobs(scheduler.children_of(job.name))
+        ],
         "runTimes": views.run_times(scheduler.runs.of_job(job.name)),
     }
 
@@ -79,7 +90,8 @@ def rank_jobs(scheduler: CronScheduler, request: Request) -> list[Json]:
     if statistic not in views.STATISTICS:
         raise HttpError(404, f"there is no such statistic; use {', '.join(views.STATISTICS)}")
     times = {
-        name: views.run_times(scheduler.runs.of_job(name))[statistic] for name in scheduler.jobs
+        job.name: views.run_times(scheduler.runs.of_job(job.name))[statistic]
+        for job in Access(scheduler, request).jobs()
     }
     ranked = sorted(times, key=lambda name: (-times[name], name))
     return [{"jobNameLabel": name, "time": times[name]} for name in ranked]
@@ -92,7 +104,7 @@ def graph_csv(scheduler: CronScheduler, request: Request) -> Response:
 
 def graph_dot(scheduler: CronScheduler, request: Request) -> Response:
     """Return the dependency graph in the DOT language."""
-    return PlainTextResponse(views.graph_dot(_sorted_jobs(scheduler)))
+    return PlainTextResponse(views.graph_dot(Access(scheduler, request).jobs()))
 
 
 def get_leader(scheduler: CronScheduler, request: Request) -> Json:
@@ -125,12 +137,16 @@ def get_metrics(scheduler: CronScheduler, request: Request) -> Json:
     }
 
 
-def _sorted_jobs(scheduler: CronScheduler) -> list[Job]:
-    return [scheduler.jobs[name] for name in sorted(scheduler.jobs)]
+def _definition(scheduler: CronScheduler, request: Request, job: Job) -> Json:
+    if not request.state.caller.sees_values(scheduler.role_of(job)):
+        hidden = tuple(replace(each, value=HIDDEN) for each in job.environment_variables)
+        job = replace(job, environment_variables=hidden)
+    return views.job_view(job, scheduler.states[job.name])
 
 
 def _summary(scheduler: CronScheduler, job: Job) -> Json:
-    return views.summary_view(job, scheduler.states[job.name], scheduler.runs.active(job.name))
+    view = views.summary_view(job, scheduler.states[job.name], scheduler.runs.active(job.name))
+    return view | {"role": scheduler.role_of(job)}
 
 
 def _number(request: Request, name: str, default: int) -> int:

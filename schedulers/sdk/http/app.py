@@ -10,10 +10,14 @@ from starlette.requests import ClientDisconnect, Request
 from starlette.responses import PlainTextResponse, Response
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
+from protocol.messages.operator import Permission
+from protocol.model.scheduler_labels import is_loopback
+from protocol.security.tls_settings import TlsSettings
 from protocol.support.library_logging import log
 from schedulers.sdk.http.authentication import Authenticator
 from schedulers.sdk.http.bodies import json_response, receive_body
-from schedulers.sdk.http.cross_site import refuse_cross_site
+from schedulers.sdk.http.caller import Caller, UnresolvedError
+from schedulers.sdk.http.cross_site import SAFE_METHODS, refuse_cross_site
 from schedulers.sdk.http.errors import HttpError, unavailable
 from schedulers.sdk.http.forwarding import FORWARDED_HEADER, Forwarder
 from schedulers.sdk.http.routes import LocalRoute, Route, S
@@ -23,6 +27,15 @@ from schedulers.sdk.store import LeadershipLostError
 
 LEADER_WAIT_S = 5.0  # longer than a failover
 POLL_S = 0.1
+RECHECK_S = 2.0  # a stream ends this soon after its caller's permissions have changed
+USUAL_ACTIONS = (
+    "view",
+    "run",
+    "exec",
+    "kill",
+    "reserve",
+    "volume",
+)  # fetched before a handler runs
 
 T = TypeVar("T")
 
@@ -34,21 +47,24 @@ def make_app(
     authenticates: bool = True,
 ) -> ASGIApp:
     """Return the application that `serve_replica` serves. Tests can call it without a socket."""
-    return _App(replica, routes, authenticates)
+    return App(replica, routes, authenticates, TlsSettings())
 
 
 class _Reply:
     """An ASGI `send` that remembers how much of the response has been sent."""
 
     def __init__(self, send: Send) -> None:
+        self.status = 0
+        self.headers: dict[str, str] = {}  # They are added to any response.
         self._send = send
         self._is_started = self._is_open_stream = False
 
     async def __call__(self, message: Message) -> None:
         if message["type"] == "http.response.start":
             headers = [each for each in message["headers"] if each[0] != b"x-content-type-options"]
+            headers += [(name.encode(), value.encode()) for name, value in self.headers.items()]
             message["headers"] = [*headers, (b"x-content-type-options", b"nosniff")]
-            self._is_started = True
+            self._is_started, self.status = True, message["status"]
             self._is_open_stream = all(name.lower() != b"content-length" for name, _ in headers)
         elif not message.get("more_body"):
             self._is_open_stream = False
@@ -62,21 +78,29 @@ class _Reply:
             await self({"type": "http.response.body", "body": b""})
 
 
-class _App:
+class App:
+    """The application. `tls` holds the settings of its listener."""
+
     def __init__(
         self,
         replica: Replica[Any],
         routes: Sequence[Route[Any] | LocalRoute[Any]],
         authenticates: bool,
+        tls: TlsSettings,
     ) -> None:
-        self._replica = replica
+        self._replica, self._tls = replica, tls
         self._routes = [
             (routing.Route(each.path, self, methods=[each.method]), each) for each in routes
         ]
         # A cluster without authentication has no principals to check against.
         authenticates &= not replica.framework.credentials.is_insecure
-        self._authenticator = Authenticator(replica.framework) if authenticates else None
-        self._forwarder = Forwarder(replica)
+        self._authenticator = Authenticator(replica, tls.kerberos_keytab) if authenticates else None
+        self._forwarder = Forwarder(replica, tls)
+
+    async def aclose(self) -> None:
+        """Close the connections to the masters."""
+        if self._authenticator is not None:
+            await self._authenticator.close()
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         request, reply = Request(scope, receive), _Reply(send)
@@ -91,22 +115,38 @@ class _App:
         except Exception:
             log.exception("a request failed", method=request.method, path=scope["path"])
             await reply.fail(HttpError(500, "internal error; see the scheduler's log"), request)
+        if reply.status:
+            self._replica.response_counts[reply.status] += 1
 
     async def _serve(self, request: Request, reply: _Reply) -> None:
         if request.scope["path"] == "/ping":
             await PlainTextResponse("pong")(request.scope, request.receive, reply)
             return
+        self._refuse_unencrypted(request)
         authenticator = self._authenticator
         refuse_cross_site(request, self._replica.address, is_authenticated=bool(authenticator))
-        header = request.headers.get("authorization", "")
-        request.state.principal = await authenticator.authenticate(header) if authenticator else ""
+        caller = (
+            await authenticator.authenticate(request, reply.headers) if authenticator else Caller()
+        )
+        request.state.caller, request.state.principal = caller, caller.principal
         route = self._match(request)
         await receive_body(request)
         if isinstance(route, LocalRoute):
-            response = await _call(route, self._replica, request)
+            response = await self._call(route, self._replica, request)
+            await caller.record_changes(self._replica.framework.name)
             await response(request.scope, request.receive, reply)
         else:
             await self._serve_on_leader(route, request, reply)
+
+    def _refuse_unencrypted(self, request: Request) -> None:
+        if request.scope["scheme"] == "https" or not self._tls.server_needs_tls:
+            return
+        # A client or a TLS proxy on this machine sends nothing over the network.
+        is_local = request.client is not None and is_loopback(request.client.host)
+        if self._tls.tls_client_auth or not is_local:
+            raise HttpError(
+                403, f"this scheduler requires TLS; use https://{self._replica.address}"
+            )
 
     def _match(self, request: Request) -> Route[Any] | LocalRoute[Any]:
         path, allowed = request.scope["path"], set()
@@ -131,9 +171,9 @@ class _App:
         while (scheduler := self._replica.scheduler) is None:
             if FORWARDED_HEADER in request.headers:
                 raise unavailable("this replica is not the leader")
-            if address := await forwarder.find_leader():
-                forwarding = forwarder.forward(address, request, reply)
-                if await _unless_deposed(forwarding, forwarder.wait_until_replaced(address)):
+            if leader := await forwarder.find_leader():
+                forwarding = forwarder.forward(leader, request, reply)
+                if await _unless_deposed(forwarding, forwarder.wait_until_replaced(leader)):
                     return
             if loop.time() > deadline:
                 raise unavailable(
@@ -147,31 +187,64 @@ class _App:
     async def _handle(
         self, route: Route[Any], scheduler: DeclarativeScheduler, request: Request, reply: _Reply
     ) -> None:
-        response = await _call(route, scheduler, request)
+        caller: Caller = request.state.caller
+        response = await self._call(route, scheduler, request)
         is_stream = not hasattr(response, "body")
 
         async def send_when_durable(message: Message) -> None:
             if is_stream or message["type"] == "http.response.start":
                 await scheduler.store.flush()
+                # The record is written even if this replica steps down meanwhile.
+                await asyncio.shield(caller.record_changes(self._replica.framework.name))
             await reply(message)
 
-        await response(request.scope, request.receive, send_when_durable)
+        sending = response(request.scope, request.receive, send_when_durable)
+        await (_unless_deposed(sending, _wait_for_new_verdicts(caller)) if is_stream else sending)
+
+    async def _call(
+        self, route: Route[Any] | LocalRoute[Any], subject: Any, request: Request
+    ) -> Response:
+        """Call the handler, again and again until it has all the verdicts that it asks for."""
+        caller: Caller = request.state.caller
+        roles, is_read = self._replica.framework.roles, request.method in SAFE_METHODS
+        await caller.resolve(Permission(action, role) for action in USUAL_ACTIONS for role in roles)
+        while True:
+            try:
+                if route.checks_access:
+                    caller.require_any("view", roles)
+                else:
+                    caller.require(Permission("view" if is_read else "run", each) for each in roles)
+                result = route.handler(subject, request)
+                if inspect.isawaitable(result):
+                    result = await result
+                break
+            except UnresolvedError as error:
+                caller.forget_changes()
+                await caller.resolve(error.permissions)
+            except HttpError as error:
+                caller.forget_changes()
+                return error.response()
+        if not is_read and not route.checks_access:
+            caller.audit("run", roles[0], f"{request.method} {request.scope['path']}")
+        if result is None:
+            return Response(status_code=204)
+        return result if isinstance(result, Response) else json_response(result)
 
     async def _wait_for_step_down(self, scheduler: DeclarativeScheduler) -> None:
         while self._replica.scheduler is scheduler:  # noqa: ASYNC110 - A replica has no event.
             await asyncio.sleep(POLL_S)
 
 
-async def _call(route: Route[Any] | LocalRoute[Any], subject: Any, request: Request) -> Response:
-    try:
-        result = route.handler(subject, request)
-        if inspect.isawaitable(result):
-            result = await result
-    except HttpError as error:
-        return error.response()
-    if result is None:
-        return Response(status_code=204)
-    return result if isinstance(result, Response) else json_response(result)
+async def _wait_for_new_verdicts(caller: Caller) -> None:
+    """Return once the caller's permissions differ, or its credentials are no longer valid."""
+    while True:
+        await asyncio.sleep(RECHECK_S)
+        try:
+            if await caller.has_changed():
+                return
+        except HttpError as error:
+            if error.status != 503:
+                return
 
 
 async def _unless_deposed(work: Coroutine[Any, Any, T], deposed: Coroutine[Any, Any, None]) -> T:

@@ -1,113 +1,106 @@
-"""Check HTTP basic credentials through a handshake with the masters."""
+"""Identify the sender of a request by a secret, a token, a Kerberos ticket or a signature."""
 
-import asyncio
 import base64
-import hmac
-import random
-import secrets
+import time
+from dataclasses import replace
+from typing import Any
 
-from protocol.credentials import PRINCIPAL_CHARS_MAX, SECRET_CHARS_MAX, Credential, Credentials
-from protocol.messages.link import Leader, LinkRole
-from protocol.security.handshake import LinkIdentity
-from protocol.transport.connection import Peer
-from protocol.transport.reconnecting_client import ReconnectingClient
-from schedulers.identity import Framework
+from starlette.requests import Request
+
+from protocol.credentials import PRINCIPAL_CHARS_MAX, SECRET_CHARS_MAX
+from protocol.messages.operator import CheckAccess, Failed, OperatorMessage, Permission, RecordAudit
+from protocol.model.scheduler_labels import TOKEN_SCHEME
+from protocol.security import delegation
+from protocol.security.kerberos import KerberosError, NegotiateAcceptor
+from schedulers.sdk.http.caller import Caller
 from schedulers.sdk.http.errors import HttpError, unavailable
+from schedulers.sdk.http.logins import CHALLENGE, Logins
+from schedulers.sdk.http.master_links import SchedulerLink
+from schedulers.sdk.replica import Replica
 
-CACHE_S = 30.0  # a revoked secret works for at most this long
-CACHED_MAX = 1024
-HANDSHAKES_MAX = 4  # concurrent checks, so that wrong secrets cannot flood the masters
-DEADLINE_S = 5.0
-CHALLENGE = {"www-authenticate": 'Basic realm="quorate", charset="UTF-8"'}
+TOKEN_CHARACTERS_MAX = 4096
+
+
+def request_target(request: Request) -> bytes:
+    """Return the path and the query as the client sent them."""
+    query = request.scope["query_string"]
+    return bytes(request.scope["raw_path"] + (b"?" + query if query else b""))
 
 
 class Authenticator:
-    """Accepts the cluster's principals that have the operator or the framework role."""
+    """Accepts the cluster's principals. Raises: KerberosError if the keytab is unusable."""
 
-    def __init__(self, framework: Framework) -> None:
-        self._framework = framework
-        self._key = secrets.token_bytes(32)  # The cache holds keyed hashes instead of secrets.
-        self._expiries: dict[bytes, float] = {}
-        self._handshakes = asyncio.Semaphore(HANDSHAKES_MAX)
+    def __init__(self, replica: Replica[Any], keytab: str = "") -> None:
+        self._replica = replica
+        self._logins, self._link = Logins(replica.framework), SchedulerLink(replica.framework)
+        self._acceptor = NegotiateAcceptor(keytab) if keytab else None
 
-    async def authenticate(self, header: str) -> str:
-        """Return the principal of an `Authorization` header. Raises: HttpError."""
-        principal, secret = _parse(header)
-        digest = hmac.digest(self._key, f"{principal}\0{secret}".encode(), "sha256")
-        now = asyncio.get_running_loop().time()
-        if self._expiries.get(digest, 0) > now:
+    async def authenticate(self, request: Request, reply_headers: dict[str, str]) -> Caller:
+        """Return the caller, and add the headers that its response needs. Raises: HttpError."""
+        header = request.headers.get("authorization", "")
+        scheme, _, value = header.partition(" ")
+        if scheme.lower() == TOKEN_SCHEME.lower() and 0 < len(value) <= TOKEN_CHARACTERS_MAX:
+            return await self._check_without_secret(token=value.strip())
+        if scheme.lower() == delegation.SCHEME:
+            return await self._check_without_secret(self._verify_signature(request, header))
+        if scheme.lower() == "negotiate":
+            principal, reply_headers["www-authenticate"] = self._accept_ticket(request, header)
+            return await self._check_without_secret(principal)
+        principal, secret = self._parse_basic(scheme, value)
+        await self._logins.link_of(principal, secret)
+
+        async def ask(message: CheckAccess | RecordAudit) -> OperatorMessage | None:
+            link = await self._logins.link_of(principal, secret)
+            return await link.ask_rules(message) if link else None
+
+        return Caller(principal, ask)
+
+    async def close(self) -> None:
+        """Close the connections to the masters."""
+        await self._logins.close()
+        await self._link.close()
+
+    async def _check_without_secret(self, principal: str = "", token: str = "") -> Caller:
+        async def ask(message: CheckAccess | RecordAudit) -> OperatorMessage:
+            answer = await self._link.ask(replace(message, principal=principal, token=token))
+            if isinstance(answer, Failed) and answer.reason == "INVALID_TOKEN":
+                raise self._unauthorized("the token is not valid or has expired")
+            return answer
+
+        caller = Caller(principal, ask)
+        await caller.resolve([Permission("view", "")])  # The response names a token's principal.
+        return caller
+
+    def _verify_signature(self, request: Request, header: str) -> str:
+        if self._replica.scheduler is None:
+            raise unavailable("this replica is not the leader")
+        key, target = self._replica.gateway_key, request_target(request)
+        if principal := delegation.verify_request(key, header, request.method, target, time.time()):
             return principal
+        raise self._unauthorized("the request's signature is not valid or has expired")
+
+    def _accept_ticket(self, request: Request, header: str) -> tuple[str, str]:
+        if self._acceptor is None:
+            raise self._unauthorized("the scheduler runs without --kerberos-keytab")
+        if request.scope["scheme"] != "https":
+            raise HttpError(403, "Kerberos tickets are accepted only over HTTPS; use https://")
         try:
-            async with asyncio.timeout(DEADLINE_S), self._handshakes:
-                if self._expiries.get(digest, 0) <= now:
-                    await self._verify(principal, secret)
-                    self._expiries.pop(digest, None)
-                    self._expiries[digest] = now + CACHE_S
-        except TimeoutError:
-            raise unavailable("no master responded to check the credentials; try again") from None
-        if len(self._expiries) > CACHED_MAX:
-            del self._expiries[next(iter(self._expiries))]
-        return principal
+            return self._acceptor.authenticate(header)
+        except KerberosError as error:
+            raise self._unauthorized(str(error)) from None
 
-    async def _verify(self, principal: str, secret: str) -> None:
-        credentials = Credentials({principal: Credential(secret)})
-        name, cluster = f"{self._framework.name}-http", self._framework.cluster
-        for role in (LinkRole.OPERATOR, LinkRole.FRAMEWORK):
-            identity = LinkIdentity(role, name, principal, credentials, cluster)
-            refusal = await _Handshake().run(self._framework.addresses, identity)
-            if not refusal:
-                return
-            if refusal != "WRONG_ROLE":
-                raise HttpError(401, "the principal or its secret is wrong", headers=CHALLENGE)
-        raise HttpError(403, f"principal {principal} needs the operator or the framework role")
-
-
-class _Handshake:
-    """Connects to all masters, and takes the first acceptance or refusal of the credentials."""
-
-    def __init__(self) -> None:
-        self._refusal: asyncio.Future[str] = asyncio.get_running_loop().create_future()
-
-    async def run(self, addresses: tuple[str, ...], identity: LinkIdentity) -> str:
-        """Return the code of the refusal, or "" if a master accepts the identity."""
-        connections = [
-            ReconnectingClient(address, identity, self, random.Random(), on_ended=self._ended)
-            for address in addresses
-        ]
-        for connection in connections:
-            connection.start()
+    def _parse_basic(self, scheme: str, encoded: str) -> tuple[str, str]:
         try:
-            return await self._refusal
-        finally:
-            await asyncio.shield(asyncio.gather(*(each.stop() for each in connections)))
+            principal, _, secret = base64.b64decode(encoded.strip()).decode().partition(":")
+        except ValueError:
+            principal = secret = ""
+        is_valid = 0 < len(principal) <= PRINCIPAL_CHARS_MAX and 0 < len(secret) <= SECRET_CHARS_MAX
+        if scheme.lower() != "basic" or not is_valid or not principal.isprintable():
+            raise self._unauthorized(
+                "send a principal of the cluster and its secret with HTTP basic authentication"
+            )
+        return principal, secret
 
-    def connected(self, peer: Peer) -> None:
-        if not self._refusal.done():
-            self._refusal.set_result("")
-
-    def received(self, peer: Peer, payload: bytes, epoch: int) -> None:
-        """Ignore messages, because only the handshake matters."""
-
-    def leader_changed(self, peer: Peer, leader: Leader) -> None:
-        """Ignore the leader, because any master can check a secret."""
-
-    def disconnected(self, peer: Peer, reason: str) -> None:
-        """Ignore the end of a connection, because `_ended` handles it."""
-
-    def _ended(self, connection: ReconnectingClient) -> None:
-        code = connection.refusal[0] if connection.refusal else ""
-        if code in ("WRONG_SECRET", "WRONG_ROLE") and not self._refusal.done():
-            self._refusal.set_result(code)
-
-
-def _parse(header: str) -> tuple[str, str]:
-    scheme, _, encoded = header.partition(" ")
-    try:
-        principal, _, secret = base64.b64decode(encoded.strip()).decode().partition(":")
-    except ValueError:
-        principal = secret = ""
-    is_valid = 0 < len(principal) <= PRINCIPAL_CHARS_MAX and 0 < len(secret) <= SECRET_CHARS_MAX
-    if scheme.lower() != "basic" or not is_valid or not principal.isprintable():
-        message = "send a principal of the cluster and its secret with HTTP basic authentication"
-        raise HttpError(401, message, headers=CHALLENGE)
-    return principal, secret
+    def _unauthorized(self, message: str) -> HttpError:
+        schemes = ["Negotiate"] * (self._acceptor is not None) + [CHALLENGE["www-authenticate"]]
+        return HttpError(401, message, headers={"www-authenticate": ", ".join(schemes)})

@@ -22,11 +22,16 @@ class Route(Generic[S]):
 
     Each part of the response is sent only after all changes made so far are durable. An error
     undoes no change, so validate the whole request first.
+
+    A GET needs the permission `view` in all of the scheduler's roles. Another method needs `run`
+    in them, and is audited. With `checks_access`, `view` in one role is enough, and the handler
+    checks and audits the rest through `request.state.caller`.
     """
 
     method: str
     path: str
     handler: Callable[[S, Request], Any]
+    checks_access: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,3 +41,4 @@ class LocalRoute(Generic[S]):
     method: str
     path: str
     handler: Callable[[Replica[S], Request], Any]
+    checks_access: bool = False

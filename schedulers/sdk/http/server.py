@@ -5,14 +5,21 @@ import contextlib
 import ipaddress
 import re
 import socket
-from collections.abc import Iterator, Sequence
+import ssl
+from collections.abc import AsyncIterator, Iterator, Sequence
 from dataclasses import dataclass
 
 import uvicorn
+from starlette.types import ASGIApp
 from uvicorn.protocols.http.h11_impl import H11Protocol
 
+from protocol.credentials import Credentials
+from protocol.model.scheduler_labels import CERTIFICATE_LABEL, SIGNED_BY_CA
+from protocol.security.tls import ServerTls
+from protocol.security.tls_settings import TlsSettings
 from protocol.support.library_logging import log
-from schedulers.sdk.http.app import make_app
+from schedulers.sdk.http.acceptor import Acceptor
+from schedulers.sdk.http.app import App
 from schedulers.sdk.http.routes import LocalRoute, Route, S
 from schedulers.sdk.replica import Replica
 
@@ -64,14 +71,34 @@ async def serve_replica(
     listener: Listener,
     *,
     authenticates: bool = True,
+    tls: TlsSettings | None = None,
 ) -> None:
     """Run the replica and serve its routes until cancelled, then close the listener.
 
     Create the replica with `address=listener.address`. `/ping` needs no authentication.
-    Raises: as `Replica.run`.
+    The listener serves HTTP and HTTPS. Unless `tls` names a certificate, the replica generates
+    one and publishes it through the masters.
+
+    Raises: ValueError if a certificate or the keytab is unusable; otherwise as `Replica.run`.
+    """
+    tls = tls or listener_settings(replica.framework.credentials)
+    context = _publish_certificate(replica, listener, tls)
+    app = App(replica, routes, authenticates, tls)
+    async with contextlib.aclosing(app), serving(app, listener.socket, context):
+        log.info("serving HTTP", url=f"{'https' if context else 'http'}://{listener.address}")
+        await replica.run()
+
+
+@contextlib.asynccontextmanager
+async def serving(
+    app: ASGIApp, listener: socket.socket, context: ssl.SSLContext | None
+) -> AsyncIterator[None]:
+    """Serve an application within the limits above, and close the socket afterwards.
+
+    With a context, the socket serves both HTTP and HTTPS; see the request's `scheme`.
     """
     config = uvicorn.Config(
-        make_app(replica, routes, authenticates=authenticates),
+        app,
         interface="asgi3",
         log_config=None,
         access_log=False,
@@ -85,26 +112,52 @@ async def serve_replica(
         timeout_graceful_shutdown=SHUTDOWN_S_MAX,
     )
     server = _SignalFreeServer(config)
-    serving = asyncio.ensure_future(server.serve(sockets=[listener.socket]))
-    log.info("serving HTTP", url=f"http://{listener.address}")
+    config.load()
+    state = server.server_state
+    acceptor = Acceptor(
+        lambda: _Connection(config, state, {}),
+        context,
+        lambda opening: opening + len(state.connections) < CONNECTIONS_MAX,
+        IDLE_S_MAX,
+    )
+    running = asyncio.ensure_future(server.serve(sockets=[]))
+    accepting = asyncio.ensure_future(acceptor.run(listener))
     try:
-        await replica.run()
+        yield
     finally:
+        accepting.cancel()
         server.should_exit = True
-        await serving
+        await asyncio.wait([accepting])
+        await running
+
+
+def listener_settings(credentials: Credentials) -> TlsSettings:
+    """Return the settings that a listener inherits from the scheduler's credentials."""
+    own = credentials.tls
+    if credentials.is_insecure or own.disable_tls:
+        return TlsSettings(disable_tls=True)
+    return TlsSettings(require_tls=own.client_needs_tls, tls_ca=own.tls_ca)
+
+
+def _publish_certificate(
+    replica: Replica[S], listener: Listener, tls: TlsSettings
+) -> ssl.SSLContext | None:
+    if tls.disable_tls:
+        return None
+    certificate = ServerTls(tls, [_split(listener.address)[0]])
+    published = certificate.certificate_pem if certificate.is_generated else SIGNED_BY_CA
+    replica.add_label(CERTIFICATE_LABEL, published)
+    return certificate.listener_context()
 
 
 class _Connection(H11Protocol):
-    """Limits the number of connections and their idle time, which uvicorn does not."""
+    """Limits the idle time of a connection, which uvicorn does not."""
 
     _check: asyncio.TimerHandle | None = None
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         super().connection_made(transport)
-        if len(self.connections) > CONNECTIONS_MAX:
-            transport.abort()
-        else:
-            self._restart_check()
+        self._restart_check()
 
     def on_response_complete(self) -> None:
         self._restart_check()

@@ -4,10 +4,13 @@ from collections.abc import Collection
 
 from protocol.messages.values import Verdict
 from schedulers.sdk.http import Request
+from schedulers.services.api.permissions import Access
 from schedulers.services.api.task_json import count_tasks, shown_launch, task_json, task_stats
 from schedulers.services.definitions.decoding import Json, to_json
 from schedulers.services.records import Service, timestamp
 from schedulers.services.scheduler import ServicesScheduler
+
+HIDDEN = "(hidden)"
 
 
 def embedded(request: Request, *defaults: str) -> set[str]:
@@ -18,9 +21,14 @@ def embedded(request: Request, *defaults: str) -> set[str]:
     return names | set(defaults)
 
 
-def definition_json(service: Service) -> Json:
-    """Return one version of an app or a pod."""
+def definition_json(access: Access, service: Service) -> Json:
+    """Return one version of an app or a pod, without the values that the caller may not see."""
+    access.require("view", service)  # An earlier version may have had another role.
     fields = to_json(service.definition) | {"version": service.version}
+    if not access.caller.sees_values(access.role_of(service)):
+        for part in (fields, *fields.get("containers", ())):
+            for name in part.keys() & {"env", "environment"}:
+                part[name] = dict.fromkeys(part[name], HIDDEN)
     if service.app is not None:
         fields["versionInfo"] = {
             "lastScalingAt": service.scaled,
@@ -29,10 +37,11 @@ def definition_json(service: Service) -> Json:
     return fields
 
 
-def app_json(scheduler: ServicesScheduler, service: Service, embed: Collection[str]) -> Json:
+def app_json(access: Access, service: Service, embed: Collection[str]) -> Json:
     """Return an app with the parts of its status that `embed` names."""
     assert service.app is not None
-    app, instances = definition_json(service), scheduler.instances.in_group(service.id)
+    scheduler = access.scheduler
+    app, instances = definition_json(access, service), scheduler.instances.in_group(service.id)
     if "counts" in embed:
         counts = count_tasks(service.app, instances)
         app |= {f"tasks{name.capitalize()}": count for name, count in counts.items()}

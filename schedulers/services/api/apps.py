@@ -2,6 +2,7 @@
 
 from schedulers.sdk.http import Request, Response
 from schedulers.services.api.app_json import app_json, definition_json, embedded
+from schedulers.services.api.permissions import Access
 from schedulers.services.api.requests import (
     body,
     deploy,
@@ -21,6 +22,7 @@ from schedulers.services.definitions.app_reader import read_app
 from schedulers.services.definitions.decoding import Json, fields_of
 from schedulers.services.definitions.group import GroupTree
 from schedulers.services.errors import Conflict, Invalid, located
+from schedulers.services.records import Service
 from schedulers.services.scheduler import ServicesScheduler
 from schedulers.services.versions import find_version, versions_of
 
@@ -32,11 +34,12 @@ def list_apps(scheduler: ServicesScheduler, request: Request) -> Json:
     query, embed = request.query_params, embedded(request, "counts", "deployments")
     part, command = query.get("id", "").lower(), query.get("cmd", "").lower()
     matches = parse_selector(query.get("label", ""))
+    access = Access(scheduler, request)
     apps = [
-        app_json(scheduler, service, embed)
-        for service_id, service in sorted(scheduler.catalog.services.items())
+        app_json(access, service, embed)
+        for service in access.services()
         if (app := service.app)
-        and part in service_id
+        and part in service.id
         and command in (app.cmd or "").lower()
         and matches(app.labels)
     ]
@@ -45,15 +48,13 @@ def list_apps(scheduler: ServicesScheduler, request: Request) -> Json:
 
 def get_app(scheduler: ServicesScheduler, request: Request) -> Json:
     """Return one app, or for `GROUP/*` all apps in a group."""
-    app_id = path_id(request)
+    app_id, access = path_id(request), Access(scheduler, request)
     if app_id.endswith("/*"):
-        members = map(
-            scheduler.catalog.services.get, sorted(scheduler.catalog.below(ids.parent(app_id)))
-        )
+        members = access.services(scheduler.catalog.below(ids.parent(app_id)))
         embed = embedded(request, *DETAILS)
-        return {"*": [app_json(scheduler, each, embed) for each in members if each and each.app]}
-    service = find_service(scheduler, app_id, "app")
-    return {"app": app_json(scheduler, service, embedded(request, *DETAILS))}
+        return {"*": [app_json(access, each, embed) for each in members if each.app]}
+    service = find_service(scheduler, request, "app")
+    return {"app": app_json(access, service, embedded(request, *DETAILS))}
 
 
 async def create_app(scheduler: ServicesScheduler, request: Request) -> Response:
@@ -66,9 +67,9 @@ async def create_app(scheduler: ServicesScheduler, request: Request) -> Response
         return Change({app.id: app})
 
     deployment = await deploy(scheduler, request, make_change)
-    created = app_json(scheduler, scheduler.catalog.services[app.id], DETAILS)
-    fields = {"clientIp": request.client.host if request.client else "", "uri": "/v2/apps"}
-    scheduler.events.publish("api_post_event", fields | {"appDefinition": created})
+    service = scheduler.catalog.services[app.id]
+    created = app_json(Access(scheduler, request), service, DETAILS)
+    _publish(scheduler, request, "/v2/apps", service, created)
     response = deployed(deployment, 201, created)
     response.headers["location"] = f"/v2/apps{app.id}"
     return response
@@ -82,8 +83,8 @@ async def update_app(scheduler: ServicesScheduler, request: Request) -> Response
         scheduler, request, lambda: Change({app_id: _updated(scheduler, request, fields)})
     )
     service = scheduler.catalog.services[app_id]
-    client = {"clientIp": request.client.host if request.client else "", "uri": f"/v2/apps{app_id}"}
-    scheduler.events.publish("api_post_event", client | {"appDefinition": definition_json(service)})
+    definition = definition_json(Access(scheduler, request), service)
+    _publish(scheduler, request, f"/v2/apps{app_id}", service, definition)
     return deployed(deployment, 201 if service.created == deployment.version else 200)
 
 
@@ -106,7 +107,7 @@ async def update_apps(scheduler: ServicesScheduler, request: Request) -> Respons
 
 def delete_app(scheduler: ServicesScheduler, request: Request) -> Response:
     """Stop an app's tasks, and delete the app and its volumes."""
-    change = Change({find_service(scheduler, path_id(request), "app").id: None})
+    change = Change({find_service(scheduler, request, "app").id: None})
     return deployed(deploy_now(scheduler, request, change))
 
 
@@ -114,33 +115,45 @@ async def restart_app(scheduler: ServicesScheduler, request: Request) -> Respons
     """Replace all tasks of an app in a rolling update."""
 
     def make_change() -> Change:
-        return restart(find_service(scheduler, path_id(request), "app"))
+        return restart(find_service(scheduler, request, "app"))
 
     return deployed(await deploy(scheduler, request, make_change))
 
 
 def list_versions(scheduler: ServicesScheduler, request: Request) -> Json:
     """List an app's versions, newest first."""
-    service = find_service(scheduler, path_id(request), "app")
+    service = find_service(scheduler, request, "app")
     return {"versions": [each.version for each in versions_of(scheduler.catalog, service.id)]}
 
 
 def get_version(scheduler: ServicesScheduler, request: Request) -> Json:
     """Return one version of an app."""
-    service = find_service(scheduler, path_id(request), "app")
+    service = find_service(scheduler, request, "app")
     return definition_json(
-        find_version(scheduler.catalog, service.id, request.path_params["version"])
+        Access(scheduler, request),
+        find_version(scheduler.catalog, service.id, request.path_params["version"]),
     )
+
+
+def _publish(
+    scheduler: ServicesScheduler, request: Request, uri: str, service: Service, definition: Json
+) -> None:
+    fields = {"clientIp": request.client.host if request.client else "", "uri": uri}
+    roles = [service.role(scheduler.term.framework.roles)]
+    # The definition has the values of the environment, so `view` is not enough to receive it.
+    scheduler.events.publish("api_post_event", fields | {"appDefinition": definition}, roles, "run")
 
 
 def _updated(scheduler: ServicesScheduler, request: Request, fields: Json) -> App:
     app_id, version = ids.absolute(str(fields.get("id", ""))), requested_version(fields)
     if version is not None or request.method == "PATCH":
-        find_service(scheduler, app_id, "app")
+        find_service(scheduler, request, "app", app_id)
     if version is not None:
         app = find_version(scheduler.catalog, app_id, version).app
         assert app is not None
         return app
     service = scheduler.catalog.services.get(app_id)
+    if service is not None:
+        Access(scheduler, request).require("run", service)
     is_partial = request.method == "PATCH" or flag(request, "partialUpdate", default=True)
     return read_app(fields, current=service.app if service and is_partial else None)

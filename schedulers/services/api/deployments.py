@@ -2,7 +2,8 @@
 
 from schedulers.sdk.http import Request, Response
 from schedulers.services.api.app_json import readiness_json
-from schedulers.services.api.requests import deployed, flag
+from schedulers.services.api.permissions import Access
+from schedulers.services.api.requests import deployed, flag, roll_back
 from schedulers.services.definitions.decoding import Json
 from schedulers.services.errors import Missing
 from schedulers.services.marathon_names import action_json
@@ -12,7 +13,10 @@ from schedulers.services.scheduler import ServicesScheduler
 
 def list_deployments(scheduler: ServicesScheduler, request: Request) -> list[Json]:
     """List the running deployments."""
-    return [_deployment_json(scheduler, each) for each in scheduler.deployments.running.values()]
+    visible = filter(
+        Access(scheduler, request).sees_deployment, scheduler.deployments.running.values()
+    )
+    return [_deployment_json(scheduler, each) for each in visible]
 
 
 def delete_deployment(scheduler: ServicesScheduler, request: Request) -> Response:
@@ -21,9 +25,12 @@ def delete_deployment(scheduler: ServicesScheduler, request: Request) -> Respons
     if (deployment := scheduler.deployments.running.get(deployment_id)) is None:
         raise Missing(f"DeploymentPlan {deployment_id} does not exist")
     if flag(request, "force"):
+        access = Access(scheduler, request)
+        access.require_for_deployment("run", deployment)
+        access.audit_deployment("run", "cancel", deployment)
         scheduler.deployments.cancel(deployment)
         return Response(status_code=202)
-    return deployed(scheduler.deployments.roll_back(deployment))
+    return deployed(roll_back(scheduler, request, deployment))
 
 
 def _deployment_json(scheduler: ServicesScheduler, deployment: Deployment) -> Json:

@@ -3,14 +3,17 @@
 from schedulers.sdk.http import Request, Response
 from schedulers.services.api import status_json
 from schedulers.services.api.app_json import definition_json
+from schedulers.services.api.permissions import Access
 from schedulers.services.api.requests import (
     body,
     deploy,
     deploy_now,
+    deploy_plan,
     deployed,
     find_service,
     flag,
     path_id,
+    roll_back,
 )
 from schedulers.services.change import Change, define, delete_group, restart, scaled
 from schedulers.services.definitions.common import Count, Part
@@ -32,7 +35,7 @@ async def apply(scheduler: ServicesScheduler, request: Request) -> Response | Js
     tree, is_dry = read_documents(body(request)), flag(request, "dryRun")
     await scheduler.refresh_agents()
     change = define(scheduler.catalog, tree)
-    plan = scheduler.plan(change)
+    plan = Access(scheduler, request).plan(change)
     report: Json = {"steps": status_json.plan_steps(scheduler, plan), "warnings": plan.warnings}
     if is_dry:
         obstacles = [
@@ -43,7 +46,7 @@ async def apply(scheduler: ServicesScheduler, request: Request) -> Response | Js
             "obstacles": obstacles,
             "conflicts": scheduler.deployments.conflicts(plan.services),
         }
-    deployment = scheduler.deploy(change, is_forced=flag(request, "force"), plan=plan)
+    deployment = deploy_plan(scheduler, request, change, plan)
     return deployed(
         deployment, 200, report | {"deploymentId": deployment.id, "version": deployment.version}
     )
@@ -52,6 +55,7 @@ async def apply(scheduler: ServicesScheduler, request: Request) -> Response | Js
 def list_deployments(scheduler: ServicesScheduler, request: Request) -> Json:
     """List the running and the recently ended deployments, newest first."""
     deployments = [*scheduler.deployments.running.values(), *scheduler.deployments.ended.values()]
+    deployments = list(filter(Access(scheduler, request).sees_deployment, deployments))
     deployments.sort(key=lambda each: each.version, reverse=True)
     return {
         "deployments": [status_json.deployment_summary(scheduler, each) for each in deployments]
@@ -66,26 +70,29 @@ def get_deployment(scheduler: ServicesScheduler, request: Request) -> Json:
 def promote_deployment(scheduler: ServicesScheduler, request: Request) -> Response:
     """Continue a deployment past the canaries of its running step."""
     deployment = _find_deployment(scheduler, request)
+    access = Access(scheduler, request)
+    access.require_for_deployment("run", deployment)
     scheduler.deployments.promote(deployment)
+    access.audit_deployment("run", "promote", deployment)
     return deployed(deployment)
 
 
 def list_services(scheduler: ServicesScheduler, request: Request) -> Json:
     """List all apps and pods with their states."""
-    services = sorted(scheduler.catalog.services.items())
-    return {"services": [status_json.service_summary(scheduler, each) for _, each in services]}
+    services = Access(scheduler, request).services()
+    return {"services": [status_json.service_summary(scheduler, each) for each in services]}
 
 
 def get_service(scheduler: ServicesScheduler, request: Request) -> Json:
     """Return an app or a pod with its definition, versions, instances and last failure."""
-    service = find_service(scheduler, path_id(request))
+    service = find_service(scheduler, request)
     instances, failure = (
         scheduler.instances.in_group(service.id),
         scheduler.failures.get(service.id),
     )
     return status_json.service_summary(scheduler, service) | {
         "frameworkId": scheduler.framework_id,
-        "definition": definition_json(service),
+        "definition": definition_json(Access(scheduler, request), service),
         "versions": [each.version for each in versions_of(scheduler.catalog, service.id)],
         "members": [status_json.instance_status(scheduler, service, each) for each in instances],
         "lastFailure": failure
@@ -99,7 +106,7 @@ def delete_service(scheduler: ServicesScheduler, request: Request) -> Response:
     if member in scheduler.catalog.groups and member != "/":
         return deployed(deploy_now(scheduler, request, delete_group(scheduler.catalog, member)))
     return deployed(
-        deploy_now(scheduler, request, Change({find_service(scheduler, member).id: None}))
+        deploy_now(scheduler, request, Change({find_service(scheduler, request).id: None}))
     )
 
 
@@ -108,7 +115,7 @@ async def scale_service(scheduler: ServicesScheduler, request: Request) -> Respo
     count = convert_part(body(request), Scale).instances
 
     def make_change() -> Change:
-        service = find_service(scheduler, path_id(request))
+        service = find_service(scheduler, request)
         return Change({service.id: scaled(service.definition, count)})
 
     return deployed(await deploy(scheduler, request, make_change))
@@ -117,7 +124,7 @@ async def scale_service(scheduler: ServicesScheduler, request: Request) -> Respo
 async def restart_service(scheduler: ServicesScheduler, request: Request) -> Response:
     """Replace all instances in a rolling update."""
     return deployed(
-        await deploy(scheduler, request, lambda: restart(find_service(scheduler, path_id(request))))
+        await deploy(scheduler, request, lambda: restart(find_service(scheduler, request)))
     )
 
 
@@ -125,10 +132,10 @@ async def roll_back_service(scheduler: ServicesScheduler, request: Request) -> R
     """Deploy `version`; or reverse the running deployment; or deploy the previous configuration."""
     service_id, version = path_id(request), request.query_params.get("version")
     if not version and (running := scheduler.deployments.of_service(service_id)):
-        return deployed(scheduler.deployments.roll_back(running))
+        return deployed(roll_back(scheduler, request, running))
 
     def make_change() -> Change:
-        current = find_service(scheduler, service_id).definition
+        current = find_service(scheduler, request).definition
         if version:
             return Change(
                 {service_id: find_version(scheduler.catalog, service_id, version).definition}
@@ -149,10 +156,13 @@ async def roll_back_service(scheduler: ServicesScheduler, request: Request) -> R
 
 def promote_service(scheduler: ServicesScheduler, request: Request) -> Response:
     """Continue the update of one service past its canaries."""
-    service = find_service(scheduler, path_id(request))
+    service = find_service(scheduler, request)
+    access = Access(scheduler, request)
+    access.require("run", service)
     if (deployment := scheduler.deployments.of_service(service.id)) is None:
         raise Conflict(f"{service.id} is not being deployed, so it has no canaries to promote")
     scheduler.deployments.promote(deployment, service.id)
+    access.caller.audit("run", access.role_of(service), f"promote {service.id}")
     return deployed(deployment)
 
 
@@ -160,4 +170,5 @@ def _find_deployment(scheduler: ServicesScheduler, request: Request) -> Deployme
     deployments, wanted = scheduler.deployments, request.path_params["deployment"]
     if (found := deployments.running.get(wanted) or deployments.ended.get(wanted)) is None:
         raise Missing(f"the deployment {wanted} does not exist, or ended too long ago")
+    Access(scheduler, request).require_for_deployment("view", found)
     return found

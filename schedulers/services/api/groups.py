@@ -4,6 +4,7 @@ from collections.abc import Collection
 
 from schedulers.sdk.http import Request, Response
 from schedulers.services.api.app_json import app_json, definition_json, embedded
+from schedulers.services.api.permissions import Access
 from schedulers.services.api.requests import (
     body,
     deploy,
@@ -28,7 +29,7 @@ def get_group(scheduler: ServicesScheduler, request: Request) -> Json:
     embed = embedded(request) or {"groups", "apps", "pods"}
     if any(each.startswith("group.apps.") for each in request.query_params.getlist("embed")):
         embed.add("apps")
-    return _group_json(scheduler, _find(scheduler, path_id(request)), embed)
+    return _group_json(Access(scheduler, request), _find(scheduler, path_id(request)), embed)
 
 
 async def create_group(scheduler: ServicesScheduler, request: Request) -> Response:
@@ -62,7 +63,7 @@ async def update_group(scheduler: ServicesScheduler, request: Request) -> Respon
         return _defined(scheduler, fields)
 
     if flag(request, "dryRun"):
-        steps = scheduler.plan(make_change()).steps
+        steps = Access(scheduler, request).plan(make_change()).steps
         return {"steps": [{"actions": list(map(action_json, step))} for step in steps]}
     return deployed(await deploy(scheduler, request, make_change))
 
@@ -84,6 +85,7 @@ def get_version(scheduler: ServicesScheduler, request: Request) -> Json:
         _find(scheduler, path_id(request)),
         canonical_version(request.path_params["version"]),
     )
+    access = Access(scheduler, request)
     groups: dict[str, Json] = {}
 
     def group(group_id: str) -> Json:
@@ -95,9 +97,9 @@ def get_version(scheduler: ServicesScheduler, request: Request) -> Json:
         return groups[group_id]
 
     for member, service in sorted(group_at(scheduler.catalog, root, version).items()):
-        if service is not None:
+        if service is not None and access.sees(service):
             group(ids.parent(member))["apps" if service.app else "pods"].append(
-                definition_json(service)
+                definition_json(access, service)
             )
     return group(root)
 
@@ -136,15 +138,18 @@ def _empty(group_id: str, version: str, dependencies: tuple[str, ...]) -> Json:
     }
 
 
-def _group_json(scheduler: ServicesScheduler, group_id: str, embed: Collection[str]) -> Json:
+def _group_json(access: Access, group_id: str, embed: Collection[str]) -> Json:
+    scheduler = access.scheduler
     stored = scheduler.catalog.groups[group_id]
     group = _empty(group_id, stored.version, stored.dependencies)
     for child in sorted(scheduler.catalog.children(group_id)):
         service = scheduler.catalog.services.get(child)
+        if not (access.sees(service) if service else access.sees_group(child)):
+            continue
         if service is None and "groups" in embed:
-            group["groups"].append(_group_json(scheduler, child, embed))
+            group["groups"].append(_group_json(access, child, embed))
         elif service and service.app and "apps" in embed:
-            group["apps"].append(app_json(scheduler, service, embed))
+            group["apps"].append(app_json(access, service, embed))
         elif service and service.pod and "pods" in embed:
-            group["pods"].append(definition_json(service))
+            group["pods"].append(definition_json(access, service))
     return group

@@ -4,6 +4,7 @@ from protocol.messages.values import Verdict
 from protocol.resources import Resources
 from schedulers.sdk import Instance, InstanceSpec, Launch
 from schedulers.services.api.app_json import definition_json
+from schedulers.services.api.permissions import Access
 from schedulers.services.api.task_json import shown_launch
 from schedulers.services.definitions.decoding import Json
 from schedulers.services.marathon_names import state_of
@@ -12,8 +13,9 @@ from schedulers.services.scheduler import ServicesScheduler
 from schedulers.services.translation.task_parts import UNITS
 
 
-def status_json(scheduler: ServicesScheduler, service: Service) -> Json:
+def status_json(access: Access, service: Service) -> Json:
     """Return a pod's definition and the statuses of its instances."""
+    scheduler = access.scheduler
     instances = scheduler.instances.in_group(service.id)
     is_stable = sum(each.is_available for each in instances) >= service.definition.instances
     changed_at = timestamp(
@@ -22,7 +24,7 @@ def status_json(scheduler: ServicesScheduler, service: Service) -> Json:
     failure = scheduler.failures.get(service.id)
     return {
         "id": service.id,
-        "spec": definition_json(service),
+        "spec": definition_json(access, service),
         "status": "STABLE" if is_stable else "DEGRADED",
         "statusSince": max(changed_at, service.version),
         "instances": [instance_json(scheduler, each) for each in instances if shown_launch(each)],

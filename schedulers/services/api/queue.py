@@ -5,7 +5,8 @@ import math
 from schedulers.sdk import Instance
 from schedulers.sdk.http import Request
 from schedulers.services.api.app_json import definition_json
-from schedulers.services.api.requests import find_service, path_id
+from schedulers.services.api.permissions import Access
+from schedulers.services.api.requests import find_service
 from schedulers.services.definitions.decoding import Json
 from schedulers.services.records import Service, timestamp
 from schedulers.services.scheduler import ServicesScheduler
@@ -25,14 +26,17 @@ REASONS = {
 
 def list_queue(scheduler: ServicesScheduler, request: Request) -> Json:
     """List the waiting services, each with its delay and the reason why it is not placed."""
-    services = (each for _, each in sorted(scheduler.catalog.services.items()))
-    queued = ((each, waiting_instances(scheduler, each.id)) for each in services)
-    return {"queue": [_item(scheduler, service, waiting) for service, waiting in queued if waiting]}
+    access = Access(scheduler, request)
+    queued = ((each, waiting_instances(scheduler, each.id)) for each in access.services())
+    return {"queue": [_item(access, service, waiting) for service, waiting in queued if waiting]}
 
 
 def reset_delay(scheduler: ServicesScheduler, request: Request) -> None:
     """End the back-off of a service's instances."""
-    for each in waiting_instances(scheduler, find_service(scheduler, path_id(request)).id):
+    access, service = Access(scheduler, request), find_service(scheduler, request)
+    access.require("run", service)
+    access.caller.audit("run", access.role_of(service), f"reset the delay of {service.id}")
+    for each in waiting_instances(scheduler, service.id):
         scheduler.instances.reset_backoff(each.name)
 
 
@@ -43,7 +47,8 @@ def waiting_instances(scheduler: ServicesScheduler, service_id: str) -> list[Ins
     return sorted(waiting, key=lambda each: each.not_before)
 
 
-def _item(scheduler: ServicesScheduler, service: Service, waiting: list[Instance]) -> Json:
+def _item(access: Access, service: Service, waiting: list[Instance]) -> Json:
+    scheduler = access.scheduler
     left_s = max(0, math.ceil(waiting[0].not_before - scheduler.now()))
     message = scheduler.instances.why_pending(waiting[0].name)
     # The scheduler asks only for offers that fit, so each agent stands for one declined offer.
@@ -51,7 +56,7 @@ def _item(scheduler: ServicesScheduler, service: Service, waiting: list[Instance
     reasons = [] if left_s else [reason for part, reason in REASONS.items() if part in message][:1]
     summary = [{"reason": each, "declined": agents, "processed": agents} for each in reasons]
     return {
-        "app" if service.app else "pod": definition_json(service),
+        "app" if service.app else "pod": definition_json(access, service),
         "count": len(waiting),
         "since": timestamp(min(each.created_at for each in waiting)),
         "delay": {"timeLeftSeconds": left_s, "overdue": not left_s},

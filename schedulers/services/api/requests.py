@@ -4,10 +4,12 @@ from collections.abc import Callable
 from typing import Any, Literal
 
 from schedulers.sdk.http import HttpError, Request, Response, json_response, read_json
+from schedulers.services.api.permissions import Access
 from schedulers.services.change import Change
 from schedulers.services.definitions import ids
 from schedulers.services.definitions.decoding import Json, fields_of
 from schedulers.services.errors import Invalid, Missing
+from schedulers.services.planning import Plan
 from schedulers.services.records import Deployment, Service
 from schedulers.services.scheduler import ServicesScheduler
 
@@ -33,12 +35,20 @@ def path_id(request: Request) -> str:
 
 
 def find_service(
-    scheduler: ServicesScheduler, service_id: str, kind: Literal["app", "pod", ""] = ""
+    scheduler: ServicesScheduler,
+    request: Request,
+    kind: Literal["app", "pod", ""] = "",
+    service_id: str = "",
 ) -> Service:
-    """Return an app or a pod, or either if `kind` is empty. Raises: Missing."""
+    """Return an app or a pod that the caller may see. The id defaults to that in the path.
+
+    Raises: Missing, HttpError.
+    """
+    service_id = service_id or path_id(request)
     service = scheduler.catalog.services.get(service_id)
     if service is None or (kind and getattr(service, kind) is None):
         raise Missing(f"{kind.capitalize() or 'Service'} '{service_id}' does not exist")
+    Access(scheduler, request).require("view", service)
     return service
 
 
@@ -70,7 +80,25 @@ def deploy_now(scheduler: ServicesScheduler, request: Request, change: Change) -
     """Deploy a change without updating the list of agents first."""
     if flag(request, "dryRun"):
         raise HttpError(400, "this route has no dryRun; use POST /v2/quorate/apply?dryRun=true")
-    return scheduler.deploy(change, is_forced=flag(request, "force"))
+    return deploy_plan(scheduler, request, change, Access(scheduler, request).plan(change))
+
+
+def deploy_plan(
+    scheduler: ServicesScheduler, request: Request, change: Change, plan: Plan
+) -> Deployment:
+    """Deploy and audit a plan that `Access.plan` has just returned."""
+    before = {each: scheduler.catalog.services.get(each) for each in plan.services}
+    deployment = scheduler.deploy(change, is_forced=flag(request, "force"), plan=plan)
+    Access(scheduler, request).audit_plan(plan, before)
+    return deployment
+
+
+def roll_back(scheduler: ServicesScheduler, request: Request, deployment: Deployment) -> Deployment:
+    """Reverse a running deployment, and return the deployment that does so."""
+    access = Access(scheduler, request)
+    access.require_for_rollback(deployment)
+    access.audit_deployment("run", "roll back", deployment)
+    return scheduler.deployments.roll_back(deployment)
 
 
 def deployed(deployment: Deployment, status: int = 200, content: Any = None) -> Response:

@@ -117,7 +117,7 @@ def _with_statuses(handler: Handler) -> Handler:
 
 
 ROUTES: list[Route[ServicesScheduler]] = [
-    Route(method, path, _with_statuses(handler))
+    Route(method, path, _with_statuses(handler), checks_access=handler is not server.get_metrics)
     for methods, path, handler in HANDLERS
     for method in methods.split()
 ]

@@ -8,6 +8,7 @@ from starlette.responses import StreamingResponse
 from schedulers.sdk.http import Request, Response
 from schedulers.sdk.replica import ADDRESS_LABEL
 from schedulers.services import service_ports
+from schedulers.services.api.permissions import Access
 from schedulers.services.definitions.decoding import Json
 from schedulers.services.scheduler import ServicesScheduler
 
@@ -82,10 +83,14 @@ def stream_events(scheduler: ServicesScheduler, request: Request) -> Response:
         name for each in request.query_params.getlist("event_type") for name in each.split(",")
     }
     scheduler.events.check_room()
+    access = Access(scheduler, request)
+    access.services()  # This fetches the verdicts for roles that the scheduler no longer has.
 
     async def frames() -> AsyncIterator[bytes]:
         address = request.client.host if request.client else ""
-        with scheduler.events.subscribe(types, address) as subscriber:
+        with scheduler.events.subscribe(
+            types, address, access.caller.is_known_to_have
+        ) as subscriber:
             yield b":\n\n"  # a comment, which tells the client that it is subscribed
             while not subscriber.is_overrun:
                 try:

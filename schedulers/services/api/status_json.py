@@ -44,6 +44,7 @@ def deployment_summary(scheduler: ServicesScheduler, deployment: Deployment) -> 
         "version": deployment.version,
         "state": deployment.outcome or ("canary" if states == {"canary"} else "running"),
         "reason": deployment.reason,
+        "services": [each.service_id for each in deployment.actions],
         "currentStep": min(deployment.step + 1, len(deployment.steps)),
         "totalSteps": len(deployment.steps),
         "rollbackId": deployment.rollback_id or None,
@@ -90,6 +91,7 @@ def service_summary(scheduler: ServicesScheduler, service: Service) -> Json:
     return {
         "id": service.id,
         "kind": "app" if service.app else "pod",
+        "role": service.role(scheduler.term.framework.roles),
         "version": service.version,
         "state": state,
         "deploymentId": deployment.id if deployment else None,

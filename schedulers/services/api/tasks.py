@@ -4,6 +4,7 @@ from collections.abc import Iterable, Sequence
 
 from schedulers.sdk import Instance
 from schedulers.sdk.http import HttpError, PlainTextResponse, Request, Response, json_response
+from schedulers.services.api.permissions import Access
 from schedulers.services.api.requests import body, deployed, find_service, flag, path_id
 from schedulers.services.api.task_json import shown_launch, task_json
 from schedulers.services.definitions import ids
@@ -24,12 +25,10 @@ def list_tasks(scheduler: ServicesScheduler, request: Request) -> Response:
     """List the tasks of one app, of `GROUP/*` or of all apps, as JSON or as text for proxies."""
     app_id = path_id(request) if "id" in request.path_params else "/*"
     if app_id.endswith("/*"):
-        members = map(
-            scheduler.catalog.services.get, sorted(scheduler.catalog.below(ids.parent(app_id)))
-        )
-        apps = [each for each in members if each and each.app]
+        members = Access(scheduler, request).services(scheduler.catalog.below(ids.parent(app_id)))
+        apps = [each for each in members if each.app]
     else:
-        apps = [find_service(scheduler, app_id, "app")]
+        apps = [find_service(scheduler, request, "app")]
     if request.headers.get("accept", "").startswith("text/plain"):
         return PlainTextResponse("".join(_lines(scheduler, apps)))
     tasks = [task_json(app, each) for app in apps for each in _instances(scheduler, app.id)]
@@ -41,7 +40,7 @@ def list_tasks(scheduler: ServicesScheduler, request: Request) -> Response:
 
 def kill_app_tasks(scheduler: ServicesScheduler, request: Request) -> Response | Json:
     """Kill all tasks of an app, or those on the host that `host` names."""
-    app, host = find_service(scheduler, path_id(request), "app"), request.query_params.get("host")
+    app, host = find_service(scheduler, request, "app"), request.query_params.get("host")
     instances = [
         each
         for each in _instances(scheduler, app.id)
@@ -53,7 +52,7 @@ def kill_app_tasks(scheduler: ServicesScheduler, request: Request) -> Response |
 
 def kill_task(scheduler: ServicesScheduler, request: Request) -> Response | Json:
     """Kill one task of an app."""
-    app = find_service(scheduler, path_id(request), "app")
+    app = find_service(scheduler, request, "app")
     (instance,) = find_instances(
         scheduler.instances.in_group(app.id), [request.path_params["task"]]
     )
@@ -82,6 +81,14 @@ def find_instances(instances: Iterable[Instance], task_ids: Sequence[str]) -> li
     return [known[each] for each in dict.fromkeys(task_ids)]
 
 
+def kill(scheduler: ServicesScheduler, request: Request, instances: list[Instance]) -> None:
+    """Kill the instances, and with the parameter `wipe` delete their volumes. Raises: HttpError."""
+    access, wipes = Access(scheduler, request), flag(request, "wipe")
+    access.require_for_kill(instances, wipes=wipes)
+    access.audit_kill("wipe" if wipes else "kill", instances)
+    scheduler.kill(instances, wipes=wipes)
+
+
 def _kill(
     scheduler: ServicesScheduler, request: Request, instances: list[Instance]
 ) -> Response | None:
@@ -89,10 +96,14 @@ def _kill(
     scales, wipes = flag(request, "scale"), flag(request, "wipe")
     if scales and wipes:
         raise HttpError(400, "scale and wipe cannot both be true")
-    if scales:
-        return deployed(scheduler.kill_and_scale(instances, is_forced=flag(request, "force")))
-    scheduler.kill(instances, wipes=wipes)
-    return None
+    if not scales:
+        kill(scheduler, request, instances)
+        return None
+    access = Access(scheduler, request)
+    access.require_for_kill(instances, wipes=False)
+    deployment = scheduler.kill_and_scale(instances, is_forced=flag(request, "force"))
+    access.audit_kill("kill and scale down", instances)
+    return deployed(deployment)
 
 
 def _instances(scheduler: ServicesScheduler, app_id: str) -> list[Instance]:

@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 
 from schedulers.sdk.http import Request
+from schedulers.services.api.permissions import Access
 from schedulers.services.definitions.decoding import Json
 from schedulers.services.endpoints import Endpoint
 from schedulers.services.scheduler import ServicesScheduler
@@ -22,7 +23,12 @@ async def list_endpoints(scheduler: ServicesScheduler, request: Request) -> Json
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(WAIT_S):
                 await endpoints.changed(endpoints.revision)
-    return {"index": index(), "endpoints": [_endpoint_json(each) for each in endpoints.all()]}
+    visible = (
+        each
+        for service in Access(scheduler, request).services()
+        for each in endpoints.of(service.id)
+    )
+    return {"index": index(), "endpoints": list(map(_endpoint_json, visible))}
 
 
 def _endpoint_json(endpoint: Endpoint) -> Json:

@@ -9,12 +9,10 @@ import httpx
 import pytest
 
 from protocol.credentials import load_credentials
-from quorate.cli.commands.frameworks import discovery
 from quorate.cli.commands.frameworks.client import ApiError, SchedulerClient
 from quorate.cli.commands.frameworks.options import SchedulerTarget
 from quorate.cli.dev.processes import free_ports
 from quorate.cli.target import CommandError
-from schedulers.sdk import replica
 from schedulers.sdk.http.bodies import BODY_BYTES_MAX, DEPTH_MAX
 from tests.support.clusters import running_cluster, wait_for
 
@@ -129,7 +127,6 @@ def test_errors_are_json(replicas):
         assert raised.value.status == status and raised.value.body["message"]
     with pytest.raises(CommandError, match="no scheduler named other"):
         replicas.client("other").get("/notes")
-    assert discovery.ADDRESS_LABEL == replica.ADDRESS_LABEL
 
 
 def test_streams_end_when_a_paused_leader_is_replaced(replicas):
@@ -160,4 +157,4 @@ def test_client_follows_a_failover_and_sigterm_exits_cleanly(replicas):
     assert replicas.processes[leader].wait() == 0
     assert next(events) == ("", None)
     events.close()
-    assert client.get("/notes")["kept"] == NOTE and client.url == standby
+    assert client.get("/notes")["kept"] == NOTE and client.url == standby.replace("http", "https")

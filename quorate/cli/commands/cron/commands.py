@@ -56,6 +56,7 @@ def serve(
     from quorate.cli.commands.frameworks.serve import run_scheduler
     from schedulers.cron.api import ROUTES
     from schedulers.cron.channels import Mail, Webhook
+    from schedulers.cron.metrics import samples
     from schedulers.cron.notifications import Channel
     from schedulers.cron.scheduler import CronScheduler
 
@@ -69,7 +70,8 @@ def serve(
         channels += [Mail(mail_server, mail_from, password)] if mail_server else []
     except ValueError as error:
         raise MisuseError(f"--mail-server or --mail-from: {error}") from None
-    run_scheduler(options, partial(CronScheduler, channels=channels), ROUTES)
+    make_scheduler = partial(CronScheduler, channels=channels)
+    run_scheduler(options, make_scheduler, ROUTES, kind="cron", samples=samples)
 
 
 @app.command("apply")

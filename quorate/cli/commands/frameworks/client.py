@@ -1,16 +1,20 @@
 """An HTTP client for a replicated scheduler, which follows failovers."""
 
-import base64
 import http.client
 import json
+import ssl
 import time
 from collections.abc import Iterator, Mapping
 from contextlib import closing
 from typing import Any
 from urllib.parse import quote, urlencode, urlsplit
 
-from protocol.credentials import CredentialsError, load_credentials
-from protocol.messages.link import LinkRole
+from protocol.credentials import Credentials, CredentialsError, load_credentials
+from protocol.messages.operator import SchedulerToken
+from protocol.model.scheduler_labels import pinned_pem
+from protocol.security.tls import http_client_context
+from protocol.security.tls_settings import TlsError
+from quorate.cli.commands.frameworks.authorization import authorization
 from quorate.cli.commands.frameworks.options import SchedulerTarget
 from quorate.cli.target import CommandError, MisuseError, find_target
 
@@ -48,7 +52,12 @@ class SchedulerClient:
                 raise
             target = find_target(scheduler.masters, "", is_insecure=True)
         self.target = target  # The cluster.
-        self._headers = {} if target.is_insecure else _authorization(target.credentials)
+        try:
+            is_insecure, path = target.is_insecure, target.credentials
+            self._credentials = Credentials.insecure() if is_insecure else load_credentials(path)
+        except CredentialsError as error:
+            raise MisuseError(str(error)) from None
+        self._certificate, self._token = "", SchedulerToken()  # Both come from the masters.
 
     def request(
         self,
@@ -108,27 +117,39 @@ class SchedulerClient:
         headers: Mapping[str, str],
         is_idempotent: bool,
     ) -> tuple[http.client.HTTPConnection, http.client.HTTPResponse]:
-        headers = {"Content-Type": "application/json", **self._headers, **headers}
+        headers = {"Content-Type": "application/json", **headers}
         content = None if body is None else json.dumps(body).encode()
         target = quote(path, errors="replace") + (f"?{urlencode(query, True)}" if query else "")
         deadline = time.monotonic() + DEADLINE_S
+        rejections = 0
         while True:
             connection, prefix = self._make_connection()
+            is_encrypted = isinstance(connection, http.client.HTTPSConnection)
+            login = authorization(
+                self._credentials, self._token, connection.host, is_encrypted=is_encrypted
+            )
             may_be_applied = False
             try:
                 connection.connect()
                 connection.sock.settimeout(READ_RESPONSE_S if method == "GET" else RESPONSE_S)
                 may_be_applied = True
-                connection.request(method, prefix + target, content, headers)
+                connection.request(method, prefix + target, content, headers | login)
                 response = connection.getresponse()
                 if response.status < 300:
                     return connection, response
                 error = ApiError(response.status, _decode(response))
-                if response.status != 503:
+                # A token expires, and a new leader of the masters does not know it.
+                rejections += response.status == 401
+                is_stale = response.status == 401 and bool(self._token.token) and rejections == 1
+                if response.status != 503 and not is_stale:
                     connection.close()
                     raise error
-                may_be_applied, reason = not response.getheader(NOT_APPLIED_HEADER), str(error)
+                may_be_applied = not is_stale and not response.getheader(NOT_APPLIED_HEADER)
+                reason = str(error)
             except (OSError, http.client.HTTPException) as failure:
+                if advice := self._explain_tls_failure(failure):
+                    connection.close()
+                    raise CommandError(f"cannot connect to {self.url}: {advice}") from None
                 reason = getattr(failure, "strerror", "") or str(failure)
             connection.close()
             where = f"the scheduler {self._scheduler.name} at {self.url}"
@@ -149,30 +170,35 @@ class SchedulerClient:
         if not self.url:
             from quorate.cli.commands.frameworks.discovery import find_scheduler
 
-            self.url = find_scheduler(self._scheduler, self.target)
-        kinds = {"http": http.client.HTTPConnection, "https": http.client.HTTPSConnection}
+            self.url, self._certificate, self._token = find_scheduler(self._scheduler, self.target)
         try:
             url = urlsplit(self.url if "://" in self.url else f"http://{self.url}")
-            if url.scheme in kinds and url.hostname:
-                host = url.hostname.encode("idna").decode()
-                port = url.port or (443 if url.scheme == "https" else 80)
-                return kinds[url.scheme](host, port, timeout=CONNECT_S), url.path.rstrip("/")
+            host, prefix = (url.hostname or "").encode("idna").decode(), url.path.rstrip("/")
+            if host and url.scheme == "http":
+                return http.client.HTTPConnection(host, url.port or 80, CONNECT_S), prefix
+            if host and url.scheme == "https":
+                context = http_client_context(self._credentials.tls, pinned_pem(self._certificate))
+                if self._scheduler.url:  # A proxy in front of the scheduler may lack TLS 1.3.
+                    context.minimum_version = ssl.TLSVersion.TLSv1_2
+                connection = http.client.HTTPSConnection(
+                    host, url.port or 443, timeout=CONNECT_S, context=context
+                )
+                return connection, prefix
+        except TlsError as error:
+            raise MisuseError(str(error)) from None
         except (ValueError, http.client.InvalidURL):
             pass
         raise MisuseError(f"{self.url!r} is not a scheduler's URL; expected http://HOST:PORT")
 
-
-def _authorization(path: str) -> dict[str, str]:
-    try:
-        credentials = load_credentials(path)
-        is_operator = any(
-            credentials.may(each, LinkRole.OPERATOR) for each in credentials.principals
-        )
-        name = credentials.principal_for(LinkRole.OPERATOR if is_operator else LinkRole.FRAMEWORK)
-    except CredentialsError as error:
-        raise MisuseError(str(error)) from None
-    token = base64.b64encode(f"{name}:{credentials.secret_of(name)}".encode()).decode()
-    return {"Authorization": f"Basic {token}"}
+    def _explain_tls_failure(self, failure: Exception) -> str:
+        """Return the cause and the remedy of a TLS failure that a retry cannot overcome, or ""."""
+        # A generated certificate changes when its replica restarts, so that failure is retried.
+        if isinstance(failure, ssl.SSLCertVerificationError) and not pinned_pem(self._certificate):
+            remedy = "; leave out --url if it is a generated one" if self._scheduler.url else ""
+            return f"{failure.verify_message}; set tls_ca to the CA of its certificate{remedy}"
+        if isinstance(failure, ssl.SSLError) and "CERTIFICATE_REQUIRED" in str(failure):
+            return "it requires a client certificate; set tls_cert and tls_key in the credentials"
+        return ""
 
 
 def _decode(response: http.client.HTTPResponse) -> Any:

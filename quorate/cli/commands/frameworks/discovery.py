@@ -1,31 +1,77 @@
-"""Find a scheduler's HTTP address through the masters."""
+"""Find a scheduler's HTTP address through the masters, and get a token for it."""
 
-from protocol.messages.operator import ListFrameworks
-from quorate.cli.client import fetch_list, run
+from typing import NamedTuple
+
+from protocol.messages.operator import (
+    FrameworkView,
+    IssueSchedulerToken,
+    ListFrameworks,
+    ListMasters,
+    Masters,
+    SchedulerToken,
+)
+from protocol.model.scheduler_labels import ADDRESS_LABEL, CERTIFICATE_LABEL
+from protocol.transport.operator_client import OperatorClient
+from quorate.cli.client import connect, list_all, run, send_over
 from quorate.cli.commands.frameworks.options import SchedulerTarget
 from quorate.cli.target import CommandError, Target
 
-ADDRESS_LABEL = "quorate.http"  # as in schedulers.sdk.replica, which is slow to import
+
+class Found(NamedTuple):
+    """A scheduler's URL, its published certificate, and the user's token for it."""
+
+    url: str
+    certificate: str = ""
+    token: SchedulerToken = SchedulerToken()
 
 
-def find_scheduler(scheduler: SchedulerTarget, target: Target) -> str:
-    """Return the URL that the scheduler's latest leader has published. Raises: CommandError."""
+def find_scheduler(scheduler: SchedulerTarget, target: Target) -> Found:
+    """Return the endpoint that the scheduler's latest leader has published.
+
+    Raises: CommandError.
+    """
+
+    async def find() -> Found:
+        client = await connect(target)
+        try:
+            view = _choose(scheduler, await list_all(client, ListFrameworks()))
+            labels = {each.name: each.value for each in view.labels}
+            certificate = labels.get(CERTIFICATE_LABEL, "")
+            found = Found(
+                f"http{'s' if certificate else ''}://{labels[ADDRESS_LABEL]}", certificate
+            )
+            if target.is_insecure or not await _has_access_control(client):
+                return found
+            request = IssueSchedulerToken(framework_id=view.framework_id)
+            return found._replace(token=await send_over(client, request, SchedulerToken))
+        finally:
+            await client.close()
+
+    return run(find())
+
+
+async def _has_access_control(client: OperatorClient) -> bool:
+    if await client.is_encrypted():
+        return True
+    listing = await client.ask(ListMasters())
+    return not isinstance(listing, Masters) or listing.has_access_control
+
+
+def _choose(scheduler: SchedulerTarget, views: list[FrameworkView]) -> FrameworkView:
     found = [
-        (view, label.value)
-        for view in run(fetch_list(target, ListFrameworks()))
-        for label in view.labels
-        if view.name == scheduler.name and label.name == ADDRESS_LABEL
+        view
+        for view in views
+        if view.name == scheduler.name and any(each.name == ADDRESS_LABEL for each in view.labels)
     ]
     if not found:
         raise CommandError(
             f"no scheduler named {scheduler.name} is registered; start one with "
             f"`quorate {scheduler.group} serve`, or pass --scheduler NAME or --url URL"
         )
-    # Any principal can register this name, and the address will receive the user's secret.
-    if len(principals := sorted({view.principal for view, _ in found})) > 1:
+    # Any principal can register this name, and the address will receive the user's definitions.
+    if len(principals := sorted({view.principal for view in found})) > 1:
         raise CommandError(
             f"the principals {', '.join(principals)} each run a scheduler named {scheduler.name}; "
             "choose one with --url URL"
         )
-    _, address = max(found, key=lambda each: (each[0].state == "connected", each[0].subscribed_ns))
-    return f"http://{address}"
+    return max(found, key=lambda view: (view.state == "connected", view.subscribed_ns))

@@ -1,17 +1,20 @@
 """The options that the commands of all frameworks share. This module imports nothing heavy."""
 
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Annotated, Literal
 
 import typer
 
+from protocol.parsing.text_files import expand_home
+from protocol.security.tls_settings import TlsSettings
 from protocol.support.flag_values import duration_flag
 from protocol.support.flags import Command, Principal, with_option_group
 from quorate.cli.options import Credentials, Insecure, Masters
 from quorate.cli.target import Target, find_target
 
 LEASE_S = 1.5
+TLS = "TLS and Kerberos"
 
 Name = Annotated[
     str,
@@ -46,7 +49,7 @@ NoHttpAuth = Annotated[
     bool,
     typer.Option(
         "--no-http-auth",
-        help="Accept HTTP requests without credentials. Any client can then run tasks.",
+        help="Accept HTTP requests without credentials, with all permissions of the scheduler.",
     ),
 ]
 Lease = Annotated[
@@ -55,6 +58,50 @@ Lease = Annotated[
         metavar="DURATION",
         parser=duration_flag(0.5, 60),
         help="The leader's lease. A standby takes over this long after the leader fails or stalls.",
+    ),
+]
+Metrics = Annotated[
+    str,
+    typer.Option(
+        metavar="HOST:PORT",
+        help="Serve Prometheus metrics, /health and /ready on this address.",
+        show_default="off",
+    ),
+]
+
+
+def _file_option(text: str) -> typer.models.OptionInfo:
+    option: typer.models.OptionInfo = typer.Option(metavar="FILE", help=text, rich_help_panel=TLS)
+    return option
+
+
+TlsCert = Annotated[
+    str,
+    _file_option("The HTTPS certificate chain, in place of a generated one. SIGHUP reloads it."),
+]
+TlsKey = Annotated[
+    str, _file_option("The private key of --http-tls-cert, if it is not in that file.")
+]
+TlsCa = Annotated[
+    str, _file_option("The CA that signs the certificates of HTTPS clients and of other replicas.")
+]
+Keytab = Annotated[
+    str, _file_option("Accept Kerberos tickets for the key of HTTP/HOST in this file.")
+]
+ClientAuth = Annotated[
+    bool,
+    typer.Option(
+        "--http-tls-client-auth",
+        help="Accept only HTTPS clients with a certificate that --tls-ca signed.",
+        rich_help_panel=TLS,
+    ),
+]
+RequireTls = Annotated[
+    bool,
+    typer.Option(
+        "--require-tls",
+        help="Refuse plain HTTP from other machines. `require_tls` in the credentials implies it.",
+        rich_help_panel=TLS,
     ),
 ]
 LogFormat = Annotated[Literal["console", "json"], typer.Option(help="The format of log lines.")]
@@ -91,6 +138,8 @@ class ServeOptions:
     authenticates: bool = True
     log_format: str = "console"
     lease_s: float = LEASE_S
+    metrics: str = ""
+    tls: TlsSettings = field(default_factory=TlsSettings)  # of the listeners
 
 
 @dataclass(frozen=True, slots=True)
@@ -122,10 +171,35 @@ def serve_options(
         no_http_auth: NoHttpAuth = False,
         lease: Lease = default_lease_s,
         log_format: LogFormat = "console",
+        metrics: Metrics = "",
+        require_tls: RequireTls = False,
+        http_tls_cert: TlsCert = "",
+        http_tls_key: TlsKey = "",
+        http_tls_client_auth: ClientAuth = False,
+        tls_ca: TlsCa = "",
+        kerberos_keytab: Keytab = "",
     ) -> ServeOptions:
         target, listed = find_target(masters, credentials, insecure), tuple(roles or ["default"])
+        tls = TlsSettings(
+            require_tls=require_tls,
+            tls_ca=expand_home(tls_ca),
+            tls_cert=expand_home(http_tls_cert),
+            tls_key=expand_home(http_tls_key),
+            tls_client_auth=http_tls_client_auth,
+            kerberos_keytab=expand_home(kerberos_keytab),
+        )
         return ServeOptions(
-            target, name, listen, advertise, listed, principal, not no_http_auth, log_format, lease
+            target,
+            name,
+            listen,
+            advertise,
+            listed,
+            principal,
+            not no_http_auth,
+            log_format,
+            lease,
+            metrics,
+            tls,
         )
 
     return with_option_group(gather)

@@ -2,13 +2,23 @@
 
 import asyncio
 import contextlib
-from collections.abc import Callable, Coroutine, Sequence
+import re
+from collections.abc import Callable, Coroutine, Iterable, Sequence
+from dataclasses import replace
+from functools import partial
 from typing import Any, TypeVar
 
 import uvloop
 
 from observability import logs
+from observability.metrics.schedulers import Sample
+from protocol.credentials import Credentials
 from protocol.errors import Denied
+from protocol.parsing.addresses import parse_address
+from protocol.security import delegation
+from protocol.security.kerberos import KerberosError
+from protocol.security.tls_settings import TlsError, TlsSettings
+from protocol.support.library_logging import log
 from protocol.support.stop_signals import handle_stop_signals
 from quorate.cli.commands.frameworks.options import ServeOptions
 from quorate.cli.target import CommandError, MisuseError
@@ -16,6 +26,8 @@ from rlog.client import Refusal
 from schedulers.identity import Framework, load_secrets
 from schedulers.sdk import DeclarativeScheduler, Replica, Term
 from schedulers.sdk.http import LocalRoute, Route, listen, serve_replica
+from schedulers.sdk.http.server import listener_settings
+from schedulers.sdk.metrics import serve_metrics
 
 S = TypeVar("S", bound=DeclarativeScheduler)
 
@@ -25,15 +37,20 @@ def run_scheduler(
     make_scheduler: Callable[[Term], S],
     routes: Sequence[Route[S] | LocalRoute[S]],
     *companions: Callable[[Replica[S]], Coroutine[Any, Any, None]],
+    kind: str = "",
+    samples: Callable[[S], Iterable[Sample]] = lambda _: (),
 ) -> None:
     """Serve until SIGTERM or SIGINT. Tasks keep running afterwards.
 
     Each companion runs beside the replica, whether it leads or not. Its exception ends the process.
+    `kind` names the API for the console, and `samples` reads a leader's metrics.
     Raises: CommandError, OSError.
     """
     logs.configure(options.log_format)
     try:
-        uvloop.run(_serve(options, make_scheduler, routes, companions))
+        uvloop.run(_serve(options, make_scheduler, routes, companions, kind, samples))
+    except (TlsError, KerberosError) as error:
+        raise MisuseError(_with_flag_names(str(error))) from None
     except (Denied, Refusal) as error:
         message = f"the masters refused the scheduler {options.name}: {error}"
         if isinstance(error, Refusal) and error.reason == "OTHER_OWNER":
@@ -46,6 +63,8 @@ async def _serve(
     make_scheduler: Callable[[Term], S],
     routes: Sequence[Route[S] | LocalRoute[S]],
     companions: Sequence[Callable[[Replica[S]], Coroutine[Any, Any, None]]],
+    kind: str,
+    samples: Callable[[S], Iterable[Sample]],
 ) -> None:
     target = options.target
     try:
@@ -62,9 +81,20 @@ async def _serve(
         )
     except ValueError as error:
         raise MisuseError(str(error)) from None
+    if kind:
+        replica.add_label(delegation.KIND_LABEL, kind)
+    tls = _listener_settings(options.tls, framework.credentials)
+    if not options.authenticates and not framework.credentials.is_insecure:
+        log.warning("with --no-http-auth, every client has the scheduler's permissions")
+    if options.metrics:
+        try:
+            host, port = parse_address(options.metrics)
+        except ValueError as error:
+            raise MisuseError(f"--metrics: {error}") from None
+        companions = (*companions, partial(serve_metrics, host, port, tls, samples))
     stop = asyncio.Event()
     handle_stop_signals(lambda _: stop.set())
-    serving = serve_replica(replica, routes, listener, authenticates=options.authenticates)
+    serving = serve_replica(replica, routes, listener, authenticates=options.authenticates, tls=tls)
     coroutines = (serving, stop.wait(), *(each(replica) for each in companions))
     tasks = [asyncio.ensure_future(each) for each in coroutines]
     await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
@@ -74,3 +104,22 @@ async def _serve(
     for task in tasks:
         with contextlib.suppress(asyncio.CancelledError):
             task.result()
+
+
+def _listener_settings(flags: TlsSettings, credentials: Credentials) -> TlsSettings:
+    inherited = listener_settings(credentials)
+    if flags == TlsSettings():
+        return inherited
+    require_tls = flags.require_tls or inherited.require_tls
+    return replace(flags, require_tls=require_tls, tls_ca=flags.tls_ca or inherited.tls_ca)
+
+
+def _with_flag_names(message: str) -> str:
+    """Replace the names of TLS settings in an error by the flags of `serve`."""
+
+    def flag(name: re.Match[str]) -> str:
+        prefix = "--" if name[0] in ("tls_ca", "kerberos_keytab") else "--http-"
+        return prefix + name[0].replace("_", "-")
+
+    names = r"(?<!\S)(tls_(ca|cert|key|client_auth)|kerberos_keytab)(?=:| )"
+    return re.sub(names, flag, message)

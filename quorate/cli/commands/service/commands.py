@@ -38,9 +38,10 @@ def serve(options: ServeOptions) -> None:
     """Start a replica of the services scheduler, which serves Marathon's REST API."""
     from quorate.cli.commands.frameworks.serve import run_scheduler
     from schedulers.services.api.routes import ROUTES
+    from schedulers.services.metrics import samples
     from schedulers.services.scheduler import ServicesScheduler
 
-    run_scheduler(options, ServicesScheduler, ROUTES)
+    run_scheduler(options, ServicesScheduler, ROUTES, kind="services", samples=samples)
 
 
 @app.command("apply")

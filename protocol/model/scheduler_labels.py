@@ -1,0 +1,27 @@
+"""The framework labels with which a scheduler publishes its HTTP API."""
+
+import ipaddress
+
+ADDRESS_LABEL = "quorate.http"  # The leader's `host:port`.
+# The leader's generated certificate as PEM, or `SIGNED_BY_CA`. It is absent without TLS.
+CERTIFICATE_LABEL = "quorate.https"
+SIGNED_BY_CA = "ca"
+TOKEN_SCHEME = "Bearer"  # noqa: S105 - The `Authorization` scheme of a `SchedulerToken`.
+
+
+def pinned_pem(certificate: str) -> str:
+    """Return the certificate that a client must insist on, or "" if it verifies through a CA."""
+    return "" if certificate == SIGNED_BY_CA else certificate
+
+
+def is_loopback(address: str) -> bool:
+    """Return whether traffic to a host or a `host:port` stays on this machine."""
+    if address.startswith("["):
+        address = address[1:].partition("]")[0]
+    elif address.count(":") == 1:
+        address = address.partition(":")[0]
+    try:
+        parsed = ipaddress.ip_address(address)
+    except ValueError:
+        return address == "localhost"
+    return (getattr(parsed, "ipv4_mapped", None) or parsed).is_loopback
