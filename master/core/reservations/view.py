@@ -32,7 +32,7 @@ def view_reservations(
     if page is not None:
         found = page.take(found, _key_of)
     now_ns = max(now_ns and log_time_of(state, now_ns), state.now_ns)
-    return tuple(_view_reservation(state, *each, now_ns) for each in found)
+    return tuple(view_reservation(state, *each, now_ns) for each in found)
 
 
 def view_volumes(state: State, page: Page | None = None) -> tuple[VolumeView, ...]:
@@ -109,7 +109,7 @@ def _key_of(found: tuple[Agent, Reservation] | tuple[Agent, Volume]) -> str:
     return f"{agent.id}/{known.id}"
 
 
-def _view_reservation(
+def view_reservation(
     state: State, agent: Agent, known: Reservation, now_ns: int
 ) -> ReservationView:
     offers = (state.soft.offers[each] for each in state.soft.offers_by_agent.get(agent.id, ()))
