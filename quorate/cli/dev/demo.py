@@ -71,6 +71,7 @@ async def _run(masters: int, agents: int) -> int:
         directory,
         resources=f"cpus:{cpus};mem:1GiB",
         task_ports_from=TASK_PORTS_FROM,
+        is_secure=True,
     )
     demo = Demo(cluster, console)
     playing = asyncio.get_running_loop().create_task(demo.run())

@@ -29,7 +29,8 @@ def run_dev(masters: int, agents: int, directory: str) -> None:
         raise CommandError(f"a dev cluster is already running at {','.join(running.masters)}")
     path = Path(directory or tempfile.mkdtemp(prefix="quorate-dev-")).absolute()
     silence_logging()
-    uvloop.run(_run(EmbeddedCluster(masters, agents, path, PORT_FIRST)))
+    cluster = EmbeddedCluster(masters, agents, path, PORT_FIRST, is_secure=True, has_console=True)
+    uvloop.run(_run(cluster))
 
 
 async def _run(cluster: EmbeddedCluster) -> None:
@@ -89,6 +90,7 @@ def _print_usage(cluster: EmbeddedCluster) -> None:
     _say(
         f"""running; files and logs in {cluster.directory}
 pids: {pids}
+console:                 http://{cluster.console}/
 services (Marathon API): http://{services}/v2/apps
 cron (Chronos API):      http://{cron}/v1/scheduler/jobs
 
@@ -100,7 +102,8 @@ In your other terminals, `quorate` finds this cluster automatically:
 For other programs:
   export QUORATE_MASTERS={",".join(target.masters)}
   export QUORATE_CREDENTIALS={target.credentials}
-HTTP clients log in as operator, with the secret in that file.
+The cluster requires TLS and enforces access rules. Its administrator is operator;
+the console and HTTP clients log in with the secret in that file.
 
 Press ctrl-C to stop the cluster.
 """

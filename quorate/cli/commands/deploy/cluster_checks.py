@@ -206,7 +206,7 @@ def check_masters(masters: Sequence[MasterView]) -> Iterator[DiagnosticCheck]:
     voters = [view for view in masters if view.member == "voter"]
     active = sum(view.is_reachable and bool(view.role) for view in voters)
     spare = active - (len(voters) // 2 + 1)
-    text = f"{active} of {count_of(len(voters), 'voter')} take part in the log"
+    text = f"the log has {count_of(active, 'active voter')} of {len(voters)}"
     if not any(view.role == "leader" for view in masters):
         remedy = "start a majority of the masters, or all of them in a new or restored cluster"
         yield error("quorum", "there is no leader", remedy)
@@ -215,7 +215,7 @@ def check_masters(masters: Sequence[MasterView]) -> Iterator[DiagnosticCheck]:
     elif len(voters) % 2 == 0:
         yield warning("quorum", f"{text}; an even number adds no safety", "add or remove a master")
     else:
-        yield ok("quorum", f"{text}, which tolerates {count_of(spare, 'failure')}")
+        yield ok("quorum", f"{text}, and tolerates {count_of(spare, 'failure')}")
     for view in masters:
         if not view.is_reachable:
             report = error if view.member == "voter" or not voters else warning
