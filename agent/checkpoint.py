@@ -12,9 +12,10 @@ from agent.core import deadlines, machine
 from agent.core.effects import Effect
 from agent.core.events import CheckpointBatch, CheckpointEvent
 from agent.core.machine import Command
-from agent.core.state import GRACE_NS, State
+from agent.core.state import GRACE_NS, State, TaskRecord
 from agent.core.status_updates import Inventory, Outcome, TakeOver, Tick
 from protocol.errors import CorruptLog, QuorateError
+from protocol.messages.values import TASK_TOTALS_UNSET
 from rlog.apply.loop import ApplyLoop
 from rlog.core.snapshot_keys import check_keys
 
@@ -62,8 +63,9 @@ class Checkpoint:
         return batch.stamp_ns, batch.events
 
     def dump(self, state: State) -> bytes:
+        tasks = {launch: _without_totals(record) for launch, record in state.tasks.items()}
         return bytes([DUMP_VERSION]) + msgspec.msgpack.encode(
-            replace(state, retry_ns=0, checked={}, awaited={}, leaderless_ns=0)
+            replace(state, tasks=tasks, retry_ns=0, checked={}, awaited={}, leaderless_ns=0)
         )
 
     def load(self, content: bytes) -> State:
@@ -76,6 +78,17 @@ class Checkpoint:
             raise CorruptLog(f"the snapshot cannot be read: {error}") from error
         state.grace_ns = self._kill_grace_ns
         return state
+
+
+def _without_totals(record: TaskRecord) -> TaskRecord:
+    """Drop an ended task's totals, with which release 0.1.0 would refuse the snapshot.
+
+    They are lost only if the agent also restarts before a master acknowledges the status.
+    """
+    if not record.newest.usage.is_measured:
+        return record
+    newest = replace(record.newest, usage=TASK_TOTALS_UNSET)
+    return replace(record, newest=newest, pending=[*record.pending[:-1], newest])
 
 
 async def submit(loop: CheckpointLoop, command: Command) -> object:

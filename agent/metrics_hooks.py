@@ -4,6 +4,7 @@ from collections.abc import Sequence
 from typing import Protocol
 
 from protocol.messages.agent import FrameworkUsage
+from protocol.messages.values import ContainerUsage
 from rlog.metrics_hooks import LoopHooks, NullLoopHooks
 
 
@@ -36,6 +37,9 @@ class AgentHooks(LoopHooks, Protocol):
 
     def usage(self, frameworks: Sequence[FrameworkUsage]) -> None:
         """Report the current usage of each framework's running containers."""
+
+    def usage_grew(self, growth: ContainerUsage) -> None:
+        """Count the increase of all containers' counters since the previous sample."""
 
     def sandboxes_removed(self, count: int) -> None:
         """Count garbage-collected sandboxes."""
@@ -75,6 +79,9 @@ class NullAgentHooks(NullLoopHooks):
         return
 
     def usage(self, frameworks: Sequence[FrameworkUsage]) -> None:
+        return
+
+    def usage_grew(self, growth: ContainerUsage) -> None:
         return
 
     def sandboxes_removed(self, count: int) -> None:

@@ -2,7 +2,7 @@
 
 from typing import Protocol
 
-from protocol.messages.agent import FrameworkUsage
+from protocol.messages.agent import AgentUsage, FrameworkUsage
 from protocol.model.ids import AgentId
 from rlog.metrics_hooks import LogHooks, LoopHooks, NullLogHooks, NullLoopHooks
 
@@ -25,6 +25,9 @@ class MasterHooks(LoopHooks, LogHooks, Protocol):
     def usage(self, agent: AgentId, frameworks: tuple[FrameworkUsage, ...]) -> None:
         """Record the per-framework resource usage that an agent reported."""
 
+    def usage_reported(self, agent: AgentId, report: AgentUsage) -> None:
+        """Count the resource usage that an agent reported."""
+
     def agent_lost(self, agent: AgentId) -> None:
         """Discard the usage of an agent that has disconnected."""
 
@@ -45,6 +48,9 @@ class NullMasterHooks(NullLoopHooks, NullLogHooks):
         return
 
     def usage(self, agent: AgentId, frameworks: tuple[FrameworkUsage, ...]) -> None:
+        return
+
+    def usage_reported(self, agent: AgentId, report: AgentUsage) -> None:
         return
 
     def agent_lost(self, agent: AgentId) -> None:

@@ -1,6 +1,6 @@
 """Hooks through which the log and the apply loop report metrics. The defaults do nothing."""
 
-from typing import Protocol
+from typing import Any, Protocol
 
 
 class LoopHooks(Protocol):
@@ -8,6 +8,9 @@ class LoopHooks(Protocol):
 
     def batch(self, commands: int, events: int) -> None:
         """Record the number of commands in one batch and of the events that they logged."""
+
+    def decided(self, state: Any, decision: Any) -> None:
+        """Observe a decision before it is applied to `state`. This must not raise."""
 
     def queued(self, commands: int) -> None:
         """Record the number of commands that are still queued after a batch."""
@@ -35,6 +38,9 @@ class NullLoopHooks:
     """Discards the metrics of an apply loop."""
 
     def batch(self, commands: int, events: int) -> None:
+        return
+
+    def decided(self, state: Any, decision: Any) -> None:
         return
 
     def queued(self, commands: int) -> None:

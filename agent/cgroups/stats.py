@@ -114,6 +114,12 @@ def _memory_peak(content: bytes, found: Found) -> None:
 def _memory_split_v1(content: bytes, found: Found) -> None:
     found["memory_rss_bytes"] = number_after(content, b"total_rss ")
     found["memory_cache_bytes"] = number_after(content, b"total_cache ")
+    _working_set(number_after(content, b"total_inactive_file "), found)
+
+
+def _working_set(inactive_file_bytes: int, found: Found) -> None:
+    """Subtract the reclaimable page cache from the total, which is read first."""
+    found["working_set_bytes"] = max(0, found.get("memory_bytes", 0) - inactive_file_bytes)
 
 
 def _pids(content: bytes, found: Found) -> None:
@@ -142,6 +148,7 @@ def _memory_split_v2(content: bytes, found: Found) -> None:
     content = b"\n" + content  # Match at line starts, because other keys end in "anon" and "file".
     found["memory_rss_bytes"] = number_after(content, b"\nanon ")
     found["memory_cache_bytes"] = number_after(content, b"\nfile ")
+    _working_set(number_after(content, b"\ninactive_file "), found)
 
 
 def _io_v2(content: bytes, found: Found) -> None:

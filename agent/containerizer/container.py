@@ -74,7 +74,12 @@ def describe_exit(record: ExitRecord, usage: ContainerUsage = CONTAINER_USAGE_UN
         memory_peak_bytes=record.memory_peak_bytes,
         is_out_of_memory=is_out_of_memory,
         message=message,
-        usage=replace(usage, cpu_ns=record.cpu_ns),
+        usage=replace(
+            usage,
+            cpu_ns=record.cpu_ns,
+            memory_peak_bytes=record.memory_peak_bytes,
+            oom_kills=record.oom_kills,
+        ),
     )
 
 
@@ -115,7 +120,12 @@ def measure_process(pid: int) -> ContainerUsage:
         return ContainerUsage()
     ticks = sum(int(field) for field in fields[11:15])
     resident_bytes = int(fields[21]) * PAGE_BYTES
-    return ContainerUsage(cpu_ns=ticks * TICK_NS, memory_bytes=resident_bytes, pids=1)
+    return ContainerUsage(
+        cpu_ns=ticks * TICK_NS,
+        memory_bytes=resident_bytes,
+        working_set_bytes=resident_bytes,
+        pids=1,
+    )
 
 
 SUPERVISOR_END_S = 2.0  # The time for a supervisor to kill its container before the agent does.

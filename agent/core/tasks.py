@@ -22,7 +22,13 @@ from agent.core.status_updates import Decided, Outcome, find_live, next_status, 
 from agent.core.volumes import validate_volume_mounts
 from protocol.messages.agent import Launch
 from protocol.messages.executor import LaunchInExecutor
-from protocol.messages.values import TaskReason, TaskState, TaskStatus
+from protocol.messages.values import (
+    TASK_TOTALS_UNSET,
+    TaskReason,
+    TaskState,
+    TaskStatus,
+    TaskTotals,
+)
 from protocol.model.container_validation import validate_container, validate_mount_paths
 from protocol.model.ids import check_id, task_key
 from protocol.model.port_mappings import validate_network
@@ -67,6 +73,7 @@ class ContainerEnded:
     is_out_of_memory: bool = False
     is_lost: bool = False
     message: str = ""
+    totals: TaskTotals = TASK_TOTALS_UNSET
 
 
 def decide_launch(state: State, command: AcceptLaunch, now_ns: int) -> Outcome:
@@ -183,7 +190,10 @@ def ended_status(record: TaskRecord, ended: ContainerEnded, now_ns: int) -> Task
     else:
         kind, reason = TaskState.FAILED, TaskReason.COMMAND_EXITED
     status = next_status(record, kind, reason, text, now_ns)
-    return replace(status, exit_code=ended.exit_code, signal=ended.signal)
+    totals = ended.totals
+    if totals.is_measured and record.started_ns:
+        totals = replace(totals, run_ns=max(0, now_ns - record.started_ns))
+    return replace(status, exit_code=ended.exit_code, signal=ended.signal, usage=totals)
 
 
 def end_task(state: State, record: TaskRecord, status: TaskStatus, now_ns: int) -> Decided:

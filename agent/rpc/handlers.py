@@ -28,6 +28,7 @@ from protocol.messages.agent import (
     RegisterAgent,
     RemoveVolumes,
     ResizeTasks,
+    UsageCounted,
 )
 from protocol.messages.values import TaskStatus
 from protocol.model.ids import task_key
@@ -53,6 +54,8 @@ class Handlers:
         self._registration = registration
         self._registrations = 0
         self.on_framework_message: Callable[[int, bytes], None] = lambda executor, content: None
+        self.on_registered: Callable[[], None] = lambda: None
+        self.on_usage_counted: Callable[[int], None] = lambda number: None
         self.find_address: Callable[[], str] = lambda: registration.address
         session.on_leader = self.register
         session.on_message = self.handle
@@ -107,7 +110,10 @@ class Handlers:
             case AcknowledgeStatuses(acknowledgements):
                 for acknowledgement in acknowledgements:
                     self._submit(AcknowledgeStatus(acknowledgement))
+            case UsageCounted(number):
+                self.on_usage_counted(number)
             case AgentRegistered():
+                self.on_registered()
                 self._submit(JoinCluster(self._session.origin))
                 self._send_pending()
             case _:

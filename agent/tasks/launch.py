@@ -43,7 +43,7 @@ from agent.tasks.sandbox import (
 )
 from protocol.errors import Unavailable
 from protocol.messages.agent import Launch
-from protocol.messages.values import TaskDescription, TaskReason
+from protocol.messages.values import TaskDescription, TaskReason, TaskTotals
 from protocol.model.port_mappings import resolve_published
 from protocol.model.ranges import Ranges
 from protocol.model.task import members_of
@@ -361,6 +361,17 @@ def outcome_of(launch: int, found: Started | Exited | NotLaunched) -> Outcome:
         found = describe_unrunnable(found.step, found.text)
     if isinstance(found, NotLaunched):
         return LaunchFailed(launch, TaskReason.LAUNCH_FAILED, f"{found.step}: {found.text}")
+    return ended_of(launch, found)
+
+
+def ended_of(launch: int, found: Exited) -> ContainerEnded:
+    """Convert the containerizer's exit record to the core's command."""
+    totals = TaskTotals(
+        is_measured=bool(found.cpu_ns or found.memory_peak_bytes),
+        cpu_ns=found.cpu_ns,
+        memory_peak_bytes=found.memory_peak_bytes,
+        oom_kills=found.usage.oom_kills,
+    )
     return ContainerEnded(
         launch=launch,
         exit_code=found.exit_code,
@@ -368,4 +379,5 @@ def outcome_of(launch: int, found: Started | Exited | NotLaunched) -> Outcome:
         is_out_of_memory=found.is_out_of_memory,
         is_lost=found.was_lost,
         message=found.message,
+        totals=totals,
     )

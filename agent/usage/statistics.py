@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, fields, replace
+from functools import reduce
 from itertools import islice
 
 import structlog
@@ -16,7 +17,10 @@ from agent.disk.usage import measure
 from agent.metrics_hooks import AgentHooks
 from agent.paths import Paths
 from agent.rpc.master_session import Session
+from agent.usage.backlog import UsageBacklog
+from agent.usage.progress_file import ProgressFile
 from agent.usage.series import Series
+from agent.usage.workloads import COUNTERS, ZEROS, WorkloadMeter, add_counts, estimate_final_memory
 from protocol.messages.agent import AgentUsage, FrameworkUsage
 from protocol.messages.operator import ListUsage, TaskUsage, Usages
 from protocol.messages.values import CONTAINER_USAGE_UNSET, ContainerUsage
@@ -30,13 +34,6 @@ SAMPLES_PER_ITERATION = 16  # Samples per event loop iteration. Each one reads a
 SANDBOXES_PER_SWEEP = 8
 ENTRIES_MAX = 20_000  # Files measured per sandbox. The size of a larger sandbox is underestimated.
 USAGES_MAX = 500  # Tasks per response.
-GAUGES = frozenset(
-    (
-        *("memory_bytes", "memory_peak_bytes", "memory_rss_bytes", "memory_cache_bytes"),
-        *("pids", "processes", "disk_bytes", "stamp_ns"),
-    )
-)
-COUNTERS = tuple(each.name for each in fields(ContainerUsage) if each.name not in GAUGES)
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,8 +48,9 @@ class Sweep:
 class Statistics:
     """Samples every container each `interval_s` and keeps the recent samples.
 
-    The final usage of an exited container stays in its framework's sum until the master has
-    received it and the framework has no running container. Totals over time therefore miss no exit.
+    A report carries the growth of each workload's counters. For masters of release 0.1.0 it also
+    carries a running total per framework, in which an exited container stays until the master has
+    received it and the framework has no running container.
     """
 
     containerizer: Containerizer
@@ -63,11 +61,23 @@ class Statistics:
     paths: Paths
     on_sweep: Callable[[Sweep], AgentUsage] = lambda sweep: AgentUsage()  # Adds the slack estimate.
     series: Series = field(default_factory=Series)
+    clock_ns: Callable[[], int] = lambda: 0
+    meter: WorkloadMeter = field(default_factory=WorkloadMeter)
+    backlog: UsageBacklog = field(default_factory=UsageBacklog)
+    _progress: ProgressFile | None = None
     ended_usages: dict[Owner, ContainerUsage] = field(default_factory=dict)
     ended: dict[int, None] = field(default_factory=dict)  # Launches counted in `ended_usages`.
     # `ended_usages` as last sent to the master.
     _reported: dict[Owner, ContainerUsage] = field(default_factory=dict)
     _unmeasured: dict[int, None] = field(default_factory=dict)  # Sandboxes left in this round.
+
+    def resume(self, *, is_stored: bool) -> None:
+        """Continue from the previous process's counts. Call this before adopting containers."""
+        self.meter.began_ns = self.clock_ns()
+        if is_stored:
+            self._progress = ProgressFile(self.paths.work_dir / "usage", self.meter, self.backlog)
+        if self._progress is None or not self._progress.load():
+            self.meter.skip_past_usage(self.loop.state.tasks)
 
     def on_container_exit(self, launch: int, usage: ContainerUsage) -> None:
         """Add an exited container's final usage, or its last sample, to its framework's sum."""
@@ -79,9 +89,18 @@ class Statistics:
             before = self.ended_usages.get(owner, CONTAINER_USAGE_UNSET)
             self.ended_usages[owner] = add_usages((before, ContainerUsage(**grown)))
             self.ended[launch] = None
+            memory = estimate_final_memory(usage, self.series.samples_of(launch))
+            self.meter.observe(record, replace(memory, **grown), self.clock_ns())
+            self._save_soon()
 
     async def run(self) -> None:
-        """Sample periodically. The first sample is immediate, and is the metrics' baseline."""
+        """Sample periodically, starting immediately, and keep the progress file current."""
+        if self._progress is None:
+            await self._sample_periodically()
+        else:
+            await asyncio.gather(self._sample_periodically(), self._progress.run())
+
+    async def _sample_periodically(self) -> None:
         while True:
             try:
                 await self.sample()
@@ -113,8 +132,30 @@ class Statistics:
         self.hooks.tasks(len(state.live), len(state.unacknowledged))
         self.hooks.usage(frameworks)
         known = self.on_sweep(Sweep(last, self.series))
-        is_sent = self.session.send_usage(replace(known, frameworks=frameworks))
+        totals = () if self.backlog.is_acknowledged else frameworks
+        is_sent = self._send(replace(known, frameworks=totals), last)
         self._reported = dict(self.ended_usages) if is_sent else {}
+
+    def _send(self, report: AgentUsage, usages: Mapping[int, ContainerUsage]) -> bool:
+        """Close the interval, add its workloads to the report, and return whether it was sent."""
+        tasks, now_ns = self.loop.state.tasks, self.clock_ns()
+        for launch, usage in usages.items():
+            if launch in tasks and launch not in self.ended:
+                self.meter.observe(tasks[launch], usage, now_ns)
+        interval = self.meter.close_interval(now_ns, tasks)
+        growth = reduce(add_counts, (each.growth for each in interval.values()), ZEROS)
+        self.hooks.usage_grew(ContainerUsage(**dict(zip(COUNTERS, growth, strict=True))))
+        number, workloads = self.backlog.next_report(interval)
+        is_sent = self.session.send_usage(replace(report, number=number, workloads=workloads))
+        if is_sent:
+            self.backlog.mark_sent()
+        if workloads or number == 1:
+            self._save_soon()
+        return is_sent
+
+    def _save_soon(self) -> None:
+        if self._progress is not None:
+            self._progress.changed.set()
 
     def _report_oom_kills(self, launch: int, usage: ContainerUsage) -> None:
         """Send a status update if the kernel has killed a process since the previous sample."""

@@ -3,9 +3,17 @@
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
+from master.allocator.waiting import WaitingTasks
 from protocol.constraints import HostDescription, is_admitted
 from protocol.messages.values import Constraint
 from protocol.resources import Resources
+
+Size = frozenset[tuple[str, int]]
+
+
+def size_of(amounts: Mapping[str, int]) -> Size:
+    """Return a task's amounts in a hashable form."""
+    return frozenset(amounts.items())
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,6 +37,19 @@ class Demand:
         self.counts = [want.count for want in self.wants]  # Tasks not yet launched.
         self._sums = [0] * len(self.wants)  # Tasks covered by all offers.
         self._covered: dict[str, tuple[int, ...]] = {}  # Tasks covered by each offer.
+        self.waiting: dict[Size, WaitingTasks] = {}
+
+    def start_waiting(self, before: "Demand | None", now_ns: int) -> None:
+        """Set the request times. Tasks that `before` also requested keep theirs."""
+        counts: dict[Size, int] = {}
+        for want in self.wants:
+            size = size_of(want.amounts)
+            counts[size] = counts.get(size, 0) + want.count
+        earlier = {} if before is None else before.waiting
+        self.waiting = {
+            size: earlier.get(size, WaitingTasks()).resized(count, now_ns)
+            for size, count in counts.items()
+        }
 
     @property
     def all_left(self) -> list[tuple[Want, int]]:
@@ -94,6 +115,8 @@ class Demand:
         for index, want in enumerate(self.wants):
             if self.counts[index] and want.amounts == amounts:
                 self.counts[index] -= 1
+                if waiting := self.waiting.get(size_of(amounts)):
+                    waiting.remove(1)
                 return
 
 

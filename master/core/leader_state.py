@@ -105,6 +105,14 @@ class BusyPortsReported:
 
 
 @record
+class UsageReported:
+    """An agent reported the CPUs and memory that its containers use."""
+
+    agent_id: AgentId
+    used: Resources
+
+
+@record
 class SlackReported:
     """An agent reported its slack: resources that are allocated to tasks but unused."""
 
@@ -182,6 +190,7 @@ SoftEvent: TypeAlias = (
     | FrameworkAttached
     | SlackReported
     | BusyPortsReported
+    | UsageReported
     | FrameworkDetached
     | TimerSet
     | AlarmsTaken
@@ -292,6 +301,10 @@ def apply_busy_ports_reported(state: State, event: BusyPortsReported) -> None:
         state.soft.busy_ports[event.agent_id] = Resources(ranges={"ports": ports})
 
 
+def apply_usage_reported(state: State, event: UsageReported) -> None:
+    state.soft.used[event.agent_id] = event.used
+
+
 def apply_slack_reported(state: State, event: SlackReported) -> None:
     state.soft.slack[event.agent_id] = event.resources
 
@@ -393,6 +406,7 @@ APPLY: dict[type, Callable[[State, Any], None]] = {
     RemovalsCounted: apply_removals_counted,
     FrameworkAttached: apply_framework_attached,
     SlackReported: apply_slack_reported,
+    UsageReported: apply_usage_reported,
     BusyPortsReported: apply_busy_ports_reported,
     FrameworkDetached: apply_framework_detached,
     TimerSet: apply_timer_set,

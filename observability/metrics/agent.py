@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram
 
 from observability.metrics.rlog import LATENCY_BUCKETS_S, LoopMetrics
-from observability.metrics.usage import COUNTERS, GAUGES
+from observability.metrics.usage_names import COUNTERS, GAUGES
 from protocol.messages.agent import FrameworkUsage
 from protocol.messages.values import ContainerUsage
 
@@ -63,7 +63,6 @@ class AgentMetrics(LoopMetrics):
         )
         self._register_revocable(registry)
         self._register_usage(registry)
-        self._before: dict[tuple[str, str], ContainerUsage] | None = None
 
     def _register_revocable(self, registry: CollectorRegistry) -> None:
         """Register the metrics of revocable tasks."""
@@ -148,25 +147,13 @@ class AgentMetrics(LoopMetrics):
         self._borrowers_ended.inc()
 
     def usage(self, frameworks: Sequence[FrameworkUsage]) -> None:
-        """Add the usage since the previous sample to the counters.
-
-        The first sample is only a baseline, because it includes usage from before this agent
-        started.
-        """
-        now: dict[tuple[str, str], ContainerUsage] = {}
-        for row in frameworks:
-            key = (row.framework_id, row.role)
-            now[key] = row.usage
-            known = self._before
-            before = row.usage if known is None else known.get(key, ContainerUsage())
-            for field, (counter, unit) in self._used.items():
-                growth = getattr(row.usage, field) - getattr(before, field)
-                counter.inc(max(0, growth) / unit)
-            for name, (counter, way) in self._network.items():
-                growth = getattr(row.usage, name) - getattr(before, name)
-                counter.labels(way).inc(max(0, growth))
-        self._before = now
         for field, gauge in self._usage_gauges.items():
-            gauge.set(sum(getattr(each, field) for each in now.values()))
+            gauge.set(sum(getattr(row.usage, field) for row in frameworks))
         self._pids.set(sum(row.usage.pids for row in frameworks))
         self._containers.set(sum(row.containers for row in frameworks))
+
+    def usage_grew(self, growth: ContainerUsage) -> None:
+        for field, (counter, unit) in self._used.items():
+            counter.inc(getattr(growth, field) / unit)
+        for name, (counter, way) in self._network.items():
+            counter.labels(way).inc(getattr(growth, name))

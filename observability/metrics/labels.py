@@ -1,12 +1,14 @@
-"""Bounds the number of distinct values of a metric label."""
+"""Bounds the number of distinct values of a gauge's label."""
 
 from __future__ import annotations
+
+from collections.abc import Iterable
 
 OTHER = "other"
 
 
 class LabelSet:
-    """Keeps the first `names_max` label values and maps later ones to `other`.
+    """Keeps up to `names_max` of the names that are in use, and maps the others to `other`.
 
     Users choose the names of roles and frameworks, so their number is otherwise unbounded.
     """
@@ -14,6 +16,11 @@ class LabelSet:
     def __init__(self, names_max: int) -> None:
         self._names_max = names_max
         self._known: dict[str, None] = {}
+
+    def keep_only(self, names: Iterable[str]) -> None:
+        """Free the places of all other names."""
+        in_use = set(names)
+        self._known = {name: None for name in self._known if name in in_use}
 
     def label(self, name: str) -> str:
         """Return the label value to use for `name`."""

@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable
 
 from prometheus_client import CollectorRegistry, Counter, Gauge
 
+from observability.metrics.account_series import AccountCollector
+from observability.metrics.accounts import Accounts
 from observability.metrics.cluster import ClusterCollector, ClusterTotals
 from observability.metrics.counters import FastCounter
 from observability.metrics.rlog import LogMetrics
-from observability.metrics.usage import Sample, UsageLedger
-from protocol.messages.agent import FrameworkUsage
+from observability.metrics.usage import UsageLedger
+from protocol.messages.agent import AgentUsage, FrameworkUsage
 
 OFFER_OUTCOMES = ("made", "accepted", "declined", "rescinded")
 
@@ -27,11 +30,12 @@ class MasterMetrics(LogMetrics):
         registry: CollectorRegistry,
         totals: Callable[[], ClusterTotals | None],
         framework_name: Callable[[str], str],
+        monotonic_ns: Callable[[], int] = time.monotonic_ns,
     ) -> None:
         super().__init__(registry)
-        self._framework_name = framework_name
-        self._ledger = UsageLedger()
-        registry.register(self._ledger)
+        self.accounts = Accounts(monotonic_ns)
+        self.ledger = UsageLedger(self.accounts, framework_name)
+        registry.register(AccountCollector(self.accounts))
         registry.register(ClusterCollector(totals))
         self._received = FastCounter(
             "quorate_messages_received", "Messages received, by type.", "message", registry
@@ -61,13 +65,16 @@ class MasterMetrics(LogMetrics):
         self._links.labels("agent").set(agents)
         self._links.labels("framework").set(frameworks)
 
+    def usage_reported(self, agent: str, report: AgentUsage) -> None:
+        self.ledger.record(agent, report)
+
     def usage(self, agent: str, frameworks: tuple[FrameworkUsage, ...]) -> None:
-        rows: dict[tuple[str, str], Sample] = {}
-        for row in frameworks:
-            sample = rows.setdefault((self._framework_name(row.framework_id), row.role), Sample())
-            sample.add(row.usage)
-        stamp_ns = max((row.usage.stamp_ns for row in frameworks), default=0)
-        self._ledger.record(agent, rows, stamp_ns)
+        self.ledger.record(agent, AgentUsage(frameworks))
 
     def agent_lost(self, agent: str) -> None:
-        self._ledger.forget(agent)
+        self.ledger.forget(agent)
+
+    def serving(self, term: int) -> None:
+        super().serving(term)
+        for agent in list(self.ledger.reports):  # Agents report to the leader that registers them.
+            self.ledger.forget(agent)

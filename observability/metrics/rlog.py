@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from prometheus_client import CollectorRegistry, Counter, Gauge
+from typing import Any
+
+from prometheus_client import CollectorRegistry, Counter, Gauge, ProcessCollector
 
 from observability.metrics.counters import FastHistogram
 
@@ -16,6 +18,7 @@ class LoopMetrics:
     """Implements the metrics hooks of a log and its apply loop. `prefix` starts the log's names."""
 
     def __init__(self, registry: CollectorRegistry, prefix: str) -> None:
+        ProcessCollector(registry=registry)
         self._commit = FastHistogram(
             f"{prefix}_commit_seconds",
             "Time from append to commit, for batches that this process appended.",
@@ -62,6 +65,9 @@ class LoopMetrics:
     def batch(self, commands: int, events: int) -> None:
         self._batch.observe(commands)
         self._events.inc(events)
+
+    def decided(self, state: Any, decision: Any) -> None:
+        """Do nothing: only a master has metrics of single decisions."""
 
     def queued(self, commands: int) -> None:
         self._queued.set(commands)

@@ -1,130 +1,104 @@
-"""Container usage per framework name and role, summed from the agents' samples."""
+"""Adds the agents' usage reports to the accounts of roles, frameworks and workloads."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from itertools import count
+from operator import add, attrgetter
 
-from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
-from prometheus_client.metrics_core import Metric
-from prometheus_client.registry import Collector
+from observability.metrics.accounts import COUNTED, MAXIMA, SUMMED, Account, Accounts
+from protocol.messages.agent import AgentUsage, FrameworkUsage, WorkloadUsage
+from protocol.messages.values import CONTAINER_USAGE_UNSET, ContainerUsage
 
-from observability.metrics.cluster import FRAMEWORKS_MAX, ROLES_MAX
-from observability.metrics.labels import LabelSet
-from protocol.messages.values import ContainerUsage
+MILLION = 1_000_000
 
-NS_PER_S = 1_000_000_000
-
-
-# Maps a field of `ContainerUsage` to the metric's name, its divisor (counters only) and its help.
-COUNTERS = {
-    "cpu_ns": ("cpu_seconds", NS_PER_S, "CPU time used."),
-    "throttled_ns": ("throttled_seconds", NS_PER_S, "Time throttled by CPU quotas."),
-    "io_read_bytes": ("read_bytes", 1, "Bytes read from disks."),
-    "io_write_bytes": ("written_bytes", 1, "Bytes written to disks."),
-    "received_bytes": ("received_bytes", 1, "Bytes received by containers in bridge mode."),
-    "sent_bytes": ("sent_bytes", 1, "Bytes sent by containers in bridge mode."),
-}
-GAUGES = {
-    "memory_bytes": ("memory_bytes", "Memory used by containers, including page cache."),
-    "memory_rss_bytes": ("memory_rss_bytes", "Memory used by containers, without page cache."),
-    "disk_bytes": ("disk_bytes", "Disk space used by the sandboxes of running tasks."),
-}
+_counts_of = attrgetter(*COUNTED)
+_sample_of = attrgetter(*SUMMED, *MAXIMA)
 
 
 @dataclass(slots=True)
-class Sample:
-    """The latest totals of one framework and role on one agent."""
+class AgentReport:
+    """An agent's latest report: its total usage, and each row's number and accounts."""
 
-    cpu_ns: int = 0
-    throttled_ns: int = 0
-    io_read_bytes: int = 0
-    io_write_bytes: int = 0
-    received_bytes: int = 0
-    sent_bytes: int = 0
-    memory_bytes: int = 0
-    memory_rss_bytes: int = 0
-    disk_bytes: int = 0
-
-    def add(self, other: Sample | ContainerUsage) -> None:
-        """Add another sample to this one."""
-        for name in (*COUNTERS, *GAUGES):
-            setattr(self, name, getattr(self, name) + getattr(other, name))
+    cpus_micro: int
+    working_set_bytes: int
+    rows: list[tuple[int, tuple[Account, ...]]]
 
 
-class UsageLedger(Collector):
-    """Turns the agents' running totals into monotonic counters.
+class UsageLedger:
+    """Counts the growth in each report, and keeps its gauges until the agent's next one."""
 
-    An agent's total includes ended containers, and restarts at 0 after the agent has left it out of
-    a report. Only increases are therefore counted.
-    """
+    def __init__(self, accounts: Accounts, framework_name: Callable[[str], str]) -> None:
+        self.reports: dict[str, AgentReport] = {}
+        self._accounts = accounts
+        self._framework_name = framework_name
+        self._numbers = count()
+        self._totals: dict[str, Sequence[FrameworkUsage]] = {}  # Of agents of release 0.1.0.
 
-    def __init__(self) -> None:
-        self._samples: dict[str, dict[tuple[str, str], Sample]] = {}
-        self._sums: dict[str, dict[tuple[str, str], int]] = {name: {} for name in COUNTERS}
-        self._stamps_ns: dict[str, int] = {}
-        self._cores: dict[str, float] = {}  # cores in use on each agent over its last interval
-        self._frameworks = LabelSet(FRAMEWORKS_MAX)
-        self._roles = LabelSet(ROLES_MAX)
-
-    def record(self, agent: str, rows: dict[tuple[str, str], Sample], stamp_ns: int = 0) -> None:
-        """Replace the previous report of `agent`. The keys are (framework name, role).
-
-        The first report after a connection is only a baseline, because this master or another may
-        already have counted part of it.
-        """
-        before = self._samples.get(agent)
-        after: dict[tuple[str, str], Sample] = {}
-        for (framework, role), sample in rows.items():
-            key = (self._frameworks.label(framework), self._roles.label(role))
-            after.setdefault(key, Sample()).add(sample)
-        used_ns = 0
-        for key, sample in after.items():
-            old = sample if before is None else before.get(key, Sample())
-            for name, sums in self._sums.items():
-                growth = getattr(sample, name) - getattr(old, name)
-                sums[key] = sums.get(key, 0) + max(0, growth)
-            used_ns += max(0, sample.cpu_ns - old.cpu_ns)
-        self._samples[agent] = after
-        passed_ns = stamp_ns - self._stamps_ns.get(agent, 0)
-        self._stamps_ns[agent] = stamp_ns
-        self._cores[agent] = used_ns / passed_ns if before is not None and passed_ns > 0 else 0.0
+    def record(self, agent: str, report: AgentUsage) -> None:
+        """Replace the previous report of `agent`."""
+        rows: Sequence[WorkloadUsage] = report.workloads
+        if not report.number:
+            rows = _find_growth(self._totals.get(agent), report.frameworks)
+            self._totals[agent] = report.frameworks
+        latest = AgentReport(0, 0, [])
+        for row in rows:
+            name = row.name if report.number else None
+            accounts = self._accounts.acquire(
+                self._framework_name(row.framework_id), row.role, name
+            )
+            number, growth, sample = next(self._numbers), _counts_of(row), _sample_of(row)
+            for account in accounts:
+                account.counts = list(map(add, account.counts, growth))
+                account.samples[number] = sample
+            latest.rows.append((number, accounts))
+            latest.cpus_micro += row.cpus_micro
+            latest.working_set_bytes += row.working_set_bytes
+        self._drop_report(agent)
+        self.reports[agent] = latest
 
     def forget(self, agent: str) -> None:
-        """Drop the samples of a disconnected agent, since its usage is unknown."""
-        self._samples.pop(agent, None)
-        self._stamps_ns.pop(agent, None)
-        self._cores.pop(agent, None)
+        """Drop the gauges of a disconnected agent, since its usage is unknown."""
+        self._drop_report(agent)
+        self._totals.pop(agent, None)
 
-    def collect(self) -> Iterator[Metric]:
-        used = GaugeMetricFamily(
-            "quorate_resources_used", "Resources that containers actually use.", labels=["resource"]
-        )
-        used.add_metric(["cpus"], sum(self._cores.values()))
-        used.add_metric(["mem"], sum(self._held("memory_bytes").values()))
-        yield used
-        for index, label in ((0, "framework"), (1, "role")):
-            for field, (name, unit, text) in COUNTERS.items():
-                counter = CounterMetricFamily(f"quorate_{label}_{name}", text, labels=[label])
-                for value, total in _by_label(self._sums[field], index).items():
-                    counter.add_metric([value], total / unit)
-                yield counter
-            for field, (name, text) in GAUGES.items():
-                gauge = GaugeMetricFamily(f"quorate_{label}_{name}", text, labels=[label])
-                for value, total in _by_label(self._held(field), index).items():
-                    gauge.add_metric([value], total)
-                yield gauge
-
-    def _held(self, field: str) -> dict[tuple[str, str], int]:
-        sums: dict[tuple[str, str], int] = {}
-        for rows in self._samples.values():
-            for key, sample in rows.items():
-                sums[key] = sums.get(key, 0) + getattr(sample, field)
-        return sums
+    def _drop_report(self, agent: str) -> None:
+        report = self.reports.pop(agent, None)
+        for number, accounts in report.rows if report else ():
+            for account in accounts:
+                del account.samples[number]
+            self._accounts.release(accounts)
 
 
-def _by_label(sums: dict[tuple[str, str], int], index: int) -> dict[str, int]:
-    found: dict[str, int] = {}
-    for key, total in sums.items():
-        found[key[index]] = found.get(key[index], 0) + total
-    return found
+def _find_growth(
+    before: Sequence[FrameworkUsage] | None, after: Sequence[FrameworkUsage]
+) -> list[WorkloadUsage]:
+    """Convert the running totals that an agent of release 0.1.0 reports.
+
+    The first report of a connection is only a baseline, because a master may already have counted
+    part of it. A total restarts at 0 after the agent has left it out of a report.
+    """
+    earlier = {(row.framework_id, row.role): row.usage for row in after if before is None}
+    earlier |= {(row.framework_id, row.role): row.usage for row in before or ()}
+    return [
+        _convert(row, earlier.get((row.framework_id, row.role), CONTAINER_USAGE_UNSET))
+        for row in after
+    ]
+
+
+def _convert(row: FrameworkUsage, before: ContainerUsage) -> WorkloadUsage:
+    usage = row.usage
+    growth = {name: max(0, getattr(usage, name) - getattr(before, name)) for name in COUNTED}
+    passed_ns = usage.stamp_ns - before.stamp_ns if before.stamp_ns else 0
+    return WorkloadUsage(
+        framework_id=row.framework_id,
+        role=row.role,
+        name="",
+        **growth,
+        cpus_micro=growth["cpu_ns"] * MILLION // passed_ns if passed_ns > 0 else 0,
+        working_set_bytes=usage.memory_rss_bytes or usage.memory_bytes,
+        memory_bytes=usage.memory_bytes,
+        memory_rss_bytes=usage.memory_rss_bytes,
+        disk_bytes=usage.disk_bytes,
+    )

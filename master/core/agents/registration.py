@@ -24,6 +24,7 @@ from master.core.validation import check_count, check_registration
 from protocol.messages.agent import AgentRegistered
 from protocol.messages.agent import RegisterAgent as Registration
 from protocol.messages.values import TaskReason, TaskState, TaskStatus
+from protocol.model.access import agent_principal
 from protocol.model.ids import AgentId
 from protocol.model.task import TERMINAL
 from protocol.resources import EMPTY, validate
@@ -246,7 +247,8 @@ def _check_known(state: State, command: RegisterAgent, settings: Settings) -> Re
     agent = state.agents.get(AgentId(register.agent_id))
     if agent is None:
         return check_count("agents", len(state.agents) + 1, settings.agents_max)
-    if agent.principal != command.principal:
+    # An agent that has joined with a token leaves the principal that it shared with others.
+    if command.principal not in (agent.principal, agent_principal(agent.id)):
         text = f"agent {agent.id} does not belong to principal {command.principal!r}"
         return Refused(Reason.OTHER_PRINCIPAL, text)
     return check_duplicate(state, agent, register, command.link)

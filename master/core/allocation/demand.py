@@ -63,6 +63,7 @@ def decide_request(
     filters = _filters_to_clear(state, (framework.id, role), is_growing=is_growing)
     if before is not None and before.is_same(demand) and not filters:
         return Decision()
+    demand.start_waiting(before, now_ns)
     cover_offers(state, framework.id, role, demand)
     builder = DecisionBuilder(now_ns, settings)
     builder.soft.append(DemandStated(framework.id, role, demand))

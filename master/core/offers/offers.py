@@ -20,6 +20,7 @@ from master.core.roles.revocable_pool import excess_of
 from master.core.settings import Settings
 from master.core.state import State, charge, find_framework, held_by_role
 from master.core.tasks.lifecycle import find_task
+from master.core.tasks.waits import record_waits
 from master.core.validation import OFFERS_MAX, OPERATIONS_MAX, check_count, check_duration
 from protocol.messages.framework import Accept, Decline, KillTask, LaunchTask
 from protocol.model.ids import FrameworkId, OfferId
@@ -78,6 +79,7 @@ def decide_accept(state: State, command: AcceptOffers, now_ns: int, settings: Se
             return refused
     if refused := acceptance.finish() or _check_limits(state, offers, acceptance.launched):
         return refused
+    record_waits(state, builder.events, now_ns)
     _close_taken(builder, state, offers)
     close_offers(builder, state, accept.offers, send_rescind=False)
     if offers and (tasks := acceptance.launched):

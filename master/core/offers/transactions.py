@@ -30,6 +30,7 @@ from master.core.state import (
     free_of,
     without_busy_ports,
 )
+from master.core.tasks.waits import record_waits
 from master.core.timers import TimerKind
 from master.core.validation import OPERATIONS_MAX, check_count
 from protocol.messages.framework import (
@@ -114,6 +115,7 @@ def decide_transact(
         counted = PlacementsCounted(0, len(conflicts))
         reply = Transacted(transact.call, False, tuple(conflicts))
         return Decision(soft=(counted,), reply=reply)
+    record_waits(state, builder.events, now_ns)
     builder.soft.append(PlacementsCounted(made, len(conflicts)))
     if commit.launched:
         builder.soft.append(CallMade(framework.id, transact.call, next(iter(commit.launched))))

@@ -213,6 +213,8 @@ def apply_task_launched(state: State, event: TaskLaunched) -> None:
         ),
         launched_ns=state.now_ns,
         draws=event.draws,
+        waited_ns=event.waited_ns,
+        constraints=event.constraints,
     )
     assert task.key not in state.tasks
     assert event.launch == state.launches_next

@@ -10,10 +10,11 @@ from master.core.restore_offset import offset_of
 from master.core.state import State
 from master.core.tasks.agent_commands import acknowledgement_of, schedule_update_retry
 from master.core.tasks.kill_causes import describe_kill
+from master.core.tasks.waits import USAGE_VERSION
 from master.core.timers import TimerKind
 from master.core.validation import estimate_text_bytes
 from protocol.messages.agent import Kill
-from protocol.messages.values import TaskReason, TaskState, TaskStatus
+from protocol.messages.values import TASK_TOTALS_UNSET, TaskReason, TaskState, TaskStatus
 from protocol.model.ids import AgentId, TaskKey, task_key
 from protocol.model.task import TERMINAL
 
@@ -144,6 +145,7 @@ class StatusRecorder:
     def _record(self, task: Task, status: TaskStatus, is_from_agent: bool) -> None:
         progress = self.progress_of(task)
         assert progress.state not in TERMINAL
+        status = self._with_totals(task, status)
         progress.state = status.state
         progress.updates_made += 1
         self._status_bytes += estimate_status_bytes(status)
@@ -160,6 +162,15 @@ class StatusRecorder:
                 self._release_reservations(task)
             if self._state.frameworks[task.framework_id].has_left:
                 self._builder.set_timer(TimerKind.FRAMEWORK_IDLE, (task.framework_id,), 0)
+
+    def _with_totals(self, task: Task, status: TaskStatus) -> TaskStatus:
+        """Add the waiting time to a terminal status, or drop totals that the log cannot hold."""
+        totals = status.usage
+        if status.state not in TERMINAL or self._state.version < USAGE_VERSION:
+            totals = TASK_TOTALS_UNSET
+        elif totals.waited_ns != task.waited_ns:
+            totals = replace(totals, waited_ns=task.waited_ns)
+        return status if totals is status.usage else replace(status, usage=totals)
 
     def _release_reservations(self, task: Task) -> None:
         """Schedule the release of expired reservations that were waiting for the task to end."""
@@ -178,7 +189,7 @@ class StatusRecorder:
 def estimate_status_bytes(status: TaskStatus) -> int:
     """Return a generous estimate of a status's size in the log."""
     texts = (status.framework_id, status.task_id, status.agent_id, status.message)
-    return 128 + sum(map(estimate_text_bytes, texts))
+    return 176 + sum(map(estimate_text_bytes, texts))
 
 
 def number_status(status: TaskStatus, sequence: int) -> TaskStatus:

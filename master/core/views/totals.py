@@ -1,13 +1,14 @@
 """Cluster-wide totals for metrics."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
+from master.core.records import Agent
 from master.core.state import State, charge
 from master.core.views.listings import agent_state, framework_state, view_roles
 from protocol.messages.operator import RoleView
-from protocol.resources import EMPTY
 
 Amounts = dict[str, int]
+AGENT_STATES = ("connected", "disconnected", "unreachable")
 VOLUME_STATES = ("creating", "ready", "resizing", "destroying")
 
 
@@ -35,8 +36,42 @@ class Totals:
     reclaims: int  # Tasks that have a preemption notice and have not ended.
 
 
-def totals(state: State, excludes: frozenset[str] = frozenset()) -> Totals:
-    """Compute the totals without iterating over tasks. Shares ignore the `excludes` resources."""
+@dataclass(slots=True)
+class AgentTotals:
+    """The sums over agents, which a caller can accumulate a few agents at a time."""
+
+    # An agent that gets no new tasks counts only with the resources that its tasks hold.
+    capacity: Amounts = field(default_factory=dict)
+    unavailable: dict[str, Amounts] = field(default_factory=dict)  # The rest, by agent state.
+    borrowed: Amounts = field(default_factory=dict)
+    slack: Amounts = field(default_factory=dict)
+    states: dict[str, int] = field(default_factory=lambda: dict.fromkeys(AGENT_STATES, 0))
+    volumes: dict[str, int] = field(default_factory=lambda: dict.fromkeys(VOLUME_STATES, 0))
+
+    def add(self, state: State, agent: Agent) -> None:
+        """Count one agent."""
+        total = agent.total.quantities
+        if agent.is_unreachable:
+            charge(self.unavailable.setdefault("unreachable", {}), total)
+        elif agent.is_active:
+            charge(self.capacity, total)
+        else:
+            charge(self.capacity, dict.fromkeys(total, 0) | agent.allocated.quantities)
+            idle = agent.total - agent.allocated
+            charge(self.unavailable.setdefault("inactive", {}), idle.quantities)
+        charge(self.borrowed, agent.borrowed.scalars)
+        if slack := state.soft.slack.get(agent.id):
+            charge(self.slack, slack.scalars)
+        name = agent_state(state, agent)
+        self.states[name] = self.states.get(name, 0) + 1
+        for volume in agent.volumes.values():
+            self.volumes[volume.state.name.lower()] += 1
+
+
+def totals(
+    state: State, excludes: frozenset[str] = frozenset(), agents: AgentTotals | None = None
+) -> Totals:
+    """Compute the totals, with the sums in `agents` if given. Shares ignore `excludes`."""
     allocated: Amounts = {}
     for amounts in state.allocated.values():
         charge(allocated, amounts)
@@ -47,16 +82,10 @@ def totals(state: State, excludes: frozenset[str] = frozenset()) -> Totals:
     reserved: Amounts = {}
     for amounts in state.reserved.values():
         charge(reserved, amounts)
-    agents = dict.fromkeys(("connected", "disconnected", "unreachable"), 0)
-    volumes = dict.fromkeys(VOLUME_STATES, 0)
-    borrowed: Amounts = {}
-    slack: Amounts = {}
-    for agent in state.agents.values():
-        charge(borrowed, agent.borrowed.scalars)
-        charge(slack, state.soft.slack.get(agent.id, EMPTY).scalars)
-        agents[agent_state(state, agent)] += 1
-        for volume in agent.volumes.values():
-            volumes[volume.state.name.lower()] += 1
+    if agents is None:
+        agents = AgentTotals()
+        for agent in state.agents.values():
+            agents.add(state, agent)
     frameworks = dict.fromkeys(("connected", "disconnected", "left", "removed"), 0)
     for framework in state.frameworks.values():
         frameworks[framework_state(framework)] += 1
@@ -65,10 +94,10 @@ def totals(state: State, excludes: frozenset[str] = frozenset()) -> Totals:
         allocated=allocated,
         offered=offered,
         reserved=reserved,
-        borrowed=borrowed,
-        slack=slack,
-        agents=agents,
-        volumes=volumes,
+        borrowed=agents.borrowed,
+        slack=agents.slack,
+        agents=agents.states,
+        volumes=agents.volumes,
         frameworks=frameworks,
         tasks=dict(state.task_counts),
         tasks_ended=dict(state.ended_counts),

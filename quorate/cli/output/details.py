@@ -1,7 +1,7 @@
 """The columns that `-o wide` adds to a list, and the fields that `status` adds to those."""
 
 import shlex
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import Any
 
 from protocol.messages.operator import (
@@ -18,12 +18,20 @@ from protocol.messages.operator import (
     VolumeView,
     WindowView,
 )
-from protocol.messages.values import TaskReason
+from protocol.messages.values import TaskReason, TaskTotals
 from protocol.resources import format_resources
 from protocol.support.tables import Column
 from protocol.support.text import escape
 from quorate.cli.output.json_views import plain_ports
-from quorate.cli.output.tables import COLUMNS, format_age, format_when, quantities
+from quorate.cli.output.tables import COLUMNS, format_age, format_when, quantities, size
+
+LABELS = {
+    "ID": "ID",
+    "PID": "PID",
+    "CPUS": "CPUs",
+    "CPU TIME": "CPU time",
+    "OOM KILLS": "OOM kills",
+}
 
 
 def _pairs(pairs: Iterable[Any]) -> str:
@@ -41,6 +49,20 @@ def _reason(view: TaskView) -> str:
 
 def _addresses(view: TaskView) -> str:
     return ",".join(str(port["address"]) for port in plain_ports(view))
+
+
+def _seconds(duration_ns: int) -> str:
+    return f"{duration_ns / 1e9:.2f}s"
+
+
+def _waited(view: TaskView) -> str:
+    waited_ns = view.waited_ns or view.status.usage.waited_ns
+    return _seconds(waited_ns) if waited_ns else ""
+
+
+def _measured(title: str, show: Callable[[TaskTotals], str]) -> Column:
+    """Return a field that only an ended task with recorded usage has."""
+    return Column(title, lambda v, _: show(v.status.usage) if v.status.usage.is_measured else "")
 
 
 WIDE: dict[type, tuple[Column, ...]] = {
@@ -109,6 +131,11 @@ STATUS: dict[type, tuple[Column, ...]] = {
         Column("UPDATED", lambda v, now: _when(v.status.stamp_ns, now)),
         Column("RESOURCES", lambda v, _: format_resources(v.description.resources)),
         Column("LIMITS", lambda v, _: format_resources(v.description.limits)),
+        Column("WAITED", lambda v, _: _waited(v)),
+        _measured("RUN TIME", lambda totals: _seconds(totals.run_ns)),
+        _measured("CPU TIME", lambda totals: _seconds(totals.cpu_ns)),
+        _measured("PEAK MEMORY", lambda totals: size(totals.memory_peak_bytes)),
+        _measured("OOM KILLS", lambda totals: str(totals.oom_kills)),
         Column("GROUP", lambda v, _: v.description.group.name),
         Column("LABELS", lambda v, _: _pairs(v.description.labels)),
     ),
@@ -145,7 +172,7 @@ def format_details(view: Any, now_ns: int) -> str:
     width = max(map(len, fields), default=0)
     lines = []
     for title, cell in fields.items():
-        label = {"ID": "ID", "PID": "PID", "CPUS": "CPUs"}.get(title, title.capitalize())
+        label = LABELS.get(title, title.capitalize())
         value = escape(cell.replace("\n", "; "))
         lines.append(f"{label:<{width}}  {value}\n")
     return "".join(lines)

@@ -18,7 +18,7 @@ from protocol.messages.operator import (
     VolumeView,
     WindowView,
 )
-from protocol.messages.values import Discovery, Quantity
+from protocol.messages.values import Discovery, Quantity, TaskTotals
 from protocol.model.port_mappings import find_published
 from protocol.model.task import HEALTH, READINESS
 from protocol.resources import Resources
@@ -109,6 +109,17 @@ def plain_framework(view: FrameworkView) -> Plain:
     }
 
 
+def _plain_totals(totals: TaskTotals) -> Plain | None:
+    if not totals.is_measured:
+        return None
+    return {
+        "cpu_ns": totals.cpu_ns,
+        "memory_peak_bytes": totals.memory_peak_bytes,
+        "oom_kills": totals.oom_kills,
+        "run_ns": totals.run_ns,
+    }
+
+
 def plain_task(view: TaskView) -> Plain:
     status = view.status
     return {
@@ -138,6 +149,8 @@ def plain_task(view: TaskView) -> Plain:
         "group": view.description.group.name or None,
         "discovery": _plain_discovery(view.description.discovery),
         "reached_at": plain_ports(view),
+        "usage": _plain_totals(status.usage),
+        "waited_ns": view.waited_ns or status.usage.waited_ns or None,
         "launched_ns": view.launched_ns,
         "stamp_ns": status.stamp_ns,
     }

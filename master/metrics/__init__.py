@@ -1,0 +1,1 @@
+"""Derives the metrics of a master from its state, its decisions and the agents' reports."""

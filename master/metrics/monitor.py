@@ -1,0 +1,119 @@
+"""Connects a master's state and decisions to its metrics."""
+
+import asyncio
+import time
+from collections.abc import Callable, Iterator, Mapping
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import structlog
+from prometheus_client import CollectorRegistry
+
+from master.config import MasterConfig
+from master.core.state import State, log_time_of
+from master.metrics import discovery
+from master.metrics.cluster_totals import read_totals
+from master.metrics.survey import AgentSurveyor, Survey
+from master.metrics.task_accounts import TaskAccounts
+from observability.metrics.account_file import AccountFile
+from observability.metrics.cluster import ClusterTotals
+from observability.metrics.master import MasterMetrics
+from observability.metrics.pacer import Pacer
+from observability.metrics.tables import Table, TableCollector
+from protocol.model.ids import FrameworkId
+
+if TYPE_CHECKING:
+    from observability.metrics.exporter import Response
+
+log = structlog.get_logger()
+
+COUNTERS_FILE = "counters.json"
+SAVE_INTERVAL_S = 5.0  # A crash loses the counts since the last save or scrape.
+
+
+class MasterMonitor(MasterMetrics, TableCollector):
+    """The metrics hooks of a running master. It also prepares and concludes each scrape."""
+
+    def __init__(
+        self,
+        config: MasterConfig,
+        registry: CollectorRegistry,
+        read_state: Callable[[], State],
+        wall_ns: Callable[[], int] = time.time_ns,
+        monotonic_ns: Callable[[], int] = time.monotonic_ns,
+    ) -> None:
+        self._config = config
+        self._read_state = read_state
+        self._wall_ns = wall_ns
+        self._surveyor = AgentSurveyor(config.zone_attribute)
+        self._survey: Survey | None = None
+        self._tasks: TaskAccounts | None = None  # Set while this master leads.
+        self._leading: asyncio.Task[None] | None = None
+        registry.register(self)  # It is first, so that the other collectors see its results.
+        super().__init__(registry, self._totals, self._name_of, monotonic_ns)
+        self._file = AccountFile(Path(config.data_dir, COUNTERS_FILE), self.accounts)
+        self._saving = asyncio.Lock()
+        self.routes = {discovery.PATH: self._discover}
+
+    def serving(self, term: int) -> None:
+        super().serving(term)
+        if self._tasks is not None and self._leading is not None:
+            self._leading.cancel()
+            self._tasks.close()
+            self._tasks = self._survey = None
+            self._file.write()
+        if term:
+            self._tasks = TaskAccounts(self.accounts, self._read_state())
+            self._leading = asyncio.get_running_loop().create_task(self._lead(self._tasks))
+
+    def decided(self, state: Any, decision: Any) -> None:
+        # After an internal error the state is rebuilt, and `serving` is called again.
+        if decision.events and self._tasks is not None and self._tasks.state is state:
+            try:
+                self._tasks.observe(decision.events)
+            except Exception:  # A fault in the metrics must not fail the command.
+                log.exception("cannot update the task metrics")
+                self.faulted("metrics")
+
+    def families(self) -> Iterator[Table]:
+        return iter(())
+
+    async def before_scrape(self, pacer: Pacer) -> None:
+        if (tasks := self._tasks) is None:
+            return
+        await tasks.charge_inherited(pacer)
+        await tasks.leave_overflow(pacer)
+        survey = await self._surveyor.survey(self._read_state(), self.ledger.reports, pacer)
+        self._survey = survey if self._tasks is tasks else None
+
+    async def after_scrape(self) -> None:
+        await self._save()
+
+    async def _lead(self, tasks: TaskAccounts) -> None:
+        await tasks.charge_inherited(Pacer())
+        while True:
+            await asyncio.sleep(SAVE_INTERVAL_S)
+            await self._save()
+
+    async def _save(self) -> None:
+        async with self._saving:
+            await self._file.save()
+
+    def _totals(self) -> ClusterTotals | None:
+        if self._survey is None:
+            return None
+        state, excludes = self._read_state(), frozenset(self._config.fairness_excludes)
+        return read_totals(state, self._survey, excludes, log_time_of(state, self._wall_ns()))
+
+    def _name_of(self, framework_id: str) -> str:
+        framework = self._read_state().frameworks.get(FrameworkId(framework_id))
+        return framework.name if framework else framework_id
+
+    async def _discover(self, query: Mapping[str, str]) -> "Response":
+        from observability.metrics.exporter import Response  # Slow to import, and loaded by now.
+
+        config = self._config
+        body = await discovery.list_targets(
+            self._read_state(), config.cluster, config.zone_attribute
+        )
+        return Response(200, body, "application/json")
