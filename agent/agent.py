@@ -47,7 +47,7 @@ from agent.rpc.master_session import Session
 from agent.rpc.operator_server import OperatorServer
 from agent.rpc.sandbox_files import SandboxFiles
 from agent.tasks.group_barrier import clear_directories
-from agent.tasks.launch import TaskStarter
+from agent.tasks.launch import TaskStarter, ended_of
 from agent.tasks.sandbox import list_permissions, restrict_sandboxes
 from agent.usage.oversubscription import Oversubscription, choose_estimator
 from agent.usage.series import Series
@@ -113,6 +113,8 @@ class Agent:
         self.follows_address = False
         self.on_broken: Callable[[Broken], None] = lambda error: None
         self.watches_ports = False  # Whether to look for ports that other programs hold.
+        self.stores_usage = False  # Whether usage counting continues across restarts.
+        self.metrics_entries: tuple[str, ...] = ()  # Announces the metrics listener, if any.
         self.paths = Paths(config.work_dir, config.disk_directories)
         self._config = config
         self._containerizer = containerizer
@@ -171,7 +173,9 @@ class Agent:
             hooks=self._hooks,
             interval_s=config.usage_interval_s,
             paths=self.paths,
+            clock_ns=self._clock_ns,
         )
+        statistics.resume(is_stored=self.stores_usage)
 
         def on_container_exit(container: str, exited: Exited) -> None:
             statistics.on_container_exit(int(container), exited.usage)
@@ -195,7 +199,7 @@ class Agent:
         )
         statistics.on_sweep = self._oversubscription.update
         self.address = await self._listen(agent_id, statistics.series)
-        self._connect_handlers(session)
+        self._connect_handlers(session, statistics)
         await self._watch_ports(session)
         collector = GarbageCollector(
             config, self.paths, self._starter.provisioner, self._starter.disk, self._clock_ns
@@ -211,8 +215,10 @@ class Agent:
         self._background_tasks += map(asyncio.create_task, coroutines)
         session.start()
 
-    def _connect_handlers(self, session: Session) -> None:
+    def _connect_handlers(self, session: Session, statistics: Statistics) -> None:
         handlers = Handlers(self._loop, session, self._build_registration())
+        handlers.on_registered = statistics.backlog.requeue
+        handlers.on_usage_counted = statistics.backlog.acknowledge
         self._starter.find_host = lambda: split_address(self.address)[0]
         handlers.on_framework_message = self._starter.executor_server.forward_message
         self._starter.executor_server.on_framework_message = session.send_framework_message
@@ -275,6 +281,7 @@ class Agent:
                 *self._containerizer.isolation,
                 self._starter.disk.name,
                 *(ALLOWS + each for each in list_permissions(config.allow, config.user)),
+                *self.metrics_entries,
             ),
             reserved=parse_reserved(config.reserved),
             can_resize=True,
@@ -416,18 +423,6 @@ class Agent:
                 log.warning("cannot trim task output", reason=str(error))
                 pause_s = PAUSE_S_MAX
             await asyncio.sleep(pause_s)
-
-
-def ended_of(launch: int, exited: Exited) -> ContainerEnded:
-    """Convert the containerizer's exit record to the core's command."""
-    return ContainerEnded(
-        launch=launch,
-        exit_code=exited.exit_code,
-        signal=exited.signal,
-        is_out_of_memory=exited.is_out_of_memory,
-        is_lost=exited.was_lost,
-        message=exited.message,
-    )
 
 
 def _list(directory: os.PathLike[str]) -> Sequence[str]:

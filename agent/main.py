@@ -43,6 +43,7 @@ from observability.metrics.agent import AgentMetrics
 from observability.metrics.exporter import Exporter, health_routes, serve
 from protocol.credentials import CredentialsError
 from protocol.errors import Broken, QuorateError, StorageLost
+from protocol.model.metrics_endpoint import metrics_entry
 from protocol.resources import format_resources, parse_resources
 from protocol.support import flags
 from protocol.support.fd_limit import raise_descriptor_limit
@@ -314,7 +315,7 @@ async def serve_until_stopped(config: AgentConfig, *, follows_address: bool = Fa
     registry = CollectorRegistry()
     agent = assemble(config, AgentMetrics(registry))
     agent.follows_address = follows_address
-    agent.watches_ports = True
+    agent.watches_ports = agent.stores_usage = True
     agent.on_broken = reasons.put_nowait
     notifier = ServiceNotifier(agent.explain_unready)
     exporter = await _export(config, registry, agent)
@@ -355,7 +356,9 @@ async def _export(
     if not config.metrics:
         return None
     host, port = split_address(config.metrics, port_min=0)
-    return await serve(host, port, registry, health_routes(agent.explain_unready), config)
+    exporter = await serve(host, port, registry, health_routes(agent.explain_unready), config)
+    agent.metrics_entries = (metrics_entry(exporter.address, has_tls=config.has_metrics_tls),)
+    return exporter
 
 
 def _exit_with_error(error: Exception | str, code: int) -> NoReturn:

@@ -145,6 +145,8 @@ struct AgentView {
   borrowed @20 :V.Resources;      # Resources used by revocable tasks; not included in `allocated`.
   # The agent's estimate of allocated but unused resources, which are offered as revocable.
   slack @21 :V.Resources;
+  # The CPUs and working-set memory that the agent last reported as used. Empty: none or unknown.
+  used @22 :V.Resources;
 }
 struct WindowView {
   name @0 :Text; startNs @1 :Int64; endNs @2 :Int64; isBegun @3 :Bool; by @4 :Text; graceNs @5 :Int64;

@@ -16,6 +16,7 @@ from master.core.agents.failure_guard import LiftGuard
 from master.core.agents.inverse_offers import AnswerInverseOffers
 from master.core.agents.maintenance import EndWindow, ScheduleWindow
 from master.core.agents.registration import AgentConnectionLost, RegisterAgent
+from master.core.agents.usage import ReportUsage, decide_usage
 from master.core.allocation import demand, policies
 from master.core.allocation.demand import RequestResources
 from master.core.allocation.policies import SetPolicy
@@ -82,6 +83,7 @@ Command: TypeAlias = (
     | RequestResources
     | ReportSlack
     | ReportBusyPorts
+    | ReportUsage
     | ObserveCluster
     | TransactLaunches
     | ReviveOffers
@@ -143,6 +145,7 @@ _DECIDE: dict[type, Callable[[State, Any, int, Settings], Outcome]] = {
     RequestResources: demand.decide_request,
     ReportSlack: revocable.decide_slack,
     ReportBusyPorts: decide_busy_ports,
+    ReportUsage: decide_usage,
     ObserveCluster: transactions.decide_observe,
     TransactLaunches: transactions.decide_transact,
     ReviveOffers: weights.decide_revive,

@@ -88,6 +88,8 @@ class LeaderState:
     busy_ports: dict[AgentId, Resources] = field(default_factory=dict)
     # The last slack that each agent reported.
     slack: dict[AgentId, Resources] = field(default_factory=dict)
+    # The CPUs and memory in use, as each connected agent last reported them.
+    used: dict[AgentId, Resources] = field(default_factory=dict)
     # Agents with unoffered revocable resources.
     spare: dict[AgentId, None] = field(default_factory=dict)
     # Resources that the last pass left unoffered.

@@ -1731,6 +1731,7 @@ _AGENT_VIEW__ACCEPTED = _AGENT_VIEW["accepted"]
 _AGENT_VIEW__DECLINED = _AGENT_VIEW["declined"]
 _AGENT_VIEW__BORROWED = _AGENT_VIEW["borrowed"]
 _AGENT_VIEW__SLACK = _AGENT_VIEW["slack"]
+_AGENT_VIEW__USED = _AGENT_VIEW["used"]
 
 
 def read_agent_view(reader: Any) -> AgentView:
@@ -1758,6 +1759,7 @@ def read_agent_view(reader: Any) -> AgentView:
         get(_AGENT_VIEW__DECLINED),
         read_resources(get(_AGENT_VIEW__BORROWED)),
         read_resources(get(_AGENT_VIEW__SLACK)),
+        read_resources(get(_AGENT_VIEW__USED)),
     )
 
 
@@ -1807,6 +1809,8 @@ def write_agent_view(message: AgentView, builder: Any) -> None:
         write_resources(message.borrowed, builder._init_by_field(_AGENT_VIEW__BORROWED))
     if message.slack:
         write_resources(message.slack, builder._init_by_field(_AGENT_VIEW__SLACK))
+    if message.used:
+        write_resources(message.used, builder._init_by_field(_AGENT_VIEW__USED))
 
 
 _WINDOW_VIEW = _OPERATOR.WindowView.schema.fields
@@ -2336,7 +2340,7 @@ def read_agents(reader: Any) -> Agents:
     get = reader._get_by_field
     return Agents(
         get(_AGENTS__CALL),
-        loader.read_structs(get(_AGENTS__AGENTS), read_agent_view, 35),
+        loader.read_structs(get(_AGENTS__AGENTS), read_agent_view, 39),
         get(_AGENTS__IS_MORE),
     )
 

@@ -571,6 +571,8 @@ class AgentView:
     - `borrowed`: Resources used by revocable tasks; not included in `allocated`.
     - `slack`: The agent's estimate of allocated but unused resources, which are offered as
       revocable.
+    - `used`: The CPUs and working-set memory that the agent last reported as used. Empty: none or
+      unknown.
     """
 
     agent_id: str = ""
@@ -595,6 +597,7 @@ class AgentView:
     declined: int = 0
     borrowed: Resources = EMPTY
     slack: Resources = EMPTY
+    used: Resources = EMPTY
 
 
 @record
