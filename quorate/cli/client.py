@@ -115,10 +115,21 @@ def identify(target: Target, role: LinkRole = LinkRole.OPERATOR) -> LinkIdentity
         return LinkIdentity(role, name, "", Credentials.insecure(), "")
     try:
         credentials = load_credentials(target.credentials)
-        principal = credentials.principal_for(role)
+        principal = _choose_principal(credentials, role)
     except CredentialsError as error:
         raise MisuseError(str(error)) from None
     return LinkIdentity(role, name, principal, credentials, "")
+
+
+def _choose_principal(credentials: Credentials, role: LinkRole) -> str:
+    """A master's own principal serves as an operator too, so that it can restore lost access."""
+    try:
+        return credentials.principal_for(role)
+    except CredentialsError:
+        for name in credentials.principals:
+            if role == LinkRole.OPERATOR and credentials.may(name, LinkRole.REPLICA):
+                return name
+        raise
 
 
 async def connect(target: Target, *, allow_stale: bool = False) -> OperatorClient:

@@ -137,7 +137,8 @@ def _gather_credentials(options: LoginOptions, previous: Context | None) -> Cred
     tls = found.tls
     for key, path in options.tls_files.items():
         kept = getattr(tls, key) or (getattr(stored.tls, key) if stored else "")
-        tls = tls.with_text(key, path or kept)
+        if path or kept:
+            tls = tls.with_text(key, path or kept)
     for problem in tls.problems():
         raise MisuseError(problem)
     return found.with_tls(tls)
