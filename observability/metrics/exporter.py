@@ -12,10 +12,11 @@ from urllib.parse import parse_qsl
 
 import structlog
 import uvicorn
-from prometheus_client import CollectorRegistry, make_asgi_app
+from prometheus_client import CollectorRegistry
 from uvicorn.protocols.http.flow_control import FlowControl
 from uvicorn.protocols.http.h11_impl import H11Protocol
 
+from observability.metrics.page import Page
 from protocol.security.tls import ServerTls
 from protocol.security.tls_config import TlsConfig
 from protocol.security.tls_settings import TlsError
@@ -39,15 +40,15 @@ class Response(NamedTuple):
 
 
 # A route receives the query parameters. It runs on the daemon's event loop and must not block.
-Route: TypeAlias = Callable[[Mapping[str, str]], Response]
+Route: TypeAlias = Callable[[Mapping[str, str]], Response | Awaitable[Response]]
 _Send: TypeAlias = Callable[[dict[str, Any]], Awaitable[None]]
 
 
 class _Router:
     """An ASGI application that serves the routes, and the metrics at every other path."""
 
-    def __init__(self, registry: CollectorRegistry, routes: Mapping[str, Route]) -> None:
-        self._metrics = make_asgi_app(registry)
+    def __init__(self, metrics: Page, routes: Mapping[str, Route]) -> None:
+        self._metrics = metrics
         self._routes = routes
 
     async def __call__(self, scope: dict[str, Any], receive: Any, send: _Send) -> None:
@@ -56,6 +57,8 @@ class _Router:
             await self._metrics(scope, receive, send)
             return
         response = route(dict(parse_qsl(scope["query_string"].decode("latin-1"))))
+        if not isinstance(response, Response):
+            response = await response
         headers = [
             (b"content-type", response.content_type.encode()),
             (b"content-length", b"%d" % len(response.body)),
@@ -182,6 +185,8 @@ async def serve(
         except TlsError as error:
             raise ConfigError(f"metrics: {error}") from None
         connection = partial(_TlsConnection, tls)
+    page = Page(registry)
+    await page.open()
     try:
         listener = bind_listener(host, port)
         listener.listen(CONNECTIONS_MAX)
@@ -189,7 +194,7 @@ async def serve(
         text = f"metrics address {format_address(host, port)} cannot be used: {error.strerror}"
         raise OSError(error.errno, text) from error
     config = uvicorn.Config(
-        _Router(registry, routes or {}),
+        _Router(page, routes or {}),
         interface="asgi3",
         log_config=None,
         access_log=False,
