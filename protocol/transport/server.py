@@ -104,6 +104,11 @@ class Server:
         return len(self._open)
 
     @property
+    def credentials(self) -> Credentials:
+        """The principals of the server's credentials file."""
+        return self._config.credentials
+
+    @property
     def open_peers(self) -> tuple[Peer, ...]:
         """The connections that have completed the handshake and are not closing."""
         return tuple(peer for peer in self._open if peer.is_open)
@@ -146,6 +151,7 @@ class Server:
         loop = asyncio.get_running_loop()
 
         def accept() -> Peer:
+            queue.note_accept()
             handshake = ServerHandshake(handshake_config)
             budget, flushes = self._read_budget, self._flushes
             return AcceptedPeer(handshake, self, config.silence_s, budget, flushes, tls, queue)

@@ -2,9 +2,11 @@
 
 import asyncio
 import contextlib
+import math
 import random
 import ssl
 from dataclasses import replace
+from unittest import mock
 
 import pytest
 from structlog.testing import capture_logs
@@ -271,7 +273,7 @@ def test_shed_handshake_is_retried_with_tls(monkeypatch):
 
 def test_handshake_queue_yields_to_the_loop_and_serves_agents_last(monkeypatch):
     monkeypatch.setattr(handshake_queue, "TURN_S", 0.0)
-    monkeypatch.setattr(handshake_queue, "WAIT_S_MAX", 3600.0)
+    monkeypatch.setattr(handshake_queue, "WAIT_S_MAX", math.inf)
     started = []
 
     class Handshake(str):
@@ -288,6 +290,25 @@ def test_handshake_queue_yields_to_the_loop_and_serves_agents_last(monkeypatch):
 
     run_uvloop(scene())
     assert started == ["replica", "agent 1", "agent 2"]
+
+
+def test_agents_wait_while_the_server_accepts_connections(monkeypatch):
+    monkeypatch.setattr(handshake_queue, "DEFER_S_MAX", math.inf)
+    monkeypatch.setattr(handshake_queue, "WAIT_S_MAX", math.inf)
+    agent, replica = mock.Mock(), mock.Mock()
+
+    async def scene():
+        queue = handshake_queue.HandshakeQueue()
+        queue.add(agent, is_agent=True)
+        queue.add(replica, is_agent=False)
+        for _ in range(3):
+            queue.note_accept()
+            await asyncio.sleep(0)
+        assert (replica.advance_tls.call_count, agent.advance_tls.call_count) == (1, 0)
+        await asyncio.sleep(0)
+        assert agent.advance_tls.call_count == 1
+
+    run_uvloop(scene())
 
 
 def test_plain_answer_to_a_client_hello_never_opens_or_stops_the_client():
