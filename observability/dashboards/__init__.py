@@ -1,1 +1,1 @@
-"""Grafana dashboards as code: `python -m observability.dashboards` prints one as JSON to import."""
+"""Grafana dashboards as code. `quorate monitoring export` writes them with their provisioning."""

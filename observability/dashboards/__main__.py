@@ -1,4 +1,4 @@
-"""Print the cluster dashboard as the JSON that Grafana imports."""
+"""Print the cluster dashboard in a form that needs neither recording rules nor a cluster label."""
 
 import json
 import sys

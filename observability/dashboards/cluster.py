@@ -1,251 +1,146 @@
-"""The cluster dashboard: capacity, fairness, offers, the log, and usage against allocation."""
-
-from __future__ import annotations
+"""The cluster dashboard, an overview that needs no recording rules."""
 
 from collections.abc import Iterator
-from dataclasses import dataclass
 
-PANEL_WIDTH = 8
-PANEL_HEIGHT = 8
-ROW_PANELS = 24 // PANEL_WIDTH
-Json = dict[str, object]
-
-
-@dataclass(frozen=True, slots=True)
-class Panel:
-    """One graph, with its Grafana unit and its (expression, legend) pairs."""
-
-    title: str
-    description: str
-    unit: str
-    queries: tuple[tuple[str, str], ...]
-
-
-@dataclass(frozen=True, slots=True)
-class Row:
-    title: str
-    panels: tuple[Panel, ...]
+from observability.dashboards.grafana import Json, to_json
+from observability.dashboards.model import Dashboard, Panel, Row, graph, quantile, stat
 
 
 def capacity_panel(title: str, resource: str, unit: str) -> Panel:
+    """Return the graph of one resource's totals."""
     match = f'{{resource="{resource}"}}'
-    return Panel(
+    names = {"capacity": "capacity", "allocated": "allocated", "used": "used", "offered": "offered"}
+    return graph(
         title,
-        f"Capacity, offers, allocation and actual usage of {resource}.",
+        f"Capacity, allocation, actual usage and offers of {resource}.",
         unit,
-        (
-            (f"max(quorate_resources_capacity{match})", "capacity"),
-            (f"max(quorate_resources_allocated{match})", "allocated"),
-            (f"max(quorate_resources_offered{match})", "offered"),
-            (f"max(quorate_resources_borrowed{match})", "revocable"),
-            (f"sum(quorate_resources_used{match})", "used"),
-        ),
+        {
+            legend: f"max(quorate_resources_{name}{match})"
+            for legend, name in (names | {"revocable": "borrowed"}).items()
+        },
     )
 
 
+def _allocated_fraction(resource: str) -> str:
+    match = f'{{resource="{resource}"}}'
+    return f"max(quorate_resources_allocated{match}) / max(quorate_resources_capacity{match})"
+
+
+# Every master counts the same change, so the counts must not be added up.
+LEADER_CHANGES = graph(
+    "Leader changes",
+    "Changes in the last 10 minutes. A healthy cluster shows none.",
+    "none",
+    {"changes": "round(max(increase(quorate_log_leader_changes_total[10m])))"},
+)
+COMMIT_LATENCY = graph(
+    "Commit latency",
+    "Time from an append until a quorum has synced it.",
+    "s",
+    {
+        "median": quantile(0.5, "quorate_log_commit_seconds"),
+        "99 %": quantile(0.99, "quorate_log_commit_seconds"),
+    },
+)
+SUMMARY = Row(
+    "Summary",
+    (
+        stat(
+            "Masters up",
+            "Masters that respond to scrapes.",
+            "none",
+            'sum(up{job="quorate-master"})',
+        ),
+        stat(
+            "Connected agents",
+            "Agents with a connection to the leader.",
+            "none",
+            'max(quorate_agents{state="connected"})',
+        ),
+        stat(
+            "Running tasks",
+            "Tasks of all roles.",
+            "none",
+            'max(quorate_tasks{state="RUNNING"}) or 0 * max(quorate_log_is_leader)',
+        ),
+        stat(
+            "Longest wait",
+            "Age of the oldest request for a task that is not launched yet.",
+            "s",
+            "max(quorate_role_oldest_wait_seconds)",
+        ),
+        stat(
+            "CPUs allocated",
+            "Fraction of the capacity.",
+            "percentunit",
+            _allocated_fraction("cpus"),
+        ),
+        stat(
+            "Memory allocated",
+            "Fraction of the capacity.",
+            "percentunit",
+            _allocated_fraction("mem"),
+        ),
+    ),
+)
 CAPACITY = Row(
     "Capacity",
     (
         capacity_panel("CPUs", "cpus", "none"),
         capacity_panel("Memory", "mem", "bytes"),
-        Panel(
-            "Tasks",
-            "Tasks by state.",
-            "none",
-            (("max by (state) (quorate_tasks)", "{{state}}"),),
+        graph(
+            "Dominant share",
+            "The largest fraction of any resource that a role holds.",
+            "percentunit",
+            {"{{role}}": "max by (role) (quorate_role_dominant_share)"},
         ),
     ),
 )
-FAIRNESS = Row(
-    "Fairness",
+MEMBERS = Row(
+    "Tasks and membership",
     (
-        Panel(
-            "Dominant share over weight",
-            "Equal lines mean fair shares. The lowest role gets the next offer.",
-            "percentunit",
-            (
-                (
-                    "max by (role) (quorate_role_dominant_share)"
-                    " / max by (role) (quorate_role_weight)",
-                    "{{role}}",
-                ),
-            ),
-        ),
-        Panel(
-            "CPU used of allocated, by role",
-            "A low ratio means that more is allocated than used.",
-            "percentunit",
-            (
-                (
-                    "sum by (role) (rate(quorate_role_cpu_seconds_total[5m]))"
-                    ' / max by (role) (quorate_role_allocated{resource="cpus"})',
-                    "{{role}}",
-                ),
-            ),
-        ),
-        Panel(
-            "Memory used of allocated, by framework",
-            "A low ratio means that more is allocated than used.",
-            "percentunit",
-            (
-                (
-                    "sum by (framework) (quorate_framework_memory_bytes)"
-                    ' / max by (framework) (quorate_framework_allocated{resource="mem"})',
-                    "{{framework}}",
-                ),
-            ),
-        ),
-    ),
-)
-OFFERS = Row(
-    "Offers and membership",
-    (
-        Panel(
-            "Offers",
-            "Offers per second, by outcome.",
-            "ops",
-            (("sum by (outcome) (rate(quorate_offers_total[1m]))", "{{outcome}}"),),
-        ),
-        Panel(
+        graph("Tasks", "Tasks by state.", "none", {"{{state}}": "max by (state) (quorate_tasks)"}),
+        graph(
             "Agents",
             "Agents by connection state.",
             "none",
-            (
-                ("max by (state) (quorate_agents)", "{{state}}"),
-                ("max(quorate_agents_held)", "held by the mass-failure guard"),
-            ),
+            {
+                "{{state}}": "max by (state) (quorate_agents)",
+                "held by the mass-failure guard": "max(quorate_agents_held)",
+            },
         ),
-        Panel(
+        graph(
             "Frameworks",
             "Frameworks by connection state.",
             "none",
-            (("max by (state) (quorate_frameworks)", "{{state}}"),),
+            {"{{state}}": "max by (state) (quorate_frameworks)"},
         ),
     ),
 )
-LOG = Row(
-    "Replicated log",
+MASTERS = Row(
+    "Masters",
     (
-        Panel(
-            "Commit latency",
-            "Time from an append until a quorum has synced it.",
-            "s",
-            (
-                (
-                    "histogram_quantile(0.5, sum by (le)"
-                    " (rate(quorate_log_commit_seconds_bucket[1m])))",
-                    "median",
-                ),
-                (
-                    "histogram_quantile(0.99, sum by (le)"
-                    " (rate(quorate_log_commit_seconds_bucket[1m])))",
-                    "99 %",
-                ),
-            ),
+        graph(
+            "Offers",
+            "Offers per second, by outcome.",
+            "ops",
+            {"{{outcome}}": "sum by (outcome) (rate(quorate_offers_total[5m]))"},
         ),
-        Panel(
-            "Fsync latency",
-            "99th percentile of each master's fsync time.",
-            "s",
-            (
-                (
-                    "histogram_quantile(0.99, sum by (le, instance)"
-                    " (rate(quorate_log_fsync_seconds_bucket[1m])))",
-                    "{{instance}}",
-                ),
-            ),
-        ),
-        Panel(
-            "Leader changes",
-            "A healthy cluster shows none.",
-            "none",
-            (("sum(increase(quorate_log_leader_changes_total[10m]))", "in 10 minutes"),),
-        ),
+        COMMIT_LATENCY,
+        LEADER_CHANGES,
     ),
 )
-AGENTS = Row(
-    "Agents' containers",
-    (
-        Panel(
-            "Throttled time",
-            "Time that containers were throttled by their CPU quota.",
-            "percentunit",
-            (
-                (
-                    "topk(10, rate(quorate_agent_throttled_seconds_total[5m]))",
-                    "{{instance}}",
-                ),
-            ),
-        ),
-        Panel(
-            "Container memory",
-            "Memory used by the containers of each agent.",
-            "bytes",
-            (("topk(10, quorate_agent_memory_bytes)", "{{instance}}"),),
-        ),
-        Panel(
-            "Launch latency",
-            "99th percentile of the time from a launch request to a running task.",
-            "s",
-            (
-                (
-                    "histogram_quantile(0.99, sum by (le)"
-                    " (rate(quorate_agent_launch_seconds_bucket[5m])))",
-                    "99 %",
-                ),
-            ),
-        ),
-    ),
-)
-ROWS = (CAPACITY, FAIRNESS, OFFERS, LOG, AGENTS)
+ROWS = (SUMMARY, CAPACITY, MEMBERS, MASTERS)
+DASHBOARD = Dashboard("cluster", "Quorate cluster", ROWS, "1h")
 
 
 def expressions() -> Iterator[str]:
     """Yield every PromQL query of the dashboard."""
-    for row in ROWS:
-        for panel in row.panels:
-            for expression, _ in panel.queries:
-                yield expression
+    for panel in DASHBOARD.panels():
+        for expression, _ in panel.queries:
+            yield expression
 
 
 def cluster_dashboard() -> Json:
-    """Return the dashboard in Grafana's JSON schema, version 39."""
-    panels: list[Json] = []
-    top = 0
-    for row in ROWS:
-        grid: Json = {"h": 1, "w": 24, "x": 0, "y": top}
-        panels.append({"type": "row", "title": row.title, "gridPos": grid, "id": len(panels) + 1})
-        for index, panel in enumerate(row.panels):
-            panels.append(_panel_json(panel, index, top + 1, len(panels) + 1))
-        top += 1 + PANEL_HEIGHT * -(-len(row.panels) // ROW_PANELS)
-    return {
-        "title": "Quorate cluster",
-        "uid": "quorate-cluster",
-        "schemaVersion": 39,
-        "timezone": "browser",
-        "refresh": "10s",
-        "time": {"from": "now-1h", "to": "now"},
-        "templating": {"list": [{"name": "source", "type": "datasource", "query": "prometheus"}]},
-        "panels": panels,
-    }
-
-
-def _panel_json(panel: Panel, index: int, top: int, number: int) -> Json:
-    return {
-        "type": "timeseries",
-        "id": number,
-        "title": panel.title,
-        "description": panel.description,
-        "datasource": {"type": "prometheus", "uid": "${source}"},
-        "gridPos": {
-            "h": PANEL_HEIGHT,
-            "w": PANEL_WIDTH,
-            "x": PANEL_WIDTH * (index % ROW_PANELS),
-            "y": top + PANEL_HEIGHT * (index // ROW_PANELS),
-        },
-        "fieldConfig": {"defaults": {"unit": panel.unit, "min": 0}, "overrides": []},
-        "targets": [
-            {"expr": expression, "legendFormat": legend, "refId": chr(ord("A") + position)}
-            for position, (expression, legend) in enumerate(panel.queries)
-        ],
-    }
+    """Return the dashboard's JSON without selectors, for a Prometheus with one cluster."""
+    return to_json(DASHBOARD, has_selectors=False)

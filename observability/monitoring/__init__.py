@@ -1,0 +1,1 @@
+"""The files that `quorate monitoring export` writes for Prometheus and Grafana."""
