@@ -13,6 +13,7 @@ from observability.diagnosis.results import error, ok, summarize, warning
 from observability.diagnosis.settings import (
     AgentSettings,
     check_agent_settings,
+    check_master_credentials,
     check_member_settings,
 )
 from protocol.messages.operator import Diagnosis, DiagnosticCheck
@@ -31,6 +32,8 @@ VERSION = metadata.version("quorate")  # Read at start, because an upgrade repla
 def diagnose_member(member: ServedMember[Any], config: MemberConfig, call: int) -> Diagnosis:
     """Return the checks of a master or of a member of a standalone log."""
     checks = [*check_member_settings(config), *_check_server(config, member.server)]
+    if config.NOUN == "master":
+        checks += check_master_credentials(member.server.credentials)
     if reason := member.explain_unready():
         checks.append(
             warning("readiness", reason, "see `quorate master list` and the member's log")

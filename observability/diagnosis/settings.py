@@ -4,7 +4,9 @@ import ipaddress
 from collections.abc import Iterator, Sequence
 from typing import Protocol
 
-from observability.diagnosis.results import ok, warning
+from observability.diagnosis.results import ok, summarize, warning
+from protocol.credentials import Credentials
+from protocol.messages.link import LinkRole
 from protocol.messages.operator import DiagnosticCheck
 from protocol.parsing.addresses import parse_address
 from protocol.security.tls_config import TlsConfig
@@ -74,6 +76,22 @@ def check_member_settings(config: MemberConfig) -> Iterator[DiagnosticCheck]:
     yield check_transport(config, is_insecure=config.insecure)
     if not config.backup_dir:
         yield warning("backups", "no backups are scheduled", "set `backup_dir`")
+
+
+def check_master_credentials(credentials: Credentials) -> Iterator[DiagnosticCheck]:
+    """Find entries that are exempt from the rules although agents or frameworks may use them."""
+    shared = [
+        name
+        for name in credentials.principals
+        if credentials.may(name, LinkRole.REPLICA)
+        and (credentials.may(name, LinkRole.AGENT) or credentials.may(name, LinkRole.FRAMEWORK))
+    ]
+    if shared:
+        yield warning(
+            "identity",
+            f"no rule restricts these principals, which may act as masters: {summarize(shared)}",
+            f"give the masters a secret of their own, and remove these entries; {UPGRADE_PAGE}",
+        )
 
 
 def check_agent_settings(config: AgentSettings) -> Iterator[DiagnosticCheck]:

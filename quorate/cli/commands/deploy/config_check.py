@@ -13,7 +13,11 @@ from master import config as master_config
 from master.config import MasterConfig
 from observability.diagnosis.certificates import check_certificates
 from observability.diagnosis.results import error, ok, warning
-from observability.diagnosis.settings import check_agent_settings, check_member_settings
+from observability.diagnosis.settings import (
+    check_agent_settings,
+    check_master_credentials,
+    check_member_settings,
+)
 from protocol.credentials import CredentialsError, load_credentials
 from protocol.messages.link import LinkRole
 from protocol.messages.operator import DiagnosticCheck
@@ -90,7 +94,7 @@ def _check_files(config: Config) -> Iterator[DiagnosticCheck]:
         if isinstance(config, AgentConfig):
             AgentIdentity(config, Paths(config.work_dir))
         else:
-            _load_member_files(config)
+            yield from _check_member_files(config)
     except (ConfigError, CredentialsError) as problem:
         problems.append(str(problem))
     except OSError as problem:
@@ -105,7 +109,7 @@ def _check_files(config: Config) -> Iterator[DiagnosticCheck]:
         yield ok("files", "the files that the settings name are valid")
 
 
-def _load_member_files(config: MemberConfig) -> None:
+def _check_member_files(config: MemberConfig) -> Iterator[DiagnosticCheck]:
     """Raises: ConfigError, CredentialsError."""
     if config.credentials:
         credentials = load_credentials(config.credentials)
@@ -114,5 +118,7 @@ def _load_member_files(config: MemberConfig) -> None:
             raise ConfigError(
                 f"principal: {config.credentials} has no {principal} with the role replica"
             )
+        if isinstance(config, MasterConfig):
+            yield from check_master_credentials(credentials)
     if isinstance(config, MasterConfig) and config.bootstrap:
         load_bootstrap(config.bootstrap)

@@ -154,7 +154,7 @@ def _generate(plan: Plan) -> dict[Path, str]:
             directory / templates.MASTER_UNIT: templates.master_unit(plan, address),
             directory / templates.BOOTSTRAP: bootstrap,
             directory / templates.MASTER_CREDENTIALS: (
-                f"{MASTER_PRINCIPAL} {master_secret} replica\n"
+                f"{MASTER_PRINCIPAL} {master_secret} replica,operator\n"
             ),
         }
     return files | {
