@@ -75,7 +75,7 @@ class Statistics:
         """Continue from the previous process's counts. Call this before adopting containers."""
         self.meter.began_ns = self.clock_ns()
         if is_stored:
-            self._progress = ProgressFile(self.paths.work_dir / "usage", self.meter, self.backlog)
+            self._progress = ProgressFile(self.paths.usage, self.meter, self.backlog)
         if self._progress is None or not self._progress.load():
             self.meter.skip_past_usage(self.loop.state.tasks)
 

@@ -292,6 +292,7 @@ def apply_agent_detached(state: State, event: AgentDetached) -> None:
     state.soft.keepers.pop(event.agent_id, None)
     state.soft.lenders.pop(event.agent_id, None)
     state.soft.spare.pop(event.agent_id, None)
+    state.soft.used.pop(event.agent_id, None)
     record_agent_change(state.soft, event.agent_id, state.now_ns)
 
 

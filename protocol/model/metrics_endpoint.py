@@ -6,7 +6,7 @@ The masters log that list in every log version, so each of them can serve servic
 from collections.abc import Iterable
 
 METRICS = "metrics:"
-ALL_INTERFACES = ("", "0.0.0.0", "[::]")
+ALL_INTERFACES = ("", "0.0.0.0", "[::]")  # noqa: S104 - compared, not bound
 
 
 def metrics_entry(listener: str, *, has_tls: bool) -> str:

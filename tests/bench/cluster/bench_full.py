@@ -132,10 +132,15 @@ async def kill_leader(
 
 @contextlib.asynccontextmanager
 async def full_cluster(
-    directory: Path, agents: int, tasks: int
+    directory: Path,
+    agents: int,
+    tasks: int,
+    *,
+    settings: Sequence[str] = (),
+    usage_interval_s: float = 0.0,
 ) -> AsyncIterator[tuple[EmbeddedCluster, Filler, Sequence[Hosts]]]:
     """Keep a cluster in which all tasks run; say how soon they did."""
-    settings = ("connections_per_ip_max=16384",)  # all agents are on this machine
+    settings = (*settings, "connections_per_ip_max=16384")  # all agents are on this machine
     cluster = EmbeddedCluster(MASTERS, 0, directory, settings=settings)
     filler = Filler(-(-tasks // agents), tasks)
     filler.names = [f"t{number}" for number in range(tasks)]
@@ -145,7 +150,13 @@ async def full_cluster(
             began_s, crowds = time.monotonic(), []
             for first in range(0, agents, HOSTS_IN_PROCESS):
                 count = min(HOSTS_IN_PROCESS, agents - first)
-                crowd = hosts(cluster.target, count, first=first, do_tasks_stay=True)
+                crowd = hosts(
+                    cluster.target,
+                    count,
+                    first=first,
+                    do_tasks_stay=True,
+                    usage_interval_s=usage_interval_s,
+                )
                 crowds.append(stack.enter_context(crowd))
             await until_registered(crowds, agents, SETTLE_S_MAX)
             print(f"{agents} agents connected in {time.monotonic() - began_s:.1f} s", flush=True)

@@ -17,11 +17,13 @@ from protocol.credentials import load_credentials
 from protocol.messages.agent import (
     AcknowledgeStatuses,
     AgentMessage,
+    AgentUsage,
     Kill,
     KillTasks,
     Launch,
     LaunchTasks,
     RegisterAgent,
+    WorkloadUsage,
 )
 from protocol.messages.link import LinkRole
 from protocol.messages.values import TaskState, TaskStatus
@@ -31,6 +33,7 @@ from protocol.transport.reconnecting_client import ConnectionTimeouts
 from quorate.cli.target import Target
 
 RESOURCES = parse_resources("cpus:64;mem:256GiB")
+TASK_USAGE = {"cpu_ns": 250_000_000, "cpus_micro": 50_000, "working_set_bytes": 32 << 20}
 CLUSTER = "quorate"
 LOOK_S = 0.01
 STARTING_MAX = 200  # at once: real agents prove who they are each with a processor of its own
@@ -80,8 +83,15 @@ class Host:
         self._do_tasks_stay = do_tasks_stay
         self._session = session
         self._running: dict[int, TaskStatus] = {}
+        self._usage: dict[int, WorkloadUsage] = {}
         session.on_leader = self._register
         session.on_message = self._received
+
+    def report_usage(self, interval_s: float, number: int = 1) -> None:
+        """Report a constant usage for each running task, now and then periodically."""
+        rows = tuple(self._usage[launch] for launch in self._running)
+        self._session.send_usage(AgentUsage(number=number, workloads=rows))
+        asyncio.get_running_loop().call_later(interval_s, self.report_usage, interval_s, number + 1)
 
     def _register(self) -> None:
         tasks = tuple(self._running.values())
@@ -112,6 +122,10 @@ class Host:
             sequence=1,
             state=TaskState.RUNNING,
         )
+        if self._do_tasks_stay:
+            self._usage[launch.launch] = WorkloadUsage(
+                launch.framework_id, launch.role, launch.description.name, **TASK_USAGE
+            )
         return self._running.setdefault(launch.launch, running)
 
     def _end(self, launch: int, sequence: int) -> TaskStatus | None:
@@ -143,6 +157,7 @@ async def host(
     do_tasks_stay: bool,
     registered: MutableSequence[int],
     resources: Resources = RESOURCES,
+    usage_interval_s: float = 0.0,
 ) -> None:
     """Be the agents of these numbers until the process is ended."""
     credentials, rng = load_credentials(target.credentials), random.Random(numbers.start)
@@ -155,6 +170,9 @@ async def host(
         hosts.append(Host(name, session, resources, do_tasks_stay=do_tasks_stay))
         sessions.append(session)
         session.start()
+        if usage_interval_s:
+            delay_s = rng.uniform(0, usage_interval_s)
+            asyncio.get_running_loop().call_later(delay_s, hosts[-1].report_usage, usage_interval_s)
         while sum(not each.is_registered for each in sessions) > STARTING_MAX:  # noqa: ASYNC110
             await asyncio.sleep(LOOK_S)  # they come by themselves
     await asyncio.get_running_loop().create_future()
@@ -166,11 +184,12 @@ def be_hosts(
     do_tasks_stay: bool,
     registered: MutableSequence[int],
     resources: Resources = RESOURCES,
+    usage_interval_s: float = 0.0,
 ) -> None:
     os.nice(NICENESS)
     structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(40))
     with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
-        runner.run(host(target, numbers, do_tasks_stay, registered, resources))
+        runner.run(host(target, numbers, do_tasks_stay, registered, resources, usage_interval_s))
 
 
 @contextmanager
@@ -181,13 +200,16 @@ def hosts(
     first: int = 0,
     do_tasks_stay: bool = False,
     resources: Resources = RESOURCES,
+    usage_interval_s: float = 0.0,
 ) -> Iterator[Hosts]:
     """Run so many agents in one process, numbered from `first`."""
     spawn = multiprocessing.get_context("spawn")
     registered = spawn.RawArray("q", 2)
     numbers = range(first, first + count)
     process = spawn.Process(
-        target=be_hosts, args=(target, numbers, do_tasks_stay, registered, resources), daemon=True
+        target=be_hosts,
+        args=(target, numbers, do_tasks_stay, registered, resources, usage_interval_s),
+        daemon=True,
     )
     process.start()
     try:

@@ -1,4 +1,4 @@
-"""What an agent's metrics say of its containers."""
+"""An agent's metrics of its containers."""
 
 from prometheus_client import CollectorRegistry
 
@@ -9,13 +9,13 @@ from protocol.messages.values import ContainerUsage
 SECOND_NS = 1_000_000_000
 
 
-def test_agent_that_starts_again_does_not_count_again_what_was_used_before() -> None:
+def test_counters_add_the_growth_and_gauges_show_the_latest_sample():
     registry = CollectorRegistry()
     metrics = AgentMetrics(registry)
-    for found_s, begun_s in ((500, 0), (502, 3)):
-        rows = (
-            FrameworkUsage("f1", "web", ContainerUsage(cpu_ns=found_s * SECOND_NS), 1),
-            FrameworkUsage("f2", "web", ContainerUsage(cpu_ns=begun_s * SECOND_NS), 1),
-        )
-        metrics.usage(rows if begun_s else rows[:1])
+    for seconds in (2, 3):
+        usage = ContainerUsage(cpu_ns=500 * SECOND_NS, working_set_bytes=seconds)
+        metrics.usage([FrameworkUsage("f1", "web", usage, 1)])
+        metrics.usage_grew(ContainerUsage(cpu_ns=seconds * SECOND_NS, oom_kills=1))
     assert registry.get_sample_value("quorate_agent_cpu_seconds_total") == 2 + 3
+    assert registry.get_sample_value("quorate_agent_oom_kills_total") == 2
+    assert registry.get_sample_value("quorate_agent_memory_working_set_bytes") == 3

@@ -12,7 +12,8 @@ V1 = {
     "memory/quorate/t/c1": {
         "memory.usage_in_bytes": "4096\n",
         "memory.max_usage_in_bytes": "8192\n",
-        "memory.stat": "cache 1\nrss 2\ntotal_cache 2048\ntotal_rss 1024\ntotal_rss_huge 7\n",
+        "memory.stat": "cache 1\nrss 2\ntotal_cache 2048\ntotal_rss 1024\ntotal_rss_huge 7\n"
+        "inactive_file 3\ntotal_inactive_file 2000\n",
     },
     "pids/quorate/t/c1": {"pids.current": "3\n"},
 }
@@ -48,6 +49,7 @@ def test_v1_is_read_with_all_that_it_tells() -> None:
         memory_rss_bytes=1024,
         memory_cache_bytes=2048,
         processes=2,
+        working_set_bytes=4096 - 2000,
     )
 
 
@@ -63,6 +65,7 @@ def test_v2_is_read_with_pressure_and_all_devices() -> None:
         7000,
     )
     assert (found.memory_rss_bytes, found.memory_cache_bytes) == (1024, 2048)
+    assert found.working_set_bytes == 4096 - 8
     assert (found.io_read_bytes, found.io_write_bytes) == (11, 22)
     assert (found.cpu_stalled_ns, found.memory_stalled_ns) == (11_000, 12_000)
     assert found.processes == 1

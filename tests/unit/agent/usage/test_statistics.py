@@ -9,7 +9,8 @@ from agent.metrics_hooks import NullAgentHooks
 from agent.paths import Paths
 from agent.usage.series import SECOND_NS, Series
 from agent.usage.statistics import USAGES_MAX, Statistics, answer_usage, sum_usages
-from observability.metrics.usage import Sample, UsageLedger
+from observability.metrics.accounts import COUNTED, Accounts
+from observability.metrics.usage import UsageLedger
 from protocol.messages.agent import AgentUsage, FrameworkUsage
 from protocol.messages.operator import ListUsage
 from protocol.messages.values import ContainerUsage, TaskDescription, TaskState, TaskStatus
@@ -62,15 +63,12 @@ def test_short_tasks_are_counted_whole() -> None:
         statistics.on_container_exit(launch, ContainerUsage(sent_bytes=used_bytes, memory_bytes=5))
         for _ in range(launch % 3 + 1):
             asyncio.run(statistics.sample())
-    ledger = UsageLedger()
-    ledger.record("a1", {})
-    for usage in told:
-        rows = {(row.framework_id, row.role): Sample() for row in usage.frameworks}
-        for row in usage.frameworks:
-            rows[row.framework_id, row.role].add(row.usage)
-        ledger.record("a1", rows)
-    found = {sample.name: sample.value for each in ledger.collect() for sample in each.samples}
-    assert found["quorate_role_sent_bytes_total"] == 10 + 9 + 10 + 8
+    accounts = Accounts(lambda: 0)
+    ledger = UsageLedger(accounts, str)
+    for usage in (AgentUsage(), *told):
+        ledger.record("old", AgentUsage(usage.frameworks))
+    assert accounts.roles.accounts["web",].counts[COUNTED.index("sent_bytes")] == 10 + 9 + 10 + 8
+    assert sum(row.sent_bytes for usage in told for row in usage.workloads) == 10 + 9 + 10 + 8
     assert told[-1].frameworks == ()
 
 
