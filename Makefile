@@ -20,7 +20,7 @@ test: $(VENV)/installed-dev $(VENV)/debian/usr/bin/promtool $(VENV)/debian/usr/b
 	$(BIN)/python -m pytest $(PARALLEL) $(ARGS)
 
 # The same tests with many more seeds and longer faults. It takes more than an hour.
-test-all: $(VENV)/installed-dev
+test-all: $(VENV)/installed-dev $(VENV)/node/node_modules/@grafana/schema
 	@$(BIN)/python -m pip -q --disable-pip-version-check install -e '.[fuzz]' || echo "atheris could not be installed; the fuzzing tests will be skipped"
 	$(MAKE) test ARGS='--long $(ARGS)'
 
@@ -96,6 +96,12 @@ $(VENV)/debian/usr/bin/clientv3: tests/bench/etcd/clientv3.go | $(VENV)/debian/u
 	@echo "building etcd's own client (a minute)"
 	@debian=$(abspath $(VENV))/debian; GOROOT=$$debian/usr/lib/go-1.19 GOPATH=$$debian/usr/share/gocode GOCACHE=$$debian/var/cache/go GO111MODULE=off GOFLAGS= CGO_ENABLED=0 \
 	  $$debian/usr/lib/go-1.19/bin/go build -o $@ $< || echo "$(@F) could not be built; the tests that need it will be skipped"
+
+# Grafana's types, against which the TypeScript compiler checks the dashboards.
+$(VENV)/node/node_modules/@grafana/schema: | $(VENV)/bin/python
+	@command -v npm >/dev/null || { $(SUDO) apt-get -qq update && $(SUDO) apt-get -qq install -y --no-install-recommends npm; } || true
+	@npm install --silent --no-audit --no-fund --ignore-scripts --prefix $(VENV)/node @grafana/schema@13.2.3 typescript@5.9.3 \
+	  || echo "@grafana/schema could not be installed (it needs npm); the test of the dashboards' schema will be skipped"
 
 clean:
 	rm -rf $(VENV) .mypy_cache .ruff_cache .pytest_cache .hypothesis

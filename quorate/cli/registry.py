@@ -33,6 +33,7 @@ COMMANDS = {
     "event": _entry("log.commands:event_app", CLUSTER, "List or follow the cluster's events."),
     "init": _entry("deploy.commands:init_app", CLUSTER, "Write the files of a secure cluster."),
     "config": _entry("deploy.commands:config_app", CLUSTER, "Validate a configuration file."),
+    "monitoring": _entry("monitoring:app", CLUSTER, "Set up Prometheus and Grafana."),
     "doctor": _entry("deploy.commands:doctor_app", CLUSTER, "Check this host and the cluster."),
     "role": _entry("scheduling.role:app", SHARING, "List roles and set their weights."),
     "quota": _entry("resources.quota:app", SHARING, "Set the guarantees and limits of roles."),
