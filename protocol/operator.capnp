@@ -322,6 +322,11 @@ struct ReadPlacement { call @0 :UInt64; after @1 :Text; }
 # master/history/records.py). If `next` is set, repeat the request with it as `after`.
 struct RecordsPart { call @0 :UInt64; content @1 :Data; next @2 :Text; }
 
+# Make the receiving master rebuild the state at entry `untilIndex` or time `untilNs` (0: the latest)
+# and list what the caller may see. The response is a `RecordsPart` with the bytes from `offset` of
+# the result (see master/rpc/replayed_views.py).
+struct ReplayState { call @0 :UInt64; untilIndex @1 :UInt64; untilNs @2 :Int64; offset @3 :UInt64; }
+
 struct OperatorMessage { union {
   unset @0 :Void;
   listMasters @1 :ListMasters; listAgents @2 :ListAgents; listFrameworks @3 :ListFrameworks; listTasks @4 :ListTasks;
@@ -360,5 +365,5 @@ struct OperatorMessage { union {
   upgradeLog @99 :UpgradeLog;
   readHistory @104 :ReadHistory; readPlacement @105 :ReadPlacement; recordsPart @106 :RecordsPart;
   issueSchedulerToken @100 :IssueSchedulerToken; schedulerToken @101 :SchedulerToken;
-  diagnose @102 :Diagnose; diagnosis @103 :Diagnosis;
+  diagnose @102 :Diagnose; diagnosis @103 :Diagnosis; replayState @107 :ReplayState;
 } }

@@ -124,6 +124,7 @@ from protocol.messages.operator import (
     RemoveJoinToken,
     RemoveMaster,
     RemoveUser,
+    ReplayState,
     Reservations,
     ReservationView,
     ReserveByOperator,
@@ -4164,6 +4165,35 @@ def write_records_part(message: RecordsPart, builder: Any) -> None:
         put(_RECORDS_PART__NEXT, message.next)
 
 
+_REPLAY_STATE = _OPERATOR.ReplayState.schema.fields
+_REPLAY_STATE__CALL = _REPLAY_STATE["call"]
+_REPLAY_STATE__UNTIL_INDEX = _REPLAY_STATE["untilIndex"]
+_REPLAY_STATE__UNTIL_NS = _REPLAY_STATE["untilNs"]
+_REPLAY_STATE__OFFSET = _REPLAY_STATE["offset"]
+
+
+def read_replay_state(reader: Any) -> ReplayState:
+    get = reader._get_by_field
+    return ReplayState(
+        get(_REPLAY_STATE__CALL),
+        get(_REPLAY_STATE__UNTIL_INDEX),
+        get(_REPLAY_STATE__UNTIL_NS),
+        get(_REPLAY_STATE__OFFSET),
+    )
+
+
+def write_replay_state(message: ReplayState, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.call:
+        put(_REPLAY_STATE__CALL, message.call)
+    if message.until_index:
+        put(_REPLAY_STATE__UNTIL_INDEX, message.until_index)
+    if message.until_ns:
+        put(_REPLAY_STATE__UNTIL_NS, message.until_ns)
+    if message.offset:
+        put(_REPLAY_STATE__OFFSET, message.offset)
+
+
 _OPERATOR_MESSAGE = _OPERATOR.OperatorMessage.schema.fields
 _OPERATOR_MESSAGE__LIST_MASTERS = _OPERATOR_MESSAGE["listMasters"]
 _OPERATOR_MESSAGE__LIST_AGENTS = _OPERATOR_MESSAGE["listAgents"]
@@ -4271,6 +4301,7 @@ _OPERATOR_MESSAGE__DIAGNOSIS = _OPERATOR_MESSAGE["diagnosis"]
 _OPERATOR_MESSAGE__READ_HISTORY = _OPERATOR_MESSAGE["readHistory"]
 _OPERATOR_MESSAGE__READ_PLACEMENT = _OPERATOR_MESSAGE["readPlacement"]
 _OPERATOR_MESSAGE__RECORDS_PART = _OPERATOR_MESSAGE["recordsPart"]
+_OPERATOR_MESSAGE__REPLAY_STATE = _OPERATOR_MESSAGE["replayState"]
 
 _OPERATOR_MESSAGE_READERS: dict[str, loader.Arm[OperatorMessage]] = {
     "listMasters": (_OPERATOR_MESSAGE__LIST_MASTERS, read_list_masters, 1),
@@ -4391,6 +4422,7 @@ _OPERATOR_MESSAGE_READERS: dict[str, loader.Arm[OperatorMessage]] = {
     "readHistory": (_OPERATOR_MESSAGE__READ_HISTORY, read_read_history, 4),
     "readPlacement": (_OPERATOR_MESSAGE__READ_PLACEMENT, read_read_placement, 2),
     "recordsPart": (_OPERATOR_MESSAGE__RECORDS_PART, read_records_part, 3),
+    "replayState": (_OPERATOR_MESSAGE__REPLAY_STATE, read_replay_state, 4),
 }
 _OPERATOR_MESSAGE_WRITERS: dict[type, tuple[Any, Callable[[Any, Any], None]]] = {
     ListMasters: (_OPERATOR_MESSAGE__LIST_MASTERS, write_list_masters),
@@ -4502,6 +4534,7 @@ _OPERATOR_MESSAGE_WRITERS: dict[type, tuple[Any, Callable[[Any, Any], None]]] = 
     ReadHistory: (_OPERATOR_MESSAGE__READ_HISTORY, write_read_history),
     ReadPlacement: (_OPERATOR_MESSAGE__READ_PLACEMENT, write_read_placement),
     RecordsPart: (_OPERATOR_MESSAGE__RECORDS_PART, write_records_part),
+    ReplayState: (_OPERATOR_MESSAGE__REPLAY_STATE, write_replay_state),
 }
 
 

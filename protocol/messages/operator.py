@@ -1408,6 +1408,19 @@ class RecordsPart:
     next: str = ""
 
 
+@record
+class ReplayState:
+    """Make the receiving master rebuild the state at entry `until_index` or time `until_ns` (0: the
+    latest) and list what the caller may see. The response is a `RecordsPart` with the bytes from
+    `offset` of the result (see master/rpc/replayed_views.py).
+    """
+
+    call: int = 0
+    until_index: int = 0
+    until_ns: int = 0
+    offset: int = 0
+
+
 OperatorMessage: TypeAlias = (
     ListMasters
     | ListAgents
@@ -1515,4 +1528,5 @@ OperatorMessage: TypeAlias = (
     | ReadHistory
     | ReadPlacement
     | RecordsPart
+    | ReplayState
 )
