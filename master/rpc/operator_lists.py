@@ -89,18 +89,24 @@ class AccessViews(list[Any]):
 
 
 def list_visible(
-    asking: Asking, request: List | AccessList, excludes: frozenset[str], now_ns: int
+    asking: Asking,
+    request: List | AccessList,
+    excludes: frozenset[str],
+    now_ns: int,
+    count_max: int = PAGE_ITEMS_MAX + 1,
 ) -> Sequence[Any]:
     """Like `list_views`, but only with the records that the caller may see."""
     state, file = asking.state, asking.file
     rights = rights_of(state.access, asking.principal, file)
     if isinstance(request, AccessList):
-        page = view.Page(request.after, PAGE_ITEMS_MAX + 1)
+        page = view.Page(request.after, count_max)
         found = AccessViews(view_access(state.access, request, rights, file, page))
         found.is_enforced = state.access.is_enforced
         return found
     is_shown = selector_for(state, request, rights, file)
-    return show_views(state, rights, list_views(state, request, excludes, now_ns, is_shown))
+    return show_views(
+        state, rights, list_views(state, request, excludes, now_ns, is_shown, count_max)
+    )
 
 
 def list_views(
@@ -109,9 +115,10 @@ def list_views(
     excludes: frozenset[str],
     now_ns: int,
     is_shown: Callable[[Any], bool] | None = None,
+    count_max: int = PAGE_ITEMS_MAX + 1,
 ) -> Sequence[Any]:
     """Return one page of views, plus one extra view if another page follows."""
-    page = view.Page(request.after, PAGE_ITEMS_MAX + 1, is_shown)
+    page = view.Page(request.after, count_max, is_shown)
     match request:
         case ListAgents():
             return view.view_agents(state, page)

@@ -203,6 +203,7 @@ REQUIREMENTS: dict[type, Requirement] = {
     wire.ListUsers: _always(),
     wire.ListRules: _always(),
     wire.ReadEntries: _read_entries,
+    wire.ReplayState: _always(ANY_RULE),
     wire.Explain: _explain,
     wire.ListMasters: _always(ANY_RULE),
     wire.ShowGuard: _always(ANY_RULE),

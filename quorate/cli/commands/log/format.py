@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from enum import Enum
 from typing import Any
 
-from protocol.messages.values import Image, Uri
+from protocol.messages.values import Image, SecretVerifier, Uri
 from protocol.model.uris import redact_secrets
 from protocol.resources import Resources, format_resources
 from quorate.cli.commands.log.log_types import LogType
@@ -45,7 +45,9 @@ def plain(value: Any) -> Any:
 
 
 def redact(record: Any) -> Any:
-    """Return the record with the credentials in its URI or image name redacted."""
+    """Return the record without a verifier's keys, or the credentials in a URI or image name."""
+    if isinstance(record, SecretVerifier):
+        return SecretVerifier()
     if isinstance(record, Uri):
         return dataclasses.replace(record, value=redact_secrets(record.value))
     if isinstance(record, Image):

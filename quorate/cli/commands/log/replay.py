@@ -182,22 +182,31 @@ def _too_early(source: LogSource, first: str) -> CommandError:
 
 
 def _show_state(replayed: Replay, form: str) -> None:
-    state, digest = replayed.state, replayed.kind.digest(replayed.state)
+    state = replayed.state
     lists = LISTS if isinstance(state, State) else SPACES
+    found = {name: (kind, view(state)) for name, (kind, view) in lists.items()}
+    show_lists(found, replayed.index, state.now_ns, replayed.kind.digest(state), form)
+
+
+def show_lists(
+    lists: Mapping[str, tuple[type, Sequence[Any]]],
+    index: int,
+    stamp_ns: int,
+    digest: str | None,
+    form: str,
+) -> None:
+    """Print the views of a replayed state. A filtered state has no digest."""
     if form == "json":
-        found: dict[str, Any] = {
-            "index": replayed.index,
-            "stamp_ns": state.now_ns,
-            "digest": digest,
-        }
-        for name, (kind, view) in lists.items():
+        found: dict[str, Any] = {"index": index, "stamp_ns": stamp_ns, "digest": digest}
+        for name, (kind, views) in lists.items():
             plain = asdict if kind is SpaceView else PLAIN[kind]
-            found[name] = [plain(each) for each in view(state)]
+            found[name] = [plain(each) for each in views]
         sys.stdout.write(json.dumps(found, indent=2) + "\n")
         return
-    for kind, view in lists.values():
-        if subject := view(state):
+    for kind, views in lists.values():
+        if views:
             columns = SPACE_COLUMNS if kind is SpaceView else COLUMNS[kind]
-            print_table(columns, subject, state.now_ns, STYLES)
-    when = format_time(state.now_ns) if state.now_ns else "the beginning"
-    sys.stdout.write(f"entry {replayed.index}, {when}\nstate {digest}\n")
+            print_table(columns, views, stamp_ns, STYLES)
+    when = format_time(stamp_ns) if stamp_ns else "the beginning"
+    summary = f"state {digest}" if digest else "only the roles that you may view are shown"
+    sys.stdout.write(f"entry {index}, {when}\n{summary}\n")
