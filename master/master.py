@@ -18,6 +18,7 @@ from master.history.recorder import HistoryRecorder
 from master.metrics_hooks import MasterHooks, NullMasterHooks
 from master.rpc.access_control import AccessControl
 from master.rpc.effects import EffectSender
+from master.rpc.filtered_replay import FilteredReplay
 from master.rpc.grants import GrantSigner
 from master.rpc.handlers import AgentReceiver, FrameworkReceiver
 from master.rpc.operator_access import AccessRequest, AccessRequests
@@ -28,6 +29,7 @@ from master.state_machine import MasterStateMachine
 from protocol.credentials import Credentials, load_credentials
 from protocol.errors import QuorateError
 from protocol.messages.link import LinkRole
+from protocol.messages.operator import ReplayState
 from protocol.security.bootstrap import load_bootstrap
 from protocol.security.handshake import LinkIdentity
 from protocol.transport.server import Server
@@ -61,7 +63,7 @@ class Master(ServedMember[State]):
         """Build the master. The optional arguments replace the metrics hooks, the snapshot writer
         (by default snapshots are written inline) and the log writer. `history` records tasks.
 
-        Raises: CredentialsError or ConfigError if the credentials or the bootstrap file are unusable.
+        Raises: CredentialsError or ConfigError for unusable credentials or bootstrap file.
         """
         hooks = hooks or NullMasterHooks()
         self._config = config
@@ -127,6 +129,8 @@ class Master(ServedMember[State]):
         operators = OperatorReceiver(submit, query, guarded_log, answers, hooks)
         checks = AccessRequests(submit, query, self._signer, file, clock_ns)
         operators.route(get_args(AccessRequest), checks.answer)
+        self._replay = FilteredReplay(self._log, lambda: self.state, file, dumper)
+        operators.route((ReplayState,), self._replay.answer)
         self._server = Server(
             config.server(credentials),
             {
@@ -148,6 +152,7 @@ class Master(ServedMember[State]):
         if self._history is not None:
             await self._history.stop()
         self._access.stop()
+        self._replay.stop()
 
     def _committed(self) -> None:
         super()._committed()
