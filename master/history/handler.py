@@ -64,7 +64,7 @@ class PlanningHandler:
         if isinstance(request, ReadPlacement):
             self._query(lambda state: (self._placement_page(state, request),), done)
         elif self._recorder is None:
-            text = "its task history is disabled; set `history_days` above 0"
+            text = f"it is disabled on {self._name}; set `history_days` above 0"
             send(Failed(request.call, "NO_HISTORY", text))
         elif len(self._reads) >= READS_MAX:
             send(Failed(request.call, "OVERLOADED", "too many clients are reading the history"))
@@ -84,7 +84,7 @@ class PlanningHandler:
             # Reading the periods last lets the client notice records that were deleted meanwhile.
             covered = await recorder.covered(self._leader_now_ns())
         except HistoryUnavailable as error:
-            send(Failed(request.call, "NO_HISTORY", str(error)))
+            send(Failed(request.call, "NO_HISTORY", f"{self._name}: {error}"))
             return
         page = asdict(HistoryPage(self._name, self._settings, tuple(covered))) | {"spans": spans}
         send(RecordsPart(request.call, encode(page), str(after or "")))

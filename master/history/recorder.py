@@ -62,6 +62,7 @@ class HistoryRecorder(EntryObserver):
         self._has_baseline = False  # `_uncommitted` has one.
         self._windows: dict[str, Sequence[str]] = {}  # The agents of each begun window.
         self._retry_s = float("-inf")
+        self._log_offset_ns: int | None = None  # The log's time minus the event loop's.
         self._lock = asyncio.Lock()
         self._is_due = asyncio.Event()
         self._writer: asyncio.Task[None] | None = None
@@ -85,6 +86,7 @@ class HistoryRecorder(EntryObserver):
             self._fail(error)
 
     def committed(self, index: int) -> None:
+        before = self._position
         while self._uncommitted and self._uncommitted[0].position.index <= index:
             entry = self._uncommitted.popleft()
             position = self._position = entry.position
@@ -94,6 +96,8 @@ class HistoryRecorder(EntryObserver):
             elif not self._batches or len(self._batches[-1].rows) >= FLUSH_ROWS:
                 self._batches.append(Batch(position))
             self._batches[-1].add(position, entry.changes)
+        if self._position is not None and self._position is not before:
+            self._log_offset_ns = self._position.stamp_ns - _loop_ns()
         if len(self._batches) * FLUSH_ROWS > BUFFER_ROWS_MAX:
             self._fail(OSError("the disk does not keep up with the log"))
         elif len(self._batches) > 1:
@@ -178,7 +182,7 @@ class HistoryRecorder(EntryObserver):
         if self._timer is not None:
             self._timer.cancel()
         batches, self._batches, self._timer = self._batches, deque(), None
-        oldest_ns = self._clock_ns() - self._retention_ns
+        oldest_ns = self._now_ns() - self._retention_ns
         oldest_ns -= oldest_ns % TRIM_NS  # Readers need a start that does not move constantly.
 
         def write(store: HistoryStore) -> None:
@@ -191,6 +195,15 @@ class HistoryRecorder(EntryObserver):
         except Exception as error:
             self._fail(error)
 
+    def _now_ns(self) -> int:
+        """Return the earlier of the log's time and the wall clock.
+
+        One wrong clock then cannot make the whole history expire.
+        """
+        if self._log_offset_ns is None:
+            return 0
+        return min(self._clock_ns(), _loop_ns() + self._log_offset_ns)
+
     async def _read(self, work: Callable[[HistoryStore], T]) -> T:
         async with self._lock:
             if self._batches:
@@ -200,7 +213,7 @@ class HistoryRecorder(EntryObserver):
             except (sqlite3.Error, OSError) as error:
                 if self._store is None:
                     self._fail(error)
-                raise HistoryUnavailable(f"its task history cannot be read: {error}") from None
+                raise HistoryUnavailable(f"{self._path}: {error}") from None
 
     async def _in_thread(self, work: Callable[[HistoryStore], T]) -> T:
         def run() -> T:
@@ -242,3 +255,7 @@ class HistoryRecorder(EntryObserver):
         self._uncommitted.clear()
         self._batches.clear()
         self._retry_s = asyncio.get_running_loop().time() + RETRY_S
+
+
+def _loop_ns() -> int:
+    return int(asyncio.get_running_loop().time() * SECOND_NS)

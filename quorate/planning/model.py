@@ -5,6 +5,7 @@ task that was already running, are applied as events.
 """
 
 import sys
+from collections import OrderedDict
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import count
 
@@ -25,7 +26,7 @@ from master.core.reservations.records import Volume
 from master.core.reservations.tree import STATIC
 from master.core.roles.quotas import SetQuota
 from master.core.settings import Settings
-from master.core.state import State
+from master.core.state import State, weight_of
 from master.core.tasks.resizes import ResizeTask
 from master.core.timers import TimerKind
 from master.history.records import (
@@ -64,6 +65,8 @@ class ModelCluster:
         self.offers: list[tuple[FrameworkId, wire.Offer]] = []
         self._machine = Machine(self.settings)
         self._numbers = count(1)
+        self._dirty = self.state.soft.touched = OrderedDict[AgentId, None]()
+        self._idle = self.state.soft.idle = OrderedDict[AgentId, Resources]()
         self._run(TakeOver(1, "model"))
 
     @property
@@ -83,6 +86,13 @@ class ModelCluster:
         if due_ns is not None:
             self.tick(due_ns)
         return due_ns is not None
+
+    def prefer(self, agent_ids: Sequence[str]) -> None:
+        """Make the allocator examine these agents first. A real master's order is arbitrary."""
+        for agent_id in map(AgentId, reversed(dict.fromkeys(agent_ids))):
+            for order in (self._dirty, self._idle):
+                if agent_id in order:
+                    order.move_to_end(agent_id, last=False)
 
     # Agents and roles
 
@@ -122,7 +132,8 @@ class ModelCluster:
     def set_role(self, record: RoleRecord) -> None:
         """Set a role's weight, quota and minimum offer size."""
         role = record.role
-        self._apply(of.WeightSet(role, record.weight_milli))
+        if record.weight_milli != weight_of(self.state, role):
+            self._apply(of.WeightSet(role, record.weight_milli))
         self._apply(
             of.QuotaSet(role, listed_quantities(record.guarantee), listed_quantities(record.limit))
         )

@@ -38,9 +38,8 @@ async def read_history(
     answers = await asyncio.gather(*map(_read_coverage, clients))
     sources = [(c, a) for c, a in zip(clients, answers, strict=True) if not isinstance(a, str)]
     if not sources:
-        raise PlanningError(
-            f"no master has a task history: {'; '.join(dict.fromkeys(map(str, answers)))}"
-        )
+        causes = "; ".join(dict.fromkeys(map(str, answers)))
+        raise PlanningError(f"the task history cannot be read: {causes}")
     covered = [page.covered for _, page in sources]
     period, notes = choose_period(covered, since_ns, until_ns)
     parts: list[tuple[Period, list[Span]]] = []

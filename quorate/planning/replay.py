@@ -18,9 +18,11 @@ from quorate.planning.fit import remote_agents
 from quorate.planning.history import History, RecordedTask
 from quorate.planning.model import ModelCluster
 from quorate.planning.scenario import Scenario
-from quorate.planning.scheduler import ModelSchedulers, units_of
+from quorate.planning.scheduler import ModelSchedulers, Unit, units_of
 
 IDLE_NS_MAX = 3600 * SECOND_NS  # Longer than any hold or backoff after the last event.
+DELAY_NS_MAX = SECOND_NS  # From a real allocation pass to the launch that it leads to.
+DELAY_PART = 10  # A delay may lengthen or shorten a task by at most one tenth.
 
 
 @dataclass(slots=True)
@@ -73,6 +75,7 @@ class _Replay:
         self._timeline = Timeline(list(self._runs.values()), [])
         self._events: list[tuple[int, int, Callable[[], None]]] = []
         self._order = count()
+        self._preferred: list[str] = []
         # The changes of agents that wait until the replayed tasks there leave room for them.
         self._deferred: dict[str, AgentRecord] = {}
 
@@ -86,6 +89,8 @@ class _Replay:
                 last_ns = model.state.now_ns = max(events[0][0], model.state.now_ns)
                 while events and events[0][0] <= last_ns:
                     heapq.heappop(events)[2]()
+                model.prefer(self._preferred)
+                self._preferred.clear()
             elif due_ns is not None and (events or due_ns < last_ns + IDLE_NS_MAX):
                 model.tick(due_ns)
             else:
@@ -123,10 +128,16 @@ class _Replay:
             for record in waiting:
                 self._runs[record.launch].requested_ns = requested_ns
             if waiting:
-                self._at(requested_ns, partial(self._schedulers.submit, waiting))
+                self._at(requested_ns, partial(self._submit, waiting))
 
     def _at(self, at_ns: int, action: Callable[[], None]) -> None:
         heapq.heappush(self._events, (at_ns, next(self._order), action))
+
+    def _submit(self, unit: Unit) -> None:
+        """Queue a unit. If it was launched at once, its recorded agent wins a tie."""
+        self._schedulers.submit(unit)
+        if unit[0].waited_ns <= DELAY_NS_MAX:
+            self._preferred.append(unit[0].agent_id)
 
     def _set_agent(self, record: AgentRecord) -> None:
         self._deferred.pop(record.agent_id, None)
@@ -137,7 +148,7 @@ class _Replay:
         run, now_ns = self._runs[record.launch], self._model.state.now_ns
         run.agent_id, run.started_ns = task.agent_id, now_ns
         run.sizes.append((now_ns, record.resources))
-        shift_ns = now_ns - max(record.launched_ns, self._since_ns)
+        shift_ns = _shift_of(run.task, max(record.launched_ns, self._since_ns), now_ns)
         for at_ns, resources in run.task.resizes:
             self._at(at_ns + shift_ns, partial(self._resize, run, task, resources))
         if run.task.ended_ns is not None:
@@ -154,6 +165,17 @@ class _Replay:
         self._schedulers.finish(run.task.record, task)
         if task.agent_id in self._deferred:
             self._set_agent(self._deferred[task.agent_id])
+
+
+def _shift_of(task: RecordedTask, recorded_ns: int, started_ns: int) -> int:
+    """Return by how much a task's resizes and end move, given its recorded and replayed start.
+
+    The model has no commit or network delays. A start within such a delay of the recorded one keeps
+    the recorded end, since the differences would otherwise add up and reorder later events.
+    """
+    shift_ns = started_ns - recorded_ns
+    run_ns = (task.ended_ns or 0) - recorded_ns
+    return 0 if abs(shift_ns) <= min(DELAY_NS_MAX, run_ns // DELAY_PART) else shift_ns
 
 
 def _requested_ns(record: TaskRecord) -> int:
