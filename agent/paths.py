@@ -5,6 +5,7 @@
   log/                              the checkpoint
   disk                              detected disk size in bytes, if none was configured
   port                              the last listening port, reused after a restart
+  usage                             counted usage of each container, for the next start
   cache/                            the fetcher cache
   images/                           the image store
   roots/<launch>/                   writable layer of an image, or a container's /tmp and /var/tmp
@@ -51,6 +52,7 @@ class Paths:
         self.log = self.work_dir / "log"
         self.disk = self.work_dir / "disk"
         self.port = self.work_dir / "port"
+        self.usage = self.work_dir / "usage"
         self.containers = self.work_dir / "containers"
         self.sandboxes = self.work_dir / "sandboxes"
         self.cache = self.work_dir / "cache"

@@ -169,7 +169,7 @@ class Session:
     def report_busy_ports(self, ports: Resources) -> None:
         """Report the ports that other programs hold, now and in later reports and registrations."""
         self._busy_ports = ports
-        self.send_usage(self._usage)
+        self.send_usage(replace(self._usage, is_repeat=True))
 
     # Callbacks of the master connections.
 

@@ -19,6 +19,8 @@ from protocol.transport.operator_client import DEADLINE_S, OperatorClient
 
 GRANT_NEEDED = "GRANT_NEEDED"
 GRANT_PRINCIPAL = "grant"  # The name in the Hello. The ticket names the real principal.
+# The refusals that a grant from the agent's next registration would avoid.
+UNKNOWN_CLIENT = frozenset({"WRONG_SECRET", "WRONG_MECHANISM", "NO_TICKET", "BAD_GRANT"})
 GRANT_ATTEMPTS = 3  # A reconnection or a new launch can invalidate a grant that was just added.
 # An agent registers with a new leader within this time, and has no grants until then.
 REGISTRATION_S = 3.0
@@ -125,7 +127,7 @@ class AgentClient(OperatorClient):
         try:
             await self._connect_as(self._identify(grant) if grant.ticket else self._own_identity)
         except Denied as error:
-            if error.code != "WRONG_SECRET":
+            if error.code not in UNKNOWN_CLIENT:
                 raise
             if is_last:
                 raise Denied(

@@ -21,6 +21,7 @@ class RunRights:
     is_allowed: bool
     text: str
     rules: tuple[AccessRule, ...]
+    is_enforced: bool  # Whether the rules also apply to the masters' credentials file.
 
     @property
     def roles(self) -> list[str]:
@@ -58,7 +59,8 @@ async def fetch_run_rights(client: OperatorClient, role: str) -> RunRights | Non
             break
         page = await client.ask(ListRules(after=f"{page.rules[-1].subject} {page.rules[-1].role}"))
     verdict = found.verdicts[0]
-    return RunRights(found.principal, verdict.is_allowed, verdict.text, tuple(rules))
+    is_enforced = isinstance(page, Rules) and page.is_enforced
+    return RunRights(found.principal, verdict.is_allowed, verdict.text, tuple(rules), is_enforced)
 
 
 async def advise_after_refusal(

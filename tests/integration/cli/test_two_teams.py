@@ -9,6 +9,7 @@ import pytest
 
 from quorate.cli.dev.processes import Child, stop_all
 from tests.support.clusters import COMMAND_S_MAX, SLEEPER, wait_for
+from tests.support.kerberos import running_realm
 from tests.support.secure_cluster import secure_cluster
 from tests.support.shell import environment_in
 
@@ -171,6 +172,29 @@ def test_agent_switches_from_a_credentials_file_to_a_token_and_keeps_its_task(sh
         wait_for(lambda: shared.cluster.task("kept-0")["state"] == "KILLED", "the kill")
     finally:
         stop_all(started)
+
+
+@pytest.mark.long
+def test_developer_attaches_to_its_task(shared):
+    shared.web.run("run --detach --name echo --stdin head -n 1")
+    shared.cluster.running("echo-0")
+    assert shared.web.run("attach echo-0", stdin="typed\n") == "typed\n"
+    assert shared.admin.json("audit -n 1")[0]["text"].endswith(": attach")
+
+
+@pytest.mark.long
+def test_kerberos_user_reaches_an_agent_that_has_no_keytab(tmp_path, monkeypatch):
+    (tmp_path / "realm").mkdir()
+    with running_realm(tmp_path / "realm") as realm:
+        settings = (f"kerberos_keytab={realm.keytab}",)
+        with secure_cluster(tmp_path / "cluster", settings=settings) as cluster:
+            name, user = "web-team", User(tmp_path / "web")
+            assert cluster.quorate("user", "add", name, "--kerberos").returncode == 0
+            assert cluster.quorate("acl", "grant", name, "developer", "--role=eng").returncode == 0
+            monkeypatch.setenv("KRB5CCNAME", realm.log_in(name))
+            context = user.json(f"login --kerberos --masters {cluster.embedded.addresses[0]}")
+            assert (context["principal"], context["role"]) == (name, "eng")
+            assert user.run("run echo hello") == user.run("logs echo-0") == "hello\n"
 
 
 def test_developer_kills_its_own_task(shared):

@@ -57,8 +57,8 @@ def log_in(options: LoginOptions, form: str) -> None:
         identity = LinkIdentity(LinkRole.OPERATOR, name, principal, credentials)
     except ValueError as error:
         raise MisuseError(str(error)) from None
-    is_encrypted, rights = run(_verify(masters, identity, options.role or DEFAULT_ROLE))
-    if is_encrypted:  # The cluster supports TLS, so a later plain connection is an error.
+    rights = run(_verify(masters, identity, options.role or DEFAULT_ROLE))
+    if rights and rights.is_enforced:  # Until then, some agents may still lack TLS.
         credentials = credentials.with_tls(replace(credentials.tls, require_tls=True))
     shown = rights.principal if rights else principal
     role, advice = _choose_role(options.role, rights)
@@ -158,10 +158,8 @@ def _needed(identity: LinkIdentity, options: LoginOptions) -> list[str]:
     return [each for each in credentials.principals if each in needed]
 
 
-async def _verify(
-    masters: tuple[str, ...], identity: LinkIdentity, role: str
-) -> tuple[bool, RunRights | None]:
-    """Return whether the connection is encrypted, and the rights if the masters report them."""
+async def _verify(masters: tuple[str, ...], identity: LinkIdentity, role: str) -> RunRights | None:
+    """Authenticate, and return the principal's rights if the masters report them."""
     try:
         client = await OperatorClient.connect(masters, identity, RESPONSE_TIMEOUT_S)
     except Denied as error:
@@ -172,7 +170,7 @@ async def _verify(
             "the current secret with --credentials FILE or --principal NAME"
         ) from None
     try:
-        return await client.is_encrypted(), await fetch_run_rights(client, role)
+        return await fetch_run_rights(client, role)
     finally:
         await client.close()
 

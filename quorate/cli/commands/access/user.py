@@ -55,7 +55,8 @@ def add_user(
         bool,
         typer.Option(
             "--kerberos",
-            help="Create no secret. NAME is a Kerberos principal, such as build@EXAMPLE.ORG.",
+            help="Create no secret. NAME is a Kerberos principal, without the realm if that is "
+            "the masters' own.",
         ),
     ] = False,
     output: Output = "table",
