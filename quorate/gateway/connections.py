@@ -64,8 +64,9 @@ class Connections:
     async def agent(self, principal: str, task: TaskView, action: str) -> OperatorClient:
         """Return a client for a task's agent, with the principal's grant for `action`."""
         leader, request = await self.leader(principal), request_for(task, action, "web console")
+        identity = replace(self._as(principal), cluster="")  # Agents report no cluster name.
         connect = partial(
-            connect_with_grant, leader, self._as(principal), request, task.agent_address, DEADLINE_S
+            connect_with_grant, leader, identity, request, task.agent_address, DEADLINE_S
         )
         return await self._get((leader, task.status.launch, action), connect)
 

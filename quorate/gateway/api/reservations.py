@@ -4,7 +4,7 @@ import time
 from dataclasses import asdict
 
 from master.core.agents.maintenance import view_window
-from master.core.reservations.view import _view_reservation, view_bookings, view_volumes
+from master.core.reservations.view import view_bookings, view_reservation, view_volumes
 from quorate.cli.output.json_views import plain_booking, plain_reservation, plain_volume
 from quorate.gateway.call import Call, Json
 
@@ -17,7 +17,7 @@ async def list_reservations(call: Call) -> Json:
         for each in agent.reservations.values()
         if call.rights.sees(each.role)
     ]
-    return call.page(found, lambda each: plain_reservation(_view_reservation(state, *each, now_ns)))
+    return call.page(found, lambda each: plain_reservation(view_reservation(state, *each, now_ns)))
 
 
 async def list_volumes(call: Call) -> Json:

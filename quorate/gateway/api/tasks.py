@@ -1,6 +1,7 @@
 """List, show and kill tasks."""
 
 from collections.abc import Iterable, Iterator
+from dataclasses import asdict
 from functools import cache
 from heapq import nlargest
 from itertools import chain, islice
@@ -57,6 +58,8 @@ async def show_task(call: Call) -> Json:
     state = await call.state()
     task = find_task(call, state)
     return task_json(state, task) | {
+        "waited_ns": task.waited_ns,
+        "totals": asdict(task.status.usage) if task.status.usage.is_measured else None,
         "may_read": call.rights.allows("logs", task.role),
         "may_kill": call.rights.allows("kill", task.role),
     }

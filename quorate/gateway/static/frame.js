@@ -28,7 +28,7 @@ export function frame(session, section, key, content) {
   return h("div", { class: "frame", "data-key": "frame" },
     h("button", { class: "skip", onclick: skip }, "Skip to the content"),
     h("aside", { class: "sidebar" }, h("div", {},
-      brand(session.cluster),
+      brand(`Cluster ${session.cluster}`),
       h("nav", { "aria-label": "Pages" }, Object.entries(SECTIONS).map(([name, title]) =>
         h("a", { href: href(name), "aria-current": name === section && "page" }, icon(name), title))),
       h("footer", {}, `Version ${session.version}`, h("br"), `Master ${session.master}`))),

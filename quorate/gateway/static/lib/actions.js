@@ -7,6 +7,7 @@ import { isPast } from "./router.js";
 import { notice } from "./widgets.js";
 
 const TOAST_MS = 6000;
+const REFRESH_DELAYS_MS = [200, 1000]; // The effects of a change take a moment to reach the gateway.
 
 /**
  * Returns a button that opens a dialog, or nothing while the console shows the past.
@@ -33,7 +34,7 @@ function openDialog(label, { title, about, route, body, inputs, isDangerous }) {
     try {
       toast("good", (await post(route, { ...body, ...valuesOf(event.target) })).message);
       dialog.close();
-      dispatchEvent(new Event("refresh"));
+      for (const delayMs of REFRESH_DELAYS_MS) setTimeout(() => dispatchEvent(new Event("refresh")), delayMs);
     } catch (error) {
       update(failure, notice("bad", sentence(error.message)));
       failure.hidden = submit.disabled = false;

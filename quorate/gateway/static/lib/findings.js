@@ -20,8 +20,8 @@ export async function loadFindings(query) {
 
 function describe({ reason, text, count: total, examples }) {
   const listed = examples.join(", ") + (total > examples.length ? ", …" : "");
-  if (!examples.length) return sentence(text);
-  if (reason === "TURN" || reason === "RANK") return sentence(`${text}; ahead of it: ${listed}`);
-  if (reason === "FRAMEWORKS" || !total) return sentence(`${text}: ${listed}`);
-  return `${count(total, "agent")} ${text} (${listed}).`;
+  if (!examples.length) return text;
+  if (reason === "TURN" || reason === "RANK") return `${text}; ahead of it: ${listed}`;
+  if (reason === "FRAMEWORKS" || !total) return `${text}: ${listed}`;
+  return `${count(total, "agent")} ${text} (${listed})`;
 }

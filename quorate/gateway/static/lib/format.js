@@ -50,13 +50,14 @@ export function scalarKeys(all) {
 }
 
 export function resources(all) {
-  const parts = scalarKeys(all ?? {}).map((key) =>
+  const parts = scalarKeys(all ?? {}).filter((key) => key !== "ports_milli").map((key) =>
     key === "mem_bytes" ? bytes(all[key]) : `${amount(key, all[key])} ${resourceName(key)}`,
   );
   return parts.join(", ") || NONE;
 }
 
 export function duration(seconds) {
+  if (seconds > 0 && seconds < 1) return `${number(1000 * seconds, 0)} ms`;
   const [size, unit] = TIME_UNITS.find(([each]) => seconds >= each) ?? [1, "s"];
   return `${number(seconds / size, seconds < 10 * size ? 1 : 0)} ${unit}`;
 }
@@ -77,7 +78,7 @@ export function pairs(object) {
   return Object.entries(object).map(([name, value]) => `${name}=${value}`).join(", ") || NONE;
 }
 
-/** Turns a message of the gateway into a sentence. */
+/** Turns a message of the gateway into a sentence. An ID at its start keeps its case. */
 export function sentence(text) {
-  return text.charAt(0).toUpperCase() + text.slice(1) + (/[.?!]$/.test(text) ? "" : ".");
+  return text.replace(/^[a-z](?=[a-z]*:? )/, (first) => first.toUpperCase()) + (/[.?!]$/.test(text) ? "" : ".");
 }

@@ -21,7 +21,7 @@ export function jobGraph(scheduler, jobs) {
   const arrow = svg("marker", { id: "arrow", viewBox: "0 0 8 8", refX: 8, refY: 4, markerWidth: 6, markerHeight: 6, orient: "auto" },
     svg("path", { d: "M0 0L8 4L0 8z" }));
   return h("div", { class: "scroll padded" },
-    svg("svg", { class: "graph", width: extent("x", WIDTH), height: extent("y", HEIGHT) },
+    svg("svg", { class: "graph", width: extent("x", WIDTH), height: extent("y", HEIGHT + GAP_Y / 2) },
       arrow, edges, jobs.map((job) => node(scheduler, job, places.get(job.name)))));
 }
 
@@ -49,7 +49,13 @@ function layOut(jobs) {
 
 function edge(from, to) {
   const [x1, y1, x2, y2] = [from.x + WIDTH, from.y + HEIGHT / 2, to.x, to.y + HEIGHT / 2];
-  return svg("path", { d: `M${x1} ${y1}C${x1 + GAP_X / 2} ${y1} ${x2 - GAP_X / 2} ${y2} ${x2} ${y2}`, "marker-end": "url(#arrow)" });
+  const curve = (x, fromY, toY) => `C${x + GAP_X / 2} ${fromY} ${x + GAP_X / 2} ${toY} ${x + GAP_X} ${toY}`;
+  // An edge that skips a column runs between two rows, so that no job hides it.
+  const lane = from.y + HEIGHT + GAP_Y / 2;
+  const route = to.column > from.column + 1
+    ? `${curve(x1, y1, lane)}H${x2 - GAP_X}${curve(x2 - GAP_X, lane, y2)}`
+    : curve(x1, y1, y2);
+  return svg("path", { d: `M${x1} ${y1}${route}`, "marker-end": "url(#arrow)" });
 }
 
 function node(scheduler, job, { x, y }) {

@@ -14,13 +14,13 @@ export function showForecasts(forecasts) {
     stats(forecasts.filter((each) => each.days.length).map((each) => stat(
       `${format.resourceName(each.resource)} runs out`,
       each.runs_out ?? `Not in ${each.days.length} days`,
-      each.runs_out_earliest && `Between ${each.runs_out_earliest} and ${each.runs_out_latest ?? "a later date"}`,
+      each.runs_out_earliest !== each.runs_out_latest && `Between ${each.runs_out_earliest} and ${each.runs_out_latest ?? "a later date"}`,
     ))),
     forecasts.length > 0 && columns(...forecasts.map(forecastCard)),
   ];
 }
 
-function forecastCard({ resource, history, days, capacity, reason }) {
+function forecastCard({ resource, history, days, capacity, reason, error, same_day_last_week_error: baseline }) {
   const title = `Daily peak of allocated ${format.resourceName(resource).replace("Memory", "memory")}`;
   const known = history.map(([date, peak]) => [Date.parse(date), peak]);
   const expected = days.map((day) => [Date.parse(day.date), day.peak]);
@@ -32,7 +32,8 @@ function forecastCard({ resource, history, days, capacity, reason }) {
   ];
   return card(title, [
     all.length > 1 && lineChart(title, series.filter(Boolean), (value) => format.units(resource, value), { isBytes: format.isBytes(resource) }),
-    h("p", { class: "padded muted" }, format.sentence(reason)),
+    h("p", { class: "padded muted" }, format.sentence(reason), error !== null && baseline !== null
+      && ` The back-test error is ${format.percent(error)}, against ${format.percent(baseline)} for the same day last week.`),
   ]);
 }
 
@@ -71,7 +72,7 @@ export function showCost(bill, query) {
   const hours = (resource) => (each) => (resource in each.hours ? format.number(each.hours[resource], 0) : null);
   return [
     warnings(bill.warnings),
-    card(`The bill of ${money(bill.total)} from ${bill.start} to ${bill.end}`, charges.length ? stackedBar(parts) : empty("Nothing was allocated.")),
+    card(`The bill of ${money(bill.total)} from ${bill.start.slice(0, 10)} to ${bill.end.slice(0, 10)}`, charges.length ? stackedBar(parts) : empty("Nothing was allocated.")),
     card("Charges", pagedTable([
       ["Role", (each) => each.name],
       ["Cost", (each) => money(each.cost), "number"],

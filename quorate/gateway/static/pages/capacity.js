@@ -11,7 +11,7 @@ import { showFit, showSimulation } from "./capacity-what-if.js";
 const POLL_MS = 500;
 const days = (value) => ({ label: "Days of history", name: "days", type: "number", min: 1, max: 365, value });
 const WITHOUT = { label: "Without agents", name: "without", placeholder: "rack=r1" };
-const ADDED = { label: "With more agents", name: "add_agents", placeholder: "4xcpus:16;mem:64GiB" };
+const ADDED = { label: "With more agents", name: "add_agents", placeholder: "2xcpus:8;mem:8GiB" };
 
 const QUESTIONS = new Map([
   ["forecast", { title: "Forecast", about: "When does the cluster run out of resources?", show: showForecasts, inputs: [days(90)] }],

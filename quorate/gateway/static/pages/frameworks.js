@@ -29,6 +29,7 @@ export async function frameworkPage({ framework: id, before, state }) {
   const [framework, tasks, findings] = await Promise.all([
     get("framework", { framework: id }), get("tasks", { framework: id, before, state }), loadFindings({ framework: id }),
   ]);
+  const labels = Object.entries(framework.labels).filter(([name]) => !name.startsWith("quorate."));
   return [
     heading(framework.name, { badges: badge(framework.state) }),
     columns(
@@ -41,7 +42,8 @@ export async function frameworkPage({ framework: id, before, state }) {
         Allocated: format.resources(framework.allocated),
         "Failover timeout": format.duration(framework.failover_timeout_ns / 1e9),
         Subscribed: time(framework.subscribed_ns),
-        Labels: format.pairs(framework.labels),
+        "HTTP API": framework.labels["quorate.http"],
+        Labels: labels.length > 0 && format.pairs(Object.fromEntries(labels)),
       })),
       card("Why is it waiting?", findings),
     ),

@@ -35,15 +35,16 @@ export async function mastersPage({ search: text }) {
     ),
   ]);
   const voters = log.masters.filter((master) => master.member === "voter");
-  const spare = voters.filter((master) => master.is_reachable).length - (Math.floor(voters.length / 2) + 1);
+  const reachable = voters.filter((master) => master.is_reachable).length;
+  const spare = reachable - (Math.floor(voters.length / 2) + 1);
   return [
     heading("Masters and the log"),
     log.masters.map((master) => master.trouble && notice("bad", `${master.address}: ${master.trouble}`)),
     stats(
-      stat("Leader", log.leader || "None", `Term ${format.number(log.term)}`),
-      !isPast() && stat("Quorum", spare < 0 ? "Lost" : "Present", spare >= 0 && `${format.count(spare, "further failure")} can be tolerated`),
+      stat("Leader", h("small", {}, log.leader || "None"), `Term ${format.number(log.term)}`),
+      !isPast() && stat("Tolerated failures", spare < 0 ? "No quorum" : format.number(spare), `${reachable} of ${voters.length} voters are reachable`),
       stat("Log entry", format.number(log.index), ["Written ", time(log.stamp_ns)]),
-      stat("Leadership changes", format.number(Math.max(0, log.leaderships - 1)), ["Leading since ", time(log.taken_over_ns)]),
+      stat("Leadership changes", format.number(Math.max(0, log.leaderships - 1)), ["Latest election ", time(log.taken_over_ns)]),
     ),
     !isPast() && card("Masters", table(MASTER_COLUMNS, log.masters, "No master responds.")),
     card("Latest events", events, filters(search("Event or field"))),

@@ -61,6 +61,8 @@ async function fromAgent(route, query, render, wrap = (element) => element) {
 
 function details(task) {
   const quoted = task.command.map((word) => (PLAIN_WORD.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`));
+  const isScript = task.command.length === 3 && quoted.slice(0, 2).join(" ") === "/bin/sh -c";
+  const { totals } = task;
   return fields({
     Framework: link(task.framework_name, "framework", { framework: task.framework_id }),
     Role: link(task.role, "role", { role: task.role }),
@@ -68,12 +70,17 @@ function details(task) {
     Resources: format.resources(task.resources),
     Limits: task.limits && format.resources(task.limits),
     Addresses: task.reached_at.map((each) => each.address).join(", "),
-    Command: quoted.length > 0 && h("code", {}, quoted.join(" ")),
+    Command: quoted.length > 0 && h("code", {}, isScript ? task.command[2] : quoted.join(" ")),
     Labels: Object.keys(task.labels).length > 0 && format.pairs(task.labels),
     Launched: time(task.launched_ns),
     Reason: reasonOf(task),
     "Exit code": task.exit_code,
     Signal: task.signal,
+    Waited: task.waited_ns > 0 && format.duration(task.waited_ns / 1e9),
+    "Run time": totals && format.duration(totals.run_ns / 1e9),
+    "CPU time": totals && format.duration(totals.cpu_ns / 1e9),
+    "Peak memory": totals && format.bytes(totals.memory_peak_bytes),
+    "OOM kills": totals?.oom_kills || null,
   });
 }
 

@@ -12,7 +12,7 @@ const MEASURES = [
   ["cpus-used", "CPU usage"],
   ["mem-used", "Memory usage"],
 ];
-const LEVELS = ["Idle", "up to 20%", "40%", "60%", "80%", "100%"];
+const LEVELS = ["Idle", "Up to 20%", "40%", "60%", "80%", "100%"];
 const LABELED_MAX = 36; // With more agents, the cells are too small for names.
 const ABSENT = ["unreachable", "disconnected", "gone"];
 
@@ -25,8 +25,8 @@ export async function topologyPage({ by, measure = MEASURES[0][0], offset }) {
     filters(
       select("Group by", "by", map.attributes.map((name) => [name, name]), map.by),
       select("Color by", "measure", MEASURES),
-      h("div", { class: "actions" }, legend(isUsage)),
     ),
+    legend(isUsage),
     isUsage && isPast() && notice("info", "Usage is not in the log, so it can be shown only for the present."),
     groups.size
       ? h("div", { class: "racks", "data-key": "racks" }, [...groups].map(([name, agents]) =>
@@ -66,7 +66,7 @@ function moveFocus(event) {
 
 function legend(isUsage) {
   const entry = (classes, text) => h("span", {}, h("span", { class: `cell ${classes}` }), text);
-  return h("div", { class: "legend" },
+  return h("div", { class: "legend", "data-key": "legend" },
     LEVELS.map((text, level) => entry(`level-${level}`, text)),
     isUsage && entry("unmeasured", "Not measured"),
     entry("level-0 inactive", "Drained or deactivated"),
