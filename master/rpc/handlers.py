@@ -7,6 +7,7 @@ import structlog
 from master.core.agents.busy_ports import ReportBusyPorts
 from master.core.agents.inverse_offers import AnswerInverseOffers
 from master.core.agents.registration import AgentConnectionLost, RegisterAgent
+from master.core.agents.usage import ReportUsage
 from master.core.allocation.demand import RequestResources
 from master.core.decision_builder import ToBeContinued
 from master.core.frameworks.lifecycle import (
@@ -41,6 +42,7 @@ from protocol.messages.agent import (
     AgentUsage,
     PassedNote,
     StatusUpdates,
+    UsageCounted,
     VolumeReports,
 )
 from protocol.messages.agent import RegisterAgent as Registration
@@ -164,12 +166,20 @@ class AgentReceiver:
             case AgentUsage():
                 self._signer.observe(peer, message)
                 if agent is not None:
-                    self._hooks.usage(agent, message.frameworks)
+                    if not message.is_repeat:
+                        self._count_usage(peer, agent, message)
                     if message.knows_slack:
                         self._submit(ReportSlack(agent, message.slack))
                     self._submit(ReportBusyPorts(agent, message.busy_ports))
             case _:
                 raise Malformed(f"unexpected {type(message).__name__} from an agent")
+
+    def _count_usage(self, peer: Connection, agent: AgentId, report: AgentUsage) -> None:
+        self._hooks.usage_reported(agent, report)
+        if report.number:
+            self._submit(ReportUsage(agent, report.workloads))
+        if report.workloads:
+            self._sender.send(peer, UsageCounted(report.number))
 
     def _register(self, peer: Connection, registration: Registration, size_bytes: int) -> None:
         if registration.agent_id != peer.name:

@@ -20,6 +20,7 @@ from master.core.state import (
     wall_time_of,
     weight_of,
 )
+from master.core.views.unreachable import reachable_allocated
 from protocol.messages.operator import (
     AgentView,
     FrameworkView,
@@ -146,6 +147,7 @@ def view_roles(
         for role in () if framework.is_removed else framework.roles:
             frameworks[role] = frameworks.get(role, 0) + 1
     held = sum_up(state.allocated)
+    reachable = sum_up(reachable_allocated(state))  # The capacity omits unreachable agents too.
     ordered = (state.weights, state.quotas, state.policies, state.reserved)
     booked = (booking.role for booking in state.bookings.values())
     named = dict.fromkeys(chain(frameworks, state.allocated, *ordered, booked))
@@ -158,7 +160,7 @@ def view_roles(
     for role in names:
         asked = wanted.get(role, {})
         allocated = Resources(held.get(role, {}))
-        share, dominant = dominant_share(allocated, total)
+        share, dominant = dominant_share(Resources(reachable.get(role, {})), total)
         views.append(
             RoleView(
                 role=role,
@@ -277,6 +279,7 @@ def view_agent(state: State, agent: Agent) -> AgentView:
         declined=declined,
         borrowed=agent.borrowed,
         slack=state.soft.slack.get(agent.id, EMPTY),
+        used=state.soft.used.get(agent.id, EMPTY),
     )
 
 
@@ -331,6 +334,7 @@ def view_task(state: State, task: Task) -> TaskView:
         launched_ns=task.launched_ns,
         framework_name=state.frameworks[task.framework_id].name,
         wanted=task.resize.resources if task.resize else EMPTY,
+        waited_ns=task.waited_ns,
     )
 
 
