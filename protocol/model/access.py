@@ -5,7 +5,7 @@ from collections.abc import Iterable
 from functools import lru_cache
 
 from protocol.messages.operator import Permission
-from protocol.messages.values import AccessRule
+from protocol.messages.values import AccessRule, Container
 from protocol.model.ids import check_id
 
 DENIED = "PERMISSION_DENIED"  # The reason of every refusal that the rules cause.
@@ -69,6 +69,17 @@ _OS_USER = re.compile(r"\w[\w.@$:-]*", re.ASCII)
 def agent_principal(agent_id: str) -> str:
     """Return the principal of an agent that has joined with a token."""
     return AGENT_PREFIX + agent_id
+
+
+def os_user_of(container: Container, user: str) -> str:
+    """Return the operating-system user that a rule must name for a task, or "" if there is none.
+
+    The user of an image is mapped to an unprivileged UID. It counts as a user of the host only if
+    the task also gets host paths, devices or capabilities.
+    """
+    isolation = container.isolation
+    reaches_host = isolation.host_paths or isolation.devices or isolation.capabilities
+    return "" if container.image.name and not reaches_host else user
 
 
 @lru_cache(maxsize=1024)

@@ -28,7 +28,7 @@ from master.core.settings import Settings
 from master.core.state import State
 from master.core.tasks.resizes import ResizeTask
 from protocol.messages.operator import Permission
-from protocol.model.access import STATE, agent_principal
+from protocol.model.access import STATE, agent_principal, os_user_of
 from protocol.model.ids import AgentId, FrameworkId, task_key
 from protocol.support.decision import Refused
 from rlog.kv.commands import ChangeSpace
@@ -166,9 +166,8 @@ def _needed_for(
     for event in events:
         match event:
             case of.TaskLaunched(description=task):
-                # The user of an image is mapped to an unprivileged UID of the host.
-                user = "" if task.container.image.name else task.user or framework.user
-                yield "run", event.role, user
+                user = task.user or framework.user
+                yield "run", event.role, user and os_user_of(task.container, user)
                 for mount in task.volumes:  # The volume may belong to an ancestor of the role.
                     agent = state.agents[AgentId(event.agent_id)]
                     yield "run", role_of_volume(agent, mount.volume), ""

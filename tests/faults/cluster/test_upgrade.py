@@ -13,7 +13,7 @@ from quorate.cli.dev.processes import Child
 from tests.support.clusters import Cluster, wait_for
 
 SHIM = "tests.faults.harness.other_version"
-LATER, EARLIER = "2", "1"
+LATER, EARLIER = "3", "2"
 
 
 class Mixed:
@@ -97,8 +97,8 @@ def test_masters_are_upgraded_one_by_one_and_back_until_something_new_is_used(
     mixed.lead(0)
     mixed.do("weight", "web", "3")
     told = mixed.refusal(*QUOTA)
-    assert "needs log version 2" in told
-    assert f"supports versions up to 1; upgrade {addresses[1]} first" in told
+    assert "needs log version 3" in told
+    assert f"supports versions up to 2; upgrade {addresses[1]} first" in told
     mixed.restart(0, EARLIER)
     mixed.do("weight", "web", "4")
     for place in range(3):
@@ -118,7 +118,7 @@ def test_master_of_before_stops_at_what_is_newer_and_harms_nothing(mixed: Mixed)
         mixed.restart(place, LATER)
     mixed.do(*QUOTA)
     for written in ("an entry", "a snapshot"):
-        text = f"{written} of the log has version 2, but this program supports versions up to 1"
+        text = f"{written} of the log has version 3, but this program supports versions up to 2"
         mixed.end(1)
         older = mixed.put(1, EARLIER)
         older.log.unlink()

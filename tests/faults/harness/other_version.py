@@ -1,7 +1,7 @@
 """Daemons and tools of other versions of this program, made of the one that there is.
 
-`python -m tests.faults.harness.other_version VERSION MODULE ARGUMENT…`. To version 1 quotas are
-unknown: its codec has no reader for them. In version 2 they are new: entries with a quota need it.
+`python -m tests.faults.harness.other_version VERSION MODULE ARGUMENT…`. To version 2 quotas are
+unknown: its codec has no reader for them. In version 3 they are new: entries with a quota need it.
 """
 
 import runpy
@@ -15,10 +15,10 @@ from master.core.events import QuotaSet
 def be(version: int) -> None:
     """Let this process be one of that version."""
     snapshot.VERSION = version
-    if version == 1:
+    if version == 2:
         del codec._EVENT_READERS["quotaSet"]
     else:
-        snapshot.SINCE[QuotaSet] = lambda event: 2
+        snapshot.SINCE[QuotaSet] = lambda event: 3
 
 
 if __name__ == "__main__":

@@ -42,10 +42,10 @@ def test_registrar_refuses_an_entry_it_cannot_read() -> None:
 # Later versions
 
 
-def grow(patch: pytest.MonkeyPatch) -> None:
-    """Let this be a program of the version after ours, in which weights are new."""
-    patch.setattr(versions, "VERSION", 2)
-    patch.setattr(versions, "SINCE", {WeightSet: lambda event: 2 if event.role else 1})
+def grow(patch: pytest.MonkeyPatch, version: int = 2) -> None:
+    """Let this be a program of the given version, in which weights are new."""
+    patch.setattr(versions, "VERSION", version)
+    patch.setattr(versions, "SINCE", {WeightSet: lambda event: version if event.role else 1})
 
 
 @pytest.fixture
@@ -69,11 +69,11 @@ def test_registrar_reads_back_what_a_later_version_wrote(later: None) -> None:
 
 def test_registrar_stops_at_what_a_later_version_wrote() -> None:
     with pytest.MonkeyPatch.context() as patch:
-        grow(patch)
+        grow(patch, 3)
         entry, snapshot = entry_and_snapshot()
-    with pytest.raises(NewerLog, match="an entry of the log has version 2, but this"):
+    with pytest.raises(NewerLog, match="an entry of the log has version 3, but this"):
         MasterStateMachine().decode(entry)
-    with pytest.raises(NewerLog, match="a snapshot of the log has version 2"):
+    with pytest.raises(NewerLog, match="a snapshot of the log has version 3"):
         MasterStateMachine().load(snapshot)
 
 

@@ -4,12 +4,15 @@ from dataclasses import replace
 from typing import get_args
 
 from master.core import leader_state, machine
+from master.core.acl.audit import AppendAudit
+from master.core.acl.changes import ChangeAccess
+from master.core.acl.records import FilePrincipals
 from master.core.agents.drain import ActivateAgent, DeactivateAgent, DeclareGone, DrainAgent
 from master.core.agents.failure_guard import LiftGuard
 from master.core.agents.maintenance import EndWindow, ScheduleWindow
 from master.core.agents.registration import AgentConnectionLost, RegisterAgent
 from master.core.allocation.policies import SetPolicy
-from master.core.events import Event
+from master.core.events import AuditRecorded, Event
 from master.core.frameworks.lifecycle import (
     FrameworkConnectionLost,
     LeaveFramework,
@@ -31,6 +34,7 @@ from master.core.settings import DAY_NS, SECOND_NS
 from master.core.tasks.lifecycle import KillTasks
 from master.core.tasks.resizes import ResizeTask
 from master.core.tasks.status_updates import AcknowledgeUpdates, UpdateStatuses
+from protocol.messages import operator
 from protocol.messages.agent import VolumeReport
 from protocol.messages.framework import (
     Accept,
@@ -42,9 +46,10 @@ from protocol.messages.framework import (
     Suppress,
 )
 from protocol.messages.operator import ChangeVolume
-from protocol.messages.values import Booking, TaskState, Volume, VolumeState
+from protocol.messages.values import AccessRule, Booking, TaskState, Volume, VolumeState
 from protocol.model.ids import AgentId, FrameworkId, TaskId
 from protocol.resources import parse_resources
+from protocol.security.directory import make_secret_verifier
 from rlog.kv import messages
 from rlog.kv.commands import ChangeSpace
 from rlog.kv.messages import (
@@ -116,7 +121,30 @@ def busy_leader() -> Leader:
     leader.advance(8 * DAY_NS)
     leader.submit(EndWindow("w", "op"))
     leader.submit(ChangeSpace("p", RemoveSpace(3, "s")))
+    control_access(leader)
     return leader
+
+
+def control_access(leader: Leader) -> None:
+    """Make every kind of change to principals, rules and join tokens."""
+    verifier, token = make_secret_verifier("secret", b"8 or more"), "0123456789ab"
+    for request in (
+        operator.UpgradeLog(),
+        operator.AddUser(0, "web-team", verifier),
+        operator.RotateUser(0, "web-team", make_secret_verifier("new", b"8 or more"), DAY_NS),
+        operator.SetGroups(0, "web-team", ("web",)),
+        operator.GrantAccess(0, AccessRule("group:web", ("developer",), "web", ("www",))),
+        operator.EnforceRules(0, True),
+        operator.CreateJoinToken(0, token, verifier, DAY_NS),
+        operator.JoinAgent(0, "a3", verifier),
+        operator.RemoveJoinToken(0, token),
+        operator.RemoveUser(0, "agent:a3"),
+    ):
+        leader.submit(ChangeAccess(request, f"join:{token}"))
+    audited = replace(leader.machine.settings, file_principals=FilePrincipals())
+    unaudited, leader.machine = leader.machine, machine.Machine(audited)
+    leader.submit(AppendAudit(AuditRecorded("web-team", "exec", "web", "entered a task")))
+    leader.machine = unaudited
 
 
 def keep_spaces(leader: Leader) -> None:

@@ -132,7 +132,7 @@ def agents(count: int, size: int = 0) -> list[AgentView]:
 
 
 def test_masters_are_told_by_any_master() -> None:
-    assert Desk().ask(ListMasters(4)) == Masters(4, MASTERS)
+    assert Desk().ask(ListMasters(4)) == Masters(4, MASTERS, has_access_control=True)
 
 
 def test_list_is_answered_under_its_number() -> None:
