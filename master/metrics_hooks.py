@@ -2,7 +2,7 @@
 
 from typing import Protocol
 
-from protocol.messages.agent import AgentUsage, FrameworkUsage
+from protocol.messages.agent import AgentUsage
 from protocol.model.ids import AgentId
 from rlog.metrics_hooks import LogHooks, LoopHooks, NullLogHooks, NullLoopHooks
 
@@ -21,9 +21,6 @@ class MasterHooks(LoopHooks, LogHooks, Protocol):
 
     def links(self, agents: int, frameworks: int) -> None:
         """Record the number of connected agents and frameworks."""
-
-    def usage(self, agent: AgentId, frameworks: tuple[FrameworkUsage, ...]) -> None:
-        """Record the per-framework resource usage that an agent reported."""
 
     def usage_reported(self, agent: AgentId, report: AgentUsage) -> None:
         """Count the resource usage that an agent reported."""
@@ -45,9 +42,6 @@ class NullMasterHooks(NullLoopHooks, NullLogHooks):
         return
 
     def links(self, agents: int, frameworks: int) -> None:
-        return
-
-    def usage(self, agent: AgentId, frameworks: tuple[FrameworkUsage, ...]) -> None:
         return
 
     def usage_reported(self, agent: AgentId, report: AgentUsage) -> None:

@@ -64,7 +64,7 @@ class MasterMonitor(MasterMetrics, TableCollector):
             self._file.write()
         if term:
             self._tasks = TaskAccounts(self.accounts, self._read_state())
-            self._leading = asyncio.get_running_loop().create_task(self._lead(self._tasks))
+            self._leading = asyncio.get_running_loop().create_task(self._lead())
 
     def decided(self, state: Any, decision: Any) -> None:
         # After an internal error the state is rebuilt, and `serving` is called again.
@@ -89,8 +89,8 @@ class MasterMonitor(MasterMetrics, TableCollector):
     async def after_scrape(self) -> None:
         await self._save()
 
-    async def _lead(self, tasks: TaskAccounts) -> None:
-        await tasks.charge_inherited(Pacer())
+    async def _lead(self) -> None:
+        await self.before_scrape(Pacer())  # The first survey is the slowest.
         while True:
             await asyncio.sleep(SAVE_INTERVAL_S)
             await self._save()

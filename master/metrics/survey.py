@@ -65,9 +65,7 @@ class AgentSurveyor:
                 if report := reports.get(agent.id):
                     rack.cpus_micro += report.cpus_micro
                     rack.working_set_bytes += report.working_set_bytes
-                    topology.used.append(
-                        (entry.series, report.cpus_micro, report.working_set_bytes)
-                    )
+                topology.reports.append(report)
         self._entries = entries
         async for racks in pacer.batches(topology.racks.items(), AGENTS_PER_BATCH):
             for labels, rack in racks:

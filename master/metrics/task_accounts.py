@@ -51,9 +51,7 @@ class TaskAccounts:
 
     async def leave_overflow(self, pacer: Pacer) -> None:
         """Move tasks from `other` to accounts of their own, if a table has room again."""
-        tables = (table for table in self._accounts.tables if table.has_room)
-        others = (table.accounts.get(table.overflow) for table in tables)
-        shared = {each for each in others if each is not None and each.holders > len(each.samples)}
+        shared = {each for each in self._accounts.outgrown() if each.holders > len(each.samples)}
         tasks = list(self.state.tasks.values()) if shared else ()
         async for batch in pacer.batches(tasks, 8 * TASKS_PER_BATCH):
             for task in batch:

@@ -113,7 +113,7 @@ class AccountCollector(TableCollector):
         yield Table("quorate_workload_task_used_max", text, labels, _used_rows(measured, *MAXIMA))
 
 
-def _sum(samples: Sequence[tuple[int, ...]]) -> tuple[int, ...]:
+def _sum(samples: Sequence[Sequence[int]]) -> tuple[int, ...]:
     columns = list(zip(*samples, strict=True))
     return (*map(sum, columns[: len(SUMMED)]), *map(max, columns[len(SUMMED) :]))
 

@@ -59,7 +59,7 @@ class Account:
     labels: Labels
     holders: int = 0  # The live tasks and the rows of usage reports that belong to it.
     counts: list[int] = field(default_factory=lambda: [0] * len(COUNTED))
-    samples: dict[int, tuple[int, ...]] = field(default_factory=dict)  # The latest report rows.
+    samples: dict[int, list[int]] = field(default_factory=dict)  # The latest report rows.
     # Workloads only:
     tasks: int = 0
     requested: dict[str, int] = field(default_factory=dict)
@@ -136,6 +136,11 @@ class Accounts:
         if task_name is None:
             return shared
         return (*shared, self.workloads.acquire((framework, role, task_name or framework)))
+
+    def outgrown(self) -> set[Account]:
+        """Return the `other` accounts whose holders could now get accounts of their own."""
+        shared = ((table, table.accounts.get(table.overflow)) for table in self.tables)
+        return {other for table, other in shared if other and other.holders and table.has_room}
 
     def release(self, accounts: tuple[Account, ...]) -> None:
         """Undo one `acquire`."""

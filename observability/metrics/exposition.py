@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from prometheus_client.metrics_core import Metric
 
 from observability.metrics.pacer import Pacer
-from observability.metrics.tables import Labels, Table
+from observability.metrics.tables import Labels, Table, escape_label
 
 ROWS_PER_BATCH = 128
 SAMPLES_PER_BATCH = 24
@@ -43,10 +43,12 @@ class _SeriesNames(dict[Labels, str]):
     """Caches the text of one table's series by their label values."""
 
     def __init__(self, name: str, labels: Labels) -> None:
-        self._name, self._labels = name, labels
+        pairs = sorted((label, index) for index, label in enumerate(labels))
+        inner = ",".join(f'{label}="{{{index}}}"' for label, index in pairs)
+        self._template = name + "{{" + inner + "}}" if labels else name
 
     def __missing__(self, values: Labels) -> str:
-        text = self[values] = _format_series(self._name, zip(self._labels, values, strict=True))
+        text = self[values] = self._template.format(*map(escape_label, values))
         return text
 
 
@@ -59,6 +61,10 @@ class TextRenderer:
     async def add_table(self, page: Rendering, table: Table) -> None:
         name = exposed_name(table)
         page.add_header(name, table.kind, table.text)
+        if table.lines is not None:
+            async for texts in page.pacer.batches(table.lines, ROWS_PER_BATCH):
+                page.chunks.append("".join(texts).encode())
+            return
         names = self._names.setdefault(name, _SeriesNames(name, table.labels))
         count = 0
         async for rows in page.pacer.batches(table.rows, ROWS_PER_BATCH):
@@ -89,9 +95,5 @@ def exposed_name(family: Table | Metric) -> str:
 
 
 def _format_series(name: str, labels: Iterable[tuple[str, str]]) -> str:
-    pairs = ",".join(f'{label}="{_escape(value)}"' for label, value in sorted(labels))
+    pairs = ",".join(f'{label}="{escape_label(value)}"' for label, value in sorted(labels))
     return f"{name}{{{pairs}}}" if pairs else name
-
-
-def _escape(value: str) -> str:
-    return value.replace("\\", r"\\").replace("\n", r"\n").replace('"', r"\"")

@@ -13,7 +13,7 @@ from observability.metrics.cluster import ClusterCollector, ClusterTotals
 from observability.metrics.counters import FastCounter
 from observability.metrics.rlog import LogMetrics
 from observability.metrics.usage import UsageLedger
-from protocol.messages.agent import AgentUsage, FrameworkUsage
+from protocol.messages.agent import AgentUsage
 
 OFFER_OUTCOMES = ("made", "accepted", "declined", "rescinded")
 
@@ -67,9 +67,6 @@ class MasterMetrics(LogMetrics):
 
     def usage_reported(self, agent: str, report: AgentUsage) -> None:
         self.ledger.record(agent, report)
-
-    def usage(self, agent: str, frameworks: tuple[FrameworkUsage, ...]) -> None:
-        self.ledger.record(agent, AgentUsage(frameworks))
 
     def agent_lost(self, agent: str) -> None:
         self.ledger.forget(agent)

@@ -27,6 +27,8 @@ class Table(NamedTuple):
     labels: Labels
     rows: Iterable[Row]
     kind: Literal["gauge", "counter"] = "gauge"
+    # The rows of a gauge as text, from a collector that keeps it between scrapes.
+    lines: Iterable[str] | None = None
 
 
 class TableCollector(Collector):
@@ -52,6 +54,11 @@ class TableCollector(Collector):
                 yield family
             else:
                 yield each
+
+
+def escape_label(value: str) -> str:
+    """Return a label value as it stands between quotes in the text format."""
+    return value.replace("\\", r"\\").replace("\n", r"\n").replace('"', r"\"")
 
 
 @lru_cache(maxsize=1024)

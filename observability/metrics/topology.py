@@ -4,10 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
+from functools import lru_cache
 from itertools import chain
 
-from observability.metrics.tables import Amounts, Labels, Row, Table, resource_rows
-from observability.metrics.usage import MILLION
+from observability.metrics.tables import (
+    Amounts,
+    Labels,
+    Row,
+    Table,
+    amount_in_units,
+    escape_label,
+    resource_rows,
+)
+from observability.metrics.usage import MILLION, AgentReport
 
 AGENT_LABELS = ("agent", "hostname", "zone", "rack", "state")
 TEXTS = {
@@ -18,16 +27,31 @@ TEXTS = {
 
 
 class AgentSeries:
-    """The rows of one agent, which are reused until its allocation or its state changes."""
+    """The series of one agent with their text, which is reused until the agent changes."""
 
-    __slots__ = ("allocated_rows", "capacity_rows", "cpus_labels", "info", "mem_labels")
+    __slots__ = ("allocated", "capacity", "info", "label", "lines")
 
     def __init__(self, info: Labels, capacity: Amounts, allocated: Amounts) -> None:
         """`info` holds the values of `AGENT_LABELS`."""
-        self.info = info
-        self.capacity_rows = resource_rows(info[:1], capacity)
-        self.allocated_rows = resource_rows(info[:1], {**dict.fromkeys(capacity, 0), **allocated})
-        self.cpus_labels, self.mem_labels = (info[0], "cpus"), (info[0], "mem")
+        self.info, self.capacity = info, capacity
+        self.allocated = {**dict.fromkeys(capacity, 0), **allocated}
+        agent, hostname, zone, rack, state = map(escape_label, info)
+        self.label = f'agent="{agent}"'
+        location = f'hostname="{hostname}",rack="{rack}",state="{state}",zone="{zone}"'
+        self.lines = (
+            f"quorate_agent_info{{{self.label},{location}}} 1.0\n",
+            self._format("capacity", capacity),
+            self._format("allocated", self.allocated),
+        )
+
+    def _format(self, kind: str, amounts: Amounts) -> str:
+        start = f"quorate_agent_{kind}{{{self.label}"
+        return "".join([start + _format_amount(*each) for each in amounts.items()])
+
+
+@lru_cache(maxsize=4096)  # Most agents have the same amounts.
+def _format_amount(resource: str, amount: int) -> str:
+    return f',resource="{escape_label(resource)}"}} {amount_in_units(resource, amount)!r}\n'
 
 
 @dataclass(slots=True)
@@ -45,31 +69,49 @@ class Topology:
     """One survey of all agents."""
 
     agents: list[AgentSeries] = field(default_factory=list)
-    # The usage of each agent that has reported: its series, microcores and working set.
-    used: list[tuple[AgentSeries, int, int]] = field(default_factory=list)
+    reports: list[AgentReport | None] = field(default_factory=list)  # One for each agent.
     racks: dict[Labels, Place] = field(default_factory=dict)  # By zone and rack.
     zones: dict[Labels, Place] = field(default_factory=dict)
+
+    def used(self) -> Iterator[tuple[AgentSeries, AgentReport]]:
+        """Yield the agents that have reported their usage."""
+        pairs = zip(self.agents, self.reports, strict=True)
+        return ((series, report) for series, report in pairs if report is not None)
 
 
 def topology_tables(topology: Topology) -> Iterator[Table]:
     """Yield the families of agents, racks and zones."""
-    agents = topology.agents
-    text = "1 for each agent, with its location and state."
-    yield Table("quorate_agent_info", text, AGENT_LABELS, ((each.info, 1) for each in agents))
-    yield from _tables(
-        "agent",
-        ("agent",),
-        (
-            chain.from_iterable(each.capacity_rows for each in agents),
-            chain.from_iterable(each.allocated_rows for each in agents),
-            chain.from_iterable(
-                ((each.cpus_labels, cpus_micro / MILLION), (each.mem_labels, memory_bytes))
-                for each, cpus_micro, memory_bytes in topology.used
-            ),
-        ),
-    )
+    yield from _agent_tables(topology)
     yield from _tables("rack", ("zone", "rack"), _place_rows(topology.racks))
     yield from _tables("zone", ("zone",), _place_rows(topology.zones))
+
+
+def _agent_tables(topology: Topology) -> Iterator[Table]:
+    agents = topology.agents
+    text = "1 for each agent, with its location and state."
+    info = ((each.info, 1) for each in agents)
+    yield Table("quorate_agent_info", text, AGENT_LABELS, info, lines=(e.lines[0] for e in agents))
+    rows = (
+        chain.from_iterable(resource_rows(each.info[:1], each.capacity) for each in agents),
+        chain.from_iterable(resource_rows(each.info[:1], each.allocated) for each in agents),
+        chain.from_iterable(_used_rows(each.info[:1], used) for each, used in topology.used()),
+    )
+    lines = (
+        (each.lines[1] for each in agents),
+        (each.lines[2] for each in agents),
+        (
+            f'quorate_agent_used{{{each.label},resource="cpus"}} {used.cpus_micro / MILLION}\n'
+            f'quorate_agent_used{{{each.label},resource="mem"}} {used.working_set_bytes}.0\n'
+            for each, used in topology.used()
+        ),
+    )
+    for table, of_table in zip(_tables("agent", ("agent",), rows), lines, strict=True):
+        yield table._replace(lines=of_table)
+
+
+def _used_rows(labels: Labels, used: Place | AgentReport) -> tuple[Row, Row]:
+    cpus = used.cpus_micro / MILLION
+    return ((*labels, "cpus"), cpus), ((*labels, "mem"), used.working_set_bytes)
 
 
 def _place_rows(places: dict[Labels, Place]) -> Sequence[Iterator[Row]]:
@@ -80,13 +122,7 @@ def _place_rows(places: dict[Labels, Place]) -> Sequence[Iterator[Row]]:
             resource_rows(labels, dict.fromkeys(each.capacity, 0) | each.allocated)
             for labels, each in items
         ),
-        chain.from_iterable(
-            (
-                ((*labels, "cpus"), each.cpus_micro / MILLION),
-                ((*labels, "mem"), each.working_set_bytes),
-            )
-            for labels, each in items
-        ),
+        chain.from_iterable(_used_rows(labels, each) for labels, each in items),
     )
 
 

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from itertools import count
 from operator import add, attrgetter
+from typing import NamedTuple
 
 from observability.metrics.accounts import COUNTED, MAXIMA, SUMMED, Account, Accounts
 from protocol.messages.agent import AgentUsage, FrameworkUsage, WorkloadUsage
@@ -17,17 +18,29 @@ _counts_of = attrgetter(*COUNTED)
 _sample_of = attrgetter(*SUMMED, *MAXIMA)
 
 
+class _Row(NamedTuple):
+    """One workload on one agent. Its accounts refer to `sample` by `number`."""
+
+    number: int
+    accounts: tuple[Account, ...]
+    sample: list[int]
+
+
 @dataclass(slots=True)
 class AgentReport:
-    """An agent's latest report: its total usage, and each row's number and accounts."""
+    """An agent's latest report: its total usage, and its rows by framework id, role and name."""
 
-    cpus_micro: int
-    working_set_bytes: int
-    rows: list[tuple[int, tuple[Account, ...]]]
+    cpus_micro: int = 0
+    working_set_bytes: int = 0
+    rows: dict[tuple[str, str, str], _Row] = field(default_factory=dict)
 
 
 class UsageLedger:
-    """Counts the growth in each report, and keeps its gauges until the agent's next one."""
+    """Counts the growth in each report, and keeps its gauges until the agent's next one.
+
+    Rows are updated in place. Replacing them would fill the garbage collector's youngest
+    generation with the whole cluster's rows, and its next pass would stall the master.
+    """
 
     def __init__(self, accounts: Accounts, framework_name: Callable[[str], str]) -> None:
         self.reports: dict[str, AgentReport] = {}
@@ -38,37 +51,45 @@ class UsageLedger:
 
     def record(self, agent: str, report: AgentUsage) -> None:
         """Replace the previous report of `agent`."""
-        rows: Sequence[WorkloadUsage] = report.workloads
+        usages: Sequence[WorkloadUsage] = report.workloads
         if not report.number:
-            rows = _find_growth(self._totals.get(agent), report.frameworks)
+            usages = _find_growth(self._totals.get(agent), report.frameworks)
             self._totals[agent] = report.frameworks
-        latest = AgentReport(0, 0, [])
-        for row in rows:
-            name = row.name if report.number else None
-            accounts = self._accounts.acquire(
-                self._framework_name(row.framework_id), row.role, name
-            )
-            number, growth, sample = next(self._numbers), _counts_of(row), _sample_of(row)
-            for account in accounts:
-                account.counts = list(map(add, account.counts, growth))
-                account.samples[number] = sample
-            latest.rows.append((number, accounts))
-            latest.cpus_micro += row.cpus_micro
-            latest.working_set_bytes += row.working_set_bytes
-        self._drop_report(agent)
-        self.reports[agent] = latest
+        latest = self.reports.get(agent) or self.reports.setdefault(agent, AgentReport())
+        latest.cpus_micro = sum(each.cpus_micro for each in usages)
+        latest.working_set_bytes = sum(each.working_set_bytes for each in usages)
+        keys = [(each.framework_id, each.role, each.name) for each in usages]
+        kept, outgrown = set(keys), self._accounts.outgrown()
+        for key, known in list(latest.rows.items()):
+            if key not in kept or not outgrown.isdisjoint(known.accounts):
+                self._close(latest.rows.pop(key))
+        for key, usage in zip(keys, usages, strict=True):
+            row = latest.rows.get(key)
+            if row is None:
+                row = latest.rows[key] = self._open(usage, has_name=report.number > 0)
+            row.sample[:] = _sample_of(usage)
+            growth = _counts_of(usage)
+            for account in row.accounts:
+                account.counts[:] = map(add, account.counts, growth)
 
     def forget(self, agent: str) -> None:
         """Drop the gauges of a disconnected agent, since its usage is unknown."""
-        self._drop_report(agent)
         self._totals.pop(agent, None)
+        for row in self.reports.pop(agent, AgentReport()).rows.values():
+            self._close(row)
 
-    def _drop_report(self, agent: str) -> None:
-        report = self.reports.pop(agent, None)
-        for number, accounts in report.rows if report else ():
-            for account in accounts:
-                del account.samples[number]
-            self._accounts.release(accounts)
+    def _open(self, usage: WorkloadUsage, *, has_name: bool) -> _Row:
+        framework = self._framework_name(usage.framework_id)
+        accounts = self._accounts.acquire(framework, usage.role, usage.name if has_name else None)
+        row = _Row(next(self._numbers), accounts, [])
+        for account in accounts:
+            account.samples[row.number] = row.sample
+        return row
+
+    def _close(self, row: _Row) -> None:
+        for account in row.accounts:
+            del account.samples[row.number]
+        self._accounts.release(row.accounts)
 
 
 def _find_growth(

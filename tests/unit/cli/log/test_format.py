@@ -22,6 +22,9 @@ from tests.unit.master.recording import schema
 
 DURATIONS = {
     "completion_ns",
+    "cpu_ns",
+    "run_ns",
+    "waited_ns",
     "cut_off_ns",
     "delay_ns",
     "duration_ns",
