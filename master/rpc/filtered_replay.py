@@ -143,7 +143,7 @@ class FilteredReplay:
 def _rebuild(
     asking: Asking, content: bytes, index: int, entries: list[Entry], until_ns: int
 ) -> bytes:
-    """Return the encoded views of the state after the entries that are not later than `until_ns`."""
+    """Apply the entries up to the time `until_ns`, if it is set, and return the encoded views."""
     machine = MasterStateMachine()
     state = machine.load(content) if index else machine.empty()
     for entry in (each for each in entries if kind_of(each.command) == PAYLOAD):

@@ -41,9 +41,8 @@ def show_event(state: State, rights: Rights, event: Any) -> Any | None:
     if rights.exemption or isinstance(event, _PUBLIC):
         return event
     if type(event) in SPACE_EVENTS:
-        space = state.spaces.by_name.get(event.space)
-        is_own = space is not None and space.owner == rights.principal
-        return event if is_own or rights.allows("backup") else None
+        # Owning the space proves nothing: a removed space of that name may have had another owner.
+        return event if rights.allows("backup") else None
     match event:
         case of.ChangeAnswered():
             return event if event.by == rights.principal or rights.allows("audit") else None

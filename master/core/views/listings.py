@@ -45,8 +45,8 @@ class Page:
     """Selects at most `count_max` records with ids greater than `after`, in id order.
 
     Views are built only for the selected records, so listing a large cluster does not stall the
-    event loop. Tasks are ordered by launch number, and `after` is then a launch number. If `is_shown`
-    is given, it selects the records first.
+    event loop. Tasks are ordered by launch number, and `after` is then a launch number.
+    If `is_shown` is given, it selects the records first.
     """
 
     after: str

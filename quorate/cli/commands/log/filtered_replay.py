@@ -17,7 +17,7 @@ from quorate.cli.target import CommandError, MisuseError, RefusedError, Target
 REPLAY_TIMEOUT_S = 300.0  # The master replays at a low priority.
 
 
-def replay_cluster(target: Target, until: str, form: str) -> None:
+def replay_running(target: Target, until: str, form: str) -> None:
     """Print a running cluster's earlier state, or the part that the caller may see.
 
     Raises: CommandError, CorruptLog.

@@ -9,6 +9,7 @@ from protocol.codecs.operator import decode_operator_message, encode_operator_me
 from protocol.messages import framework as calls
 from protocol.messages import operator as wire
 from protocol.messages.values import Label, SecretVerifier
+from rlog.kv.messages import Change, RemoveSpace, Transact
 from rlog.raft.membership import PAYLOAD, kind_of
 from tests.unit.master.acl.secured import play, rule, secured, task
 from tests.unit.master.acl.two_teams import share
@@ -100,9 +101,18 @@ async def test_events_hold_the_own_team_and_nothing_of_the_other(cluster):
     assert {"TaskLaunched", "TaskUpdated", "KillRequested", "QuotaSet", "AgentAdmitted"} <= names
     assert not names & {"UserAdded", "RuleSet", "AuditRecorded", "JoinTokenCreated"}
     text = repr(events).replace("data=b''", "")
-    assert "value-of-web" in text
+    assert "argument-of-web-0" in text
     assert "data" not in text
     assert "fw-2" not in text
+
+
+@secured()
+async def test_reusing_the_name_of_a_removed_space_reveals_none_of_its_contents(cluster):
+    teams = await share(cluster)
+    await teams.schedulers["data"].keep(RemoveSpace(0, "data-space"))
+    await teams.schedulers["web"].keep(Transact(0, "data-space", changes=(Change("k", b"v"),)))
+    assert cluster.state.spaces.by_name["data-space"].owner == "web-team"
+    assert "of-data" not in repr(await read_events(await cluster.connect("web-team")))
 
 
 @secured()
