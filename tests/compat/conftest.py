@@ -2,6 +2,7 @@
 
 import fcntl
 import os
+import subprocess
 import tarfile
 import tempfile
 from pathlib import Path
@@ -12,6 +13,9 @@ from quorate.cli.dev.processes import kill_leftovers, remove_cgroups
 
 from . import RELEASES
 from .deployment import Deployment
+
+RELEASE_COMMIT = "a34e19e"
+REPOSITORY = Path(__file__).parents[2]
 
 
 @pytest.fixture(scope="module", params=RELEASES, ids=lambda path: path.name)
@@ -38,3 +42,16 @@ def deployment(data):
     # An agent's launcher and cgroups outlive the agent on purpose.
     kill_leftovers(data)
     remove_cgroups(data / "agent")
+
+
+@pytest.fixture(scope="session")
+def release_source(tmp_path_factory):
+    """A directory with the source of the last release."""
+    command = ["git", "-C", REPOSITORY, "archive", RELEASE_COMMIT]
+    try:
+        archive = subprocess.run(command, capture_output=True, check=True).stdout
+    except (OSError, subprocess.CalledProcessError):
+        pytest.skip(f"commit {RELEASE_COMMIT} is not available: this needs a full git clone")
+    directory = tmp_path_factory.mktemp("release")
+    subprocess.run(["tar", "-x", "-C", directory], input=archive, check=True)
+    return directory

@@ -11,15 +11,11 @@ import subprocess
 import sys
 from pathlib import Path
 
-import pytest
-
 from agent.containerizer import runtime_dir
 from agent.containerizer.interface import Exited, Started
 from tests.support.clusters import wait_for
 from tests.support.containers import each_backend, run_containers, wait_for_end
 
-RELEASE_COMMIT = "a34e19e"
-REPOSITORY = Path(__file__).parents[2]
 TASKS = ("exits-during", "exits-after", "is-killed")
 SCRIPT = "echo before; while [ ! -e go ]; do sleep 0.01; done; echo after; echo error >&2; exit 7"
 
@@ -50,18 +46,6 @@ async def main():
 
 asyncio.run(main())
 """
-
-
-@pytest.fixture(scope="module")
-def release_source(tmp_path_factory):
-    command = ["git", "-C", REPOSITORY, "archive", RELEASE_COMMIT]
-    try:
-        archive = subprocess.run(command, capture_output=True, check=True).stdout
-    except (OSError, subprocess.CalledProcessError):
-        pytest.skip(f"commit {RELEASE_COMMIT} is not available: this needs a full git clone")
-    directory = tmp_path_factory.mktemp("release")
-    subprocess.run(["tar", "-x", "-C", directory], input=archive, check=True)
-    return directory
 
 
 @each_backend

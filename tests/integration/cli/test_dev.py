@@ -7,8 +7,10 @@ import signal
 from collections.abc import Iterator
 from pathlib import Path
 
+import httpx
 import pytest
 
+from protocol.credentials import load_credentials
 from tests.support.clusters import SLEEPER, wait_for
 from tests.support.shell import Command, processes_in, run_quorate, running_quorate
 
@@ -20,6 +22,19 @@ def dev(tmp_path: Path) -> Iterator[Command]:
     with running_quorate(home, "dev", "--masters", "1", "--agents", "1") as dev:
         dev.wait_for_text("Press ctrl-C to stop the cluster.")
         yield dev
+
+
+def check_secure_and_usable(dev: Command, home: Path) -> None:
+    checks = json.loads(run_quorate(home, "doctor", "--only", "cluster", "-o", "json").stdout)
+    statuses = [each["status"] for each in checks if each["name"] in ("access", "security")]
+    assert statuses == ["ok"] * 3, checks
+    credentials = load_credentials(re.search(r"QUORATE_CREDENTIALS=(\S+)", dev.said)[1])
+    console, *apis = re.findall(r"http://\S+", dev.said)
+    with httpx.Client(trust_env=False, timeout=60, follow_redirects=True) as client:
+        assert client.get(console).headers["content-type"].startswith("text/html")
+        for url in apis:
+            assert client.get(url).status_code == 401
+            assert client.get(url, auth=("operator", credentials.secret_of("operator"))).is_success
 
 
 def test_dev_cluster_is_found_and_ends_with_all_its_tasks(dev: Command, tmp_path: Path) -> None:
@@ -38,6 +53,7 @@ def test_dev_cluster_is_found_and_ends_with_all_its_tasks(dev: Command, tmp_path
     assert len(re.findall(r"API\): +http://127.0.0.1:\d+/v", dev.said)) == 2
     for group in ("service", "cron"):
         assert run_quorate(home, group, "list", "-o", "json").stdout.strip() == "[]"
+    check_secure_and_usable(dev, home)
     second = run_quorate(home, "dev")
     assert second.returncode == 1
     assert second.stderr.startswith("quorate: a dev cluster is already running at 127.0.0.1:")
