@@ -149,7 +149,7 @@ def _serve_from_idle(
     begin_hold(builder, state, soft.ledger, result.grants)
     make_offers(builder, state, result.grants)
     _join_shared_offers(builder, state, claim, candidates)
-    withheld = tuple(each for each in agent_ids if each in soft.withheld)
+    withheld = tuple(each for each in agent_ids if each in soft.withheld or each in result.withheld)
     spare = tuple(each for each in agent_ids if each in soft.spare)
     idle = _left_of(supplies, result.grants, candidates)
     builder.soft.append(PassDone(agent_ids, withheld, idle, spare))
