@@ -317,4 +317,6 @@ def replay_cluster(
     elif backup:
         replay(sources.load_backup(backup), until, 0, output)
     else:
-        replay(sources.load_cluster(find()), until, 0, output)
+        from quorate.cli.commands.log.filtered_replay import replay_running
+
+        replay_running(find(), until, output)
