@@ -40,7 +40,7 @@ class SharedCredentials:
     def __init__(self, directory: Path) -> None:
         self.path = directory / CREDENTIALS
         self.master_flags: tuple[str, ...] = ("--credentials", str(self.path))
-        self.agent_flags = self.master_flags
+        self.agent_flags: tuple[str, ...] = self.master_flags
 
     def write_files(self) -> None:
         """Generate new secrets. Raises: OSError."""

@@ -70,7 +70,7 @@ def make_plan(
 
 
 def _parse_masters(text: str) -> tuple[str, ...]:
-    addresses = []
+    addresses: list[str] = []
     for word in split_addresses(text):
         bare = word.removeprefix("[").removesuffix("]")
         try:

@@ -67,6 +67,9 @@ require_tls = true
 # tls_key = {_toml(directory / "key.pem")}
 # tls_ca = {_toml(directory / "ca.pem")}
 
+# This address serves the web console, over HTTPS unless it is a loopback address.
+# http = "0.0.0.0:5050"
+
 # Each master backs up its own log. Copy the backups to other storage, and keep them private.
 backup_dir = {_toml(plan.state_dir("backups", address))}
 backup_interval_s = "1h"
