@@ -11,12 +11,12 @@ export PYTHONDONTWRITEBYTECODE :=
 PARALLEL := -n 3 --dist loadfile --no-loadscope-reorder --max-worker-restart 0
 SUDO := $(shell [ "$$(id -u)" = 0 ] || { command -v sudo >/dev/null && echo sudo -n; })
 
-.PHONY: demo test test-all check bench generate install clean
+.PHONY: chromium demo test test-all check bench generate install clean
 
 demo: $(VENV)/installed
 	@$(BIN)/quorate demo $(ARGS)
 
-test: $(VENV)/installed-dev $(VENV)/debian/usr/bin/promtool $(VENV)/debian/usr/bin/linux.uml $(addprefix $(VENV)/debian/usr/,sbin/runc bin/crun bin/docker-registry bin/skopeo bin/umoci sbin/nginx sbin/haproxy sbin/krb5kdc bin/memcached sbin/mariadbd) $(addprefix $(VENV)/debian/sbin/mkfs.,btrfs xfs) check
+test: $(VENV)/installed-dev chromium $(VENV)/debian/usr/bin/promtool $(VENV)/debian/usr/bin/linux.uml $(addprefix $(VENV)/debian/usr/,sbin/runc bin/crun bin/docker-registry bin/skopeo bin/umoci sbin/nginx sbin/haproxy sbin/krb5kdc bin/memcached sbin/mariadbd) $(addprefix $(VENV)/debian/sbin/mkfs.,btrfs xfs) check
 	$(BIN)/python -m pytest $(PARALLEL) $(ARGS)
 
 # The same tests with many more seeds and longer faults. It takes more than an hour.
@@ -32,7 +32,7 @@ check: $(VENV)/installed-dev
 	$(BIN)/python -m protocol.codegen.generate --check
 	$(BIN)/python -m quorate.reference --check
 
-bench: $(VENV)/installed-dev $(addprefix $(VENV)/debian/usr/,bin/etcd bin/clientv3 sbin/runc bin/crun bin/bwrap)
+bench: $(VENV)/installed-dev chromium $(addprefix $(VENV)/debian/usr/,bin/etcd bin/clientv3 sbin/runc bin/crun bin/bwrap)
 	$(BIN)/python -m tests.bench $(ARGS)
 
 generate: $(VENV)/installed-dev
@@ -90,6 +90,13 @@ $(addprefix $(VENV)/debian/,sbin/mkfs.btrfs sbin/mkfs.xfs usr/bin/promtool usr/b
 	  $(SUDO) apt-get -qq update && apt-get -qq download $(PACKAGE); }; } 2>/dev/null \
 	  && for each in $(PACKAGE); do dpkg -x $${each}_*.deb . && rm -f $${each}_*.deb; done \
 	  || echo "$(@F) is missing and could not be fetched (Debian package $(PACKAGE), needs root once for 'apt-get update'); the tests that need it will be skipped"
+
+# The console's tests drive Chromium. It needs too many libraries to be only unpacked, and it starts no service.
+chromium:
+	@command -v "$${CHROMIUM:-chromium}" >/dev/null || { \
+	  echo "installing Chromium for the tests of the console (Debian packages)"; \
+	  $(SUDO) apt-get -qq update && $(SUDO) env DEBIAN_FRONTEND=noninteractive apt-get -qq install -y --no-install-recommends chromium fonts-dejavu-core >/dev/null; } \
+	  || echo "chromium is missing and could not be installed (needs root); the tests that need it will be skipped"
 
 # A benchmark client that uses etcd's Go library, built from Debian's source packages.
 $(VENV)/debian/usr/bin/clientv3: tests/bench/etcd/clientv3.go | $(VENV)/debian/usr/lib/go-1.19/bin/go
