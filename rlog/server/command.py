@@ -10,6 +10,7 @@ from prometheus_client import CollectorRegistry
 
 from observability.diagnosis.daemons import diagnose_member
 from observability.logs import configure
+from observability.metrics.backups import register_backup_metrics
 from protocol.parsing.addresses import parse_address
 from protocol.support import flags
 from protocol.support.fd_limit import raise_descriptor_limit
@@ -124,6 +125,8 @@ async def _serve(
         member = build(config, registry)
     except ValueError as error:
         raise ConfigError(str(error)) from None
+    if config.backup_dir:
+        register_backup_metrics(registry, lambda: member.backups.newest_ns if member.backups else 0)
     member.log_requests.diagnose = partial(diagnose_member, member, config)
 
     async def export() -> Exporter:
