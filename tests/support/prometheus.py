@@ -12,7 +12,7 @@ from tests.support.runtimes import find_program
 
 
 @contextlib.contextmanager
-def running_prometheus(directory, config_file=None, backfill=""):
+def running_prometheus(directory, config_file=None, backfill="", flags=()):
     """Yield the URL of a server. `backfill` is past samples in the OpenMetrics format."""
     server, promtool = find_program("prometheus"), find_program("promtool")
     if not server or not promtool:
@@ -33,6 +33,7 @@ def running_prometheus(directory, config_file=None, backfill=""):
         f"--web.listen-address={address}",
         f"--storage.tsdb.path={data}",
         "--storage.tsdb.retention.time=1y",
+        *flags,
     ]
     log = directory / "prometheus.log"
     with log.open("w") as output:

@@ -135,7 +135,9 @@ async def roll_back_service(scheduler: ServicesScheduler, request: Request) -> R
         return deployed(roll_back(scheduler, request, running))
 
     def make_change() -> Change:
-        current = find_service(scheduler, request).definition
+        service = find_service(scheduler, request)
+        Access(scheduler, request).require("run", service)
+        current = service.definition
         if version:
             return Change(
                 {service_id: find_version(scheduler.catalog, service_id, version).definition}

@@ -1,36 +1,53 @@
-"""The alert rules: accepted by promtool, and each fires when it should."""
+"""Each alert has a runbook, and promtool tests in which it fires."""
 
+import re
 import shutil
-import subprocess
 from pathlib import Path
 
 import pytest
+import yaml
 
-ROOT = Path(__file__).parents[3]
-RULES = ROOT / "observability/alerts/quorate.yml"
-CASES = Path(__file__).parent / "rules_test.yml"
+from quorate.reference import cli
+from tests.support.monitoring import promtool
 
-
-def promtool() -> str:
-    unpacked = ROOT / ".venv/debian/usr/bin/promtool"
-    found = str(unpacked) if unpacked.is_file() else shutil.which("promtool")
-    if not found:
-        pytest.skip("promtool is absent: it is part of Debian's package prometheus")
-    return found
-
-
-def run(*arguments: str, cwd: Path) -> None:
-    done = subprocess.run(
-        [promtool(), *arguments], cwd=cwd, capture_output=True, text=True, check=False
-    )
-    assert done.returncode == 0, done.stdout + done.stderr
+RULES = Path(__file__).parents[3] / "observability/alerts"
+CASES = sorted((Path(__file__).parent / "alerts").glob("*_test.yml"))
+ALERTS = {
+    rule["alert"]: rule
+    for path in RULES.glob("*.yml")
+    for group in yaml.safe_load(path.read_text())["groups"]
+    for rule in group["rules"]
+    if "alert" in rule
+}
 
 
-def test_rules_are_accepted_by_promtool(tmp_path: Path) -> None:
-    run("check", "rules", str(RULES), cwd=tmp_path)
+@pytest.mark.parametrize("cases", CASES, ids=lambda path: path.stem)
+def test_alerts_fire_as_their_cases_say(tmp_path, cases):
+    for path in (*RULES.glob("*.yml"), cases):
+        shutil.copy(path, tmp_path)
+    promtool("test", "rules", cases.name, cwd=tmp_path)
 
 
-def test_rules_fire_as_told(tmp_path: Path) -> None:
-    shutil.copy(RULES, tmp_path)
-    shutil.copy(CASES, tmp_path)
-    run("test", "rules", CASES.name, cwd=tmp_path)
+def test_every_alert_fires_in_some_case():
+    fired = {
+        check["alertname"]
+        for path in CASES
+        for case in yaml.safe_load(path.read_text())["tests"]
+        for check in case["alert_rule_test"]
+        if check["exp_alerts"]
+    }
+    assert fired == set(ALERTS)
+
+
+def test_every_alert_links_to_its_own_runbook():
+    sections = re.findall(r"^## (\w+)$", (RULES / "runbooks.md").read_text(), re.MULTILINE)
+    assert sorted(sections) == sorted(ALERTS)
+    for name, rule in ALERTS.items():
+        assert rule["annotations"]["runbook_url"].endswith(f"runbooks.html#{name.lower()}")
+
+
+def test_runbooks_and_alerts_name_commands_that_exist():
+    text = "".join(path.read_text() for path in RULES.iterdir())
+    reference = "\n".join(cli.render())
+    for command in set(re.findall(r"`(quorate(?: [a-z]+)+)", text)):
+        assert command in reference

@@ -23,6 +23,8 @@ CONNECT_S = 2.0
 RESPONSE_S = 30.0
 READ_RESPONSE_S = 8.0  # a read is repeated sooner, because the leader may be paused
 RETRY_S = 0.25
+CLOSED = (ConnectionError, ssl.SSLError)
+CLOSURES_MAX = 3  # connections that end without a response; a failover causes only one
 NOT_APPLIED_HEADER = "quorate-not-applied"
 
 Query = Mapping[str, Any] | None
@@ -121,7 +123,7 @@ class SchedulerClient:
         content = None if body is None else json.dumps(body).encode()
         target = quote(path, errors="replace") + (f"?{urlencode(query, True)}" if query else "")
         deadline = time.monotonic() + DEADLINE_S
-        rejections = 0
+        rejections = closures = 0
         while True:
             connection, prefix = self._make_connection()
             is_encrypted = isinstance(connection, http.client.HTTPSConnection)
@@ -147,10 +149,14 @@ class SchedulerClient:
                 may_be_applied = not is_stale and not response.getheader(NOT_APPLIED_HEADER)
                 reason = str(error)
             except (OSError, http.client.HTTPException) as failure:
-                if advice := self._explain_tls_failure(failure):
+                if advice := self._explain_bad_certificate(failure):
                     connection.close()
                     raise CommandError(f"cannot connect to {self.url}: {advice}") from None
                 reason = getattr(failure, "strerror", "") or str(failure)
+                # In TLS 1.3, a server refuses a client's certificate only after the handshake.
+                if is_encrypted and may_be_applied and isinstance(failure, CLOSED):
+                    closures += 1
+                    reason += "; if it requires a client certificate, set tls_cert and tls_key"
             connection.close()
             where = f"the scheduler {self._scheduler.name} at {self.url}"
             if may_be_applied and not is_idempotent:
@@ -158,7 +164,7 @@ class SchedulerClient:
                     f"{where} did not confirm the change ({reason}); it may have been applied, so "
                     "check before you retry"
                 )
-            if time.monotonic() > deadline:
+            if time.monotonic() > deadline or closures >= CLOSURES_MAX:
                 raise CommandError(
                     f"{where} is unavailable ({reason}); check that "
                     f"`quorate {self._scheduler.group} serve` is running"
@@ -190,14 +196,12 @@ class SchedulerClient:
             pass
         raise MisuseError(f"{self.url!r} is not a scheduler's URL; expected http://HOST:PORT")
 
-    def _explain_tls_failure(self, failure: Exception) -> str:
-        """Return the cause and the remedy of a TLS failure that a retry cannot overcome, or ""."""
+    def _explain_bad_certificate(self, failure: Exception) -> str:
+        """Return the cause and the remedy if the certificate is not trusted, or else ""."""
         # A generated certificate changes when its replica restarts, so that failure is retried.
         if isinstance(failure, ssl.SSLCertVerificationError) and not pinned_pem(self._certificate):
             remedy = "; leave out --url if it is a generated one" if self._scheduler.url else ""
             return f"{failure.verify_message}; set tls_ca to the CA of its certificate{remedy}"
-        if isinstance(failure, ssl.SSLError) and "CERTIFICATE_REQUIRED" in str(failure):
-            return "it requires a client certificate; set tls_cert and tls_key in the credentials"
         return ""
 
 
