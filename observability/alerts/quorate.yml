@@ -52,6 +52,14 @@ groups:
           summary: 1 in 100 commits takes over half a second
           description: Launches and kills are slow. Compare fsync latency and load of the masters.
           runbook_url: "{{ $externalURL }}/user/runbooks.html#quorateslowcommits"
+      - alert: QuorateBackupOverdue
+        expr: time() - max by (cluster) (quorate_log_backup_timestamp_seconds) > 26 * 3600
+        for: 2h
+        labels: {severity: warn}
+        annotations:
+          summary: No master has a scheduled backup from the last day
+          description: The masters log the reason of each failed backup.
+          runbook_url: "{{ $externalURL }}/user/runbooks.html#quoratebackupoverdue"
       - alert: QuorateAgentsUnreachable
         expr: max by (cluster) (quorate_agents{state="unreachable"}) > 0
         for: 1m

@@ -5,6 +5,7 @@ from collections.abc import Callable, Iterator
 from prometheus_client import CollectorRegistry
 
 from observability.metrics.agent import AgentMetrics
+from observability.metrics.backups import register_backup_metrics
 from observability.metrics.cluster import ClusterTotals
 from observability.metrics.master import MasterMetrics
 from observability.metrics.rlog import LogMetrics
@@ -16,7 +17,8 @@ HEADER = ("Metric", "Type", "Labels", "Description")
 
 def render() -> Iterator[str]:
     """Yield the blocks of the page."""
-    log = _rows(LogMetrics)
+    backups = _rows(lambda registry: register_backup_metrics(registry, int))
+    log = sorted([*_rows(LogMetrics), *backups])
     master = _rows(lambda registry: MasterMetrics(registry, ClusterTotals, str))
     yield "# Metrics"
     yield (

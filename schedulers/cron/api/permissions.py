@@ -4,8 +4,10 @@ from collections import defaultdict
 from collections.abc import Iterable, Sequence
 
 from protocol.messages.operator import Permission
+from protocol.model.access import os_user_of
 from schedulers.cron.job import Job
 from schedulers.cron.scheduler import CronScheduler
+from schedulers.cron.tasks import make_container
 from schedulers.sdk.http import Caller, Request
 
 
@@ -25,7 +27,7 @@ class Access:
     def require(self, action: str, jobs: Sequence[Job]) -> None:
         """Raises: HttpError unless the caller may perform the action on all of the jobs."""
         needs = [
-            Permission(action, self._role_of(job), job.run_as_user if action == "run" else "")
+            Permission(action, self._role_of(job), _os_user(job) if action == "run" else "")
             for job in jobs
         ]
         self.caller.prepare(needs)
@@ -46,3 +48,7 @@ class Access:
             names[self._role_of(job)].append(job.name)
         for role, listed in names.items():
             self.caller.audit(action, role, f"{verb} {', '.join(listed)}")
+
+
+def _os_user(job: Job) -> str:
+    return job.run_as_user and os_user_of(make_container(job), job.run_as_user)

@@ -2,8 +2,6 @@
 
 from collections import Counter
 
-from msgspec.structs import replace
-
 from schedulers.cron import views
 from schedulers.cron.api.permissions import Access
 from schedulers.cron.job import Job
@@ -11,9 +9,8 @@ from schedulers.cron.scheduler import CronScheduler
 from schedulers.cron.views import Json
 from schedulers.sdk import Replica
 from schedulers.sdk.http import HttpError, PlainTextResponse, Request, Response
+from schedulers.sdk.http.redaction import redact
 from schedulers.sdk.replica import ADDRESS_LABEL
-
-HIDDEN = "(hidden)"
 
 
 def find_job(scheduler: CronScheduler, request: Request, action: str = "view") -> Job:
@@ -138,10 +135,8 @@ def get_metrics(scheduler: CronScheduler, request: Request) -> Json:
 
 
 def _definition(scheduler: CronScheduler, request: Request, job: Job) -> Json:
-    if not request.state.caller.sees_values(scheduler.role_of(job)):
-        hidden = tuple(replace(each, value=HIDDEN) for each in job.environment_variables)
-        job = replace(job, environment_variables=hidden)
-    return views.job_view(job, scheduler.states[job.name])
+    view = views.job_view(job, scheduler.states[job.name])
+    return view if request.state.caller.sees_values(scheduler.role_of(job)) else redact(view)
 
 
 def _summary(scheduler: CronScheduler, job: Job) -> Json:

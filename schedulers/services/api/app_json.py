@@ -4,13 +4,12 @@ from collections.abc import Collection
 
 from protocol.messages.values import Verdict
 from schedulers.sdk.http import Request
+from schedulers.sdk.http.redaction import redact
 from schedulers.services.api.permissions import Access
 from schedulers.services.api.task_json import count_tasks, shown_launch, task_json, task_stats
 from schedulers.services.definitions.decoding import Json, to_json
 from schedulers.services.records import Service, timestamp
 from schedulers.services.scheduler import ServicesScheduler
-
-HIDDEN = "(hidden)"
 
 
 def embedded(request: Request, *defaults: str) -> set[str]:
@@ -26,9 +25,7 @@ def definition_json(access: Access, service: Service) -> Json:
     access.require("view", service)  # An earlier version may have had another role.
     fields = to_json(service.definition) | {"version": service.version}
     if not access.caller.sees_values(access.role_of(service)):
-        for part in (fields, *fields.get("containers", ())):
-            for name in part.keys() & {"env", "environment"}:
-                part[name] = dict.fromkeys(part[name], HIDDEN)
+        fields = redact(fields)
     if service.app is not None:
         fields["versionInfo"] = {
             "lastScalingAt": service.scaled,

@@ -4,6 +4,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 
 from protocol.messages.operator import Permission
+from protocol.model.access import os_user_of
 from schedulers.sdk import Instance
 from schedulers.sdk.http import Caller, Request
 from schedulers.services.change import Change, scaled
@@ -128,7 +129,10 @@ class Access:
         if new is not None:
             role, definition = self.role_of(new), new.definition
             spec = (plan.blueprints.get(service_id) or translate(definition, self._roles)).spec
-            yield from (Permission("run", role, task.user) for task in spec.tasks)
+            yield from (
+                Permission("run", role, os_user_of(task.container, task.user))
+                for task in spec.tasks
+            )
             if spec.volumes and (old is None or definition.instances > old.definition.instances):
                 yield from (Permission(action, role) for action in STORAGE_ACTIONS)
         if old is not None and not _only_grows(old, new):

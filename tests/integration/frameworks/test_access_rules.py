@@ -42,6 +42,7 @@ POD = {
 JOB = {
     "name": "report",
     "command": f"true # {MARK}",
+    "uris": ["https://web-team:hunter2@files.invalid/report.tar"],  # The job never runs.
     "schedule": "R/2999-01-01T00:00:00Z/P1D",
     "environmentVariables": [{"name": "KEY", "value": "hunter2"}],
 }
@@ -148,7 +149,7 @@ def test_no_route_lets_another_team_or_a_viewer_change_or_read_too_much(teams, u
 
 
 def test_the_owner_sees_the_values_that_a_viewer_does_not(teams):
-    for user, value in (("web-team", "hunter2"), ("auditor", "(hidden)")):
+    for user, value in (("web-team", "hunter2"), ("auditor", "[hidden]")):
         assert teams.call(user, "GET", "/v2/apps/shop/web")["app"]["env"] == {"KEY": value}
         job = teams.call(user, "GET", f"{JOBS}/job/report")
         assert job["environmentVariables"] == [{"name": "KEY", "value": value}]
