@@ -11,7 +11,7 @@ from quorate.gateway.connections import Connections
 
 REFRESH_S = 2.0
 AGENTS_PER_S = 250  # The rate at which the leader lists agents, however many users are watching.
-WAIT_S = 0.2  # How long a page waits for a refresh.
+WAIT_S = 0.1  # How long a page waits for a refresh.
 REPORT_S_MAX = 120.0  # Older reports are not shown.
 
 

@@ -73,7 +73,8 @@ class PastStates:
         if cached is not None:
             self._cached.remove(cached)
         if cached is None or cached.until_ns < moment_ns:
-            cached = _Cached(await self._replay(cached and cached.replay, moment_ns), moment_ns)
+            start = None if cached is None else cached.replay
+            cached = _Cached(await self._replay(start, moment_ns), moment_ns)
         self._cached.append(cached)
         return cached
 

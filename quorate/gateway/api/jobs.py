@@ -49,12 +49,11 @@ def find_connected(jobs: dict[str, Json], names: list[str]) -> list[str]:
 
 async def show_job(call: Call) -> Json:
     scheduler, name = call.required("scheduler"), path_of(call.required("name"))
-    job: Json
     job, runs = await asyncio.gather(
         ask_scheduler(call, scheduler, "GET", f"{API}/status/{name}"),
         ask_scheduler(call, scheduler, "GET", f"{API}/runs/{name}"),
     )
-    return job | {"runs": call.page(runs, dict)} | permissions_in(call, job["role"])
+    return dict(job) | {"runs": call.page(runs, dict)} | permissions_in(call, job["role"])
 
 
 async def run_job(call: Call) -> Json:

@@ -16,6 +16,8 @@ from quorate.cli.output.json_views import plain_quota, plain_role
 from quorate.gateway.call import Call, Json, unless_slow
 from schedulers.sdk.http.errors import HttpError
 
+EXPLAINED_AGENTS_MAX = 200
+
 
 def visible_roles(call: Call, state: State) -> list[RoleView]:
     views = view_roles(state, excludes=frozenset(call.gateway.config.fairness_excludes))
@@ -45,7 +47,13 @@ async def show_role(call: Call) -> Json:
 
 
 async def explain(call: Call) -> Json:
-    """Return the leader's findings about a task, a framework or a role."""
+    """Return the leader's findings about a task, a framework or a role.
+
+    For the last two the leader examines every agent, so a large cluster needs the parameter `run`.
+    """
+    is_large = len(call.gateway.mirror.state.agents) > EXPLAINED_AGENTS_MAX
+    if is_large and not call.text("task") and not call.text("run"):
+        return {"findings": None}
     request = Explain(
         framework_id=call.text("framework"), role=call.text("role"), task_id=call.text("task")
     )

@@ -14,6 +14,10 @@ from tests.support.browser import running_browser
 from tests.support.clusters import WAIT_S_MAX, wait_for
 
 ADMIN = "operator"
+FASTER_REFRESH = """{
+  const original = setTimeout;
+  setTimeout = (call, ms, ...rest) => original(call, ms === 3000 ? 300 : ms, ...rest);
+}"""
 # Each page with the links that lead to it, and a text that only its finished content has.
 PAGES = {
     "overview": (["Overview"], "of 8 GiB"),
@@ -57,6 +61,7 @@ def tab(scene):
         page.on("console", note_message)
         page.on("pageerror", problems.append)
         page.on("request", lambda each: scene.url in each.url or problems.append(each.url))
+        page.add_init_script(FASTER_REFRESH)
         page.goto(scene.url)
         yield page, problems
 
