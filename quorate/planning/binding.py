@@ -115,7 +115,8 @@ def explain_binding(
         reasons = [f"The binding resource is {binding}, which runs out on {agents}."]
         if binding not in model.state.capacity:
             reasons = [f"No agent has the resource {binding}."]
-    if stranded := _describe({name: supply.stranded(name) for name in shape.amounts}):
+    stranded = _describe({name: supply.stranded(name) for name in shape.amounts})
+    if stranded and shape.amounts.keys() <= model.state.capacity.keys():
         text = f"Fragmentation strands {stranded} on agents with no room for another task"
         pooled = min(map(supply.enough_for, shape.amounts))
         more = f"; on one large agent, {pooled} would fit" if pooled > supply.tasks else ""

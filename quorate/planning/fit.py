@@ -7,10 +7,8 @@ from msgspec import Struct
 
 from master.allocator.demand import Want
 from master.core.allocation.demand import TASKS_MAX
-from master.core.allocation.regions import REGION
 from master.history.records import (
     AgentRecord,
-    AllocationSettings,
     Availability,
     Placement,
     RoleRecord,
@@ -24,7 +22,13 @@ from protocol.support.text import count_of
 from quorate.planning.binding import ResourceFit, explain_binding, survey_supply
 from quorate.planning.model import ModelCluster
 from quorate.planning.scenario import Scenario
-from quorate.planning.scheduler import ModelSchedulers, Unit, amounts_of_unit, units_of
+from quorate.planning.scheduler import (
+    ModelSchedulers,
+    Unit,
+    amounts_of_unit,
+    remote_agents,
+    units_of,
+)
 from quorate.planning.shape import Shape
 
 
@@ -85,16 +89,6 @@ def fit(placement: Placement, shape: Shape, scenario: Scenario | None = None) ->
             " which may take some of these resources."
         )
     return Fit(count, shape.role, binding, supply.by_resource(), displaced, reasons)
-
-
-def remote_agents(agents: Sequence[AgentRecord], settings: AllocationSettings) -> set[str]:
-    """Return the agents outside the masters' region."""
-    return {
-        agent.agent_id
-        for agent in agents
-        for each in agent.attributes
-        if settings.region and each.name == REGION and each.value != settings.region
-    }
 
 
 def _set_roles(model: ModelCluster, placement: Placement, scenario: Scenario) -> None:

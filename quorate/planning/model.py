@@ -13,11 +13,12 @@ from msgspec.structs import asdict
 
 from master.allocator.quota_tracker import Quota
 from master.core import events as of
+from master.core.allocation.cycle import build_allocator
 from master.core.allocation.demand import RequestResources
 from master.core.allocation.dirty_agents import AgentsDirty, AllAgentsDirty
 from master.core.effects import SendOffers
 from master.core.frameworks.lifecycle import SubscribeFramework, TeardownFramework
-from master.core.leader_state import AgentAttached, BusyPortsReported
+from master.core.leader_state import AgentAttached, AllocatorCached, BusyPortsReported
 from master.core.leadership import TakeOver, Tick
 from master.core.machine import Command, Machine
 from master.core.offers.offers import AcceptOffers, DeclineOffers
@@ -166,6 +167,10 @@ class ModelCluster:
 
     def request(self, framework_id: FrameworkId, wants: Sequence[wire.Want]) -> None:
         role = self.state.frameworks[framework_id].roles[0]
+        state = self.state
+        if state.soft.ledger is None:  # Without it, a request examines every idle agent.
+            ledger = build_allocator(state, self.settings)
+            self._machine.apply_soft(state, AllocatorCached(ledger))
         self._run(RequestResources(framework_id, wire.Request(0, role, tuple(wants))))
 
     def take_offers(self) -> Iterator[tuple[FrameworkId, wire.Offer]]:
@@ -269,7 +274,9 @@ class ModelCluster:
         for event in outcome.events:
             self._apply(event)
         for soft in outcome.soft:
-            self._machine.apply_soft(self.state, soft)
+            # A subscription has every agent examined, for frameworks that send no request.
+            if not (isinstance(command, SubscribeFramework) and isinstance(soft, AllAgentsDirty)):
+                self._machine.apply_soft(self.state, soft)
         for effect in outcome.effects:
             if isinstance(effect, SendOffers):
                 self.offers += [(effect.framework_id, each) for each in effect.offers]

@@ -14,11 +14,11 @@ from master.core.records import Task
 from master.core.settings import SECOND_NS
 from master.history.records import AgentRecord, RoleRecord, TaskRecord
 from protocol.resources import Resources
-from quorate.planning.fit import remote_agents
+from quorate.planning.arrivals import Arrivals, requested_ns_of
 from quorate.planning.history import History, RecordedTask
 from quorate.planning.model import ModelCluster
 from quorate.planning.scenario import Scenario
-from quorate.planning.scheduler import ModelSchedulers, Unit, units_of
+from quorate.planning.scheduler import ModelSchedulers, Unit, remote_agents, units_of
 
 IDLE_NS_MAX = 3600 * SECOND_NS  # Longer than any hold or backoff after the last event.
 DELAY_NS_MAX = SECOND_NS  # From a real allocation pass to the launch that it leads to.
@@ -52,7 +52,7 @@ def recorded_timeline(history: History) -> Timeline:
     for task in history.tasks:
         record, since_ns = task.record, history.period.since_ns
         started_ns = max(record.launched_ns, since_ns)
-        requested_ns = _requested_ns(record) if record.launched_ns >= since_ns else None
+        requested_ns = requested_ns_of(record) if record.launched_ns >= since_ns else None
         sizes = [(started_ns, record.resources), *task.resizes]
         runs.append(Run(task, requested_ns, record.agent_id, sizes, started_ns, task.ended_ns))
     return Timeline(runs, [(at, e) for at, e in history.changes if isinstance(e, AgentRecord)])
@@ -116,19 +116,26 @@ class _Replay:
             self._set_agent(record)
 
     def _load_tasks(self) -> None:
+        arrivals = Arrivals(self._history, self._scenario)
         for unit in units_of([each.record for each in self._history.tasks]):
             if unit[0].launched_ns >= self._since_ns:
-                waiting, requested_ns = list(unit), _requested_ns(unit[0])
+                requested_ns, (at_ns, waiting) = requested_ns_of(unit[0]), arrivals.of(unit)
             else:
-                placed = [(each, self._schedulers.place(each)) for each in unit]
-                for record, task in placed:
-                    if task is not None:
-                        self._start(record, task)
-                waiting, requested_ns = [e for e, task in placed if task is None], self._since_ns
+                requested_ns, at_ns, waiting = self._since_ns, self._since_ns, self._resume(unit)
             for record in waiting:
                 self._runs[record.launch].requested_ns = requested_ns
             if waiting:
-                self._at(requested_ns, partial(self._submit, waiting))
+                self._at(at_ns, partial(self._submit, waiting))
+
+    def _resume(self, unit: Unit) -> Unit:
+        """Put running tasks on their agents, and return those whose agent is missing."""
+        displaced = []
+        for record in unit:
+            if task := self._schedulers.place(record):
+                self._start(record, task)
+            else:
+                displaced.append(record)
+        return displaced
 
     def _at(self, at_ns: int, action: Callable[[], None]) -> None:
         heapq.heappush(self._events, (at_ns, next(self._order), action))
@@ -176,7 +183,3 @@ def _shift_of(task: RecordedTask, recorded_ns: int, started_ns: int) -> int:
     shift_ns = started_ns - recorded_ns
     run_ns = (task.ended_ns or 0) - recorded_ns
     return 0 if abs(shift_ns) <= min(DELAY_NS_MAX, run_ns // DELAY_PART) else shift_ns
-
-
-def _requested_ns(record: TaskRecord) -> int:
-    return record.launched_ns - record.waited_ns

@@ -6,11 +6,12 @@ from dataclasses import dataclass, field
 from typing import TypeAlias
 
 from master.core.allocation.demand import WANTS_MAX
+from master.core.allocation.regions import REGION
 from master.core.frameworks.filters import check_patterns
 from master.core.records import Task
 from master.core.state import charge
 from master.core.validation import OPERATIONS_MAX
-from master.history.records import TaskRecord
+from master.history.records import AgentRecord, AllocationSettings, TaskRecord
 from protocol.constraints import is_admitted
 from protocol.messages.framework import Offer, Want
 from protocol.model.ids import FrameworkId
@@ -100,6 +101,16 @@ class ModelSchedulers:
         if records:
             self._changed[framework.id] = None
         return zip(records, self._model.accept(framework.id, offer, sizes), strict=True)
+
+
+def remote_agents(agents: Sequence[AgentRecord], settings: AllocationSettings) -> set[str]:
+    """Return the agents outside the masters' region."""
+    return {
+        agent.agent_id
+        for agent in agents
+        for each in agent.attributes
+        if settings.region and each.name == REGION and each.value != settings.region
+    }
 
 
 def owner_of(record: TaskRecord) -> Owner:

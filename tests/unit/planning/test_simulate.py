@@ -38,6 +38,15 @@ def test_more_agents_remove_the_waits_and_lower_the_utilization():
     ]
 
 
+def test_later_request_that_won_a_race_also_wins_in_the_replay():
+    first = [ran(task("a1", WHOLE, launched=at, waited=at - 1), at + 10) for at in (1.02, 11.02)]
+    second = ran(task("a2", WHOLE, "data", launched=1.03, waited=0.02), 30)
+    result = simulate(history(A1, A2, first[0], second, first[1]))
+    assert (result.replayed.roles["data"].max_s, result.replayed.roles["web"].max_s) == near(
+        (0, 10.02)
+    )
+
+
 def test_replay_that_differs_from_the_recording_says_so():
     result = simulate(history(A1, ran(task("a1", launched=50, waited=40), 60)))
     assert (result.recorded.waits.mean_s, result.replayed.waits.mean_s) == near((40, 0))
@@ -89,6 +98,15 @@ def test_reservation_waits_for_replayed_tasks_that_are_in_its_way():
     tasks = (ran(task("a1", WHOLE), 30), ran(task("a2", WHOLE, "db", launched=12), 20))
     result = simulate(history(*agents, *tasks), parse_scenario(without=["agent=a1"]))
     assert result.changed.roles["db"].max_s == near(18)
+
+
+def test_task_runs_on_the_reservation_that_its_framework_made_for_it():
+    kept = {"db": parse_resources(WHOLE)}
+    agents = (A1, held(A2.record, until=10), held(replace(A2.record, reserved=kept), 10))
+    stateful = ran(task("a2", WHOLE, "db", launched=10, waited=0.01, reserved=kept))
+    result = simulate(history(*agents, stateful, ran(task("a1", WHOLE, launched=20), 30)))
+    assert result.is_match
+    assert result.replayed.waits.max_s == near(0)
 
 
 def test_resize_frees_resources_in_the_replay():

@@ -73,7 +73,7 @@ def fit(
 ) -> None:
     """Count the further tasks of one shape that fit now, and name the limit that binds.
 
-    With --without, the tasks of the removed agents are placed on the other agents first.
+    With --without, the displaced tasks are placed on the other agents first.
     """
     from quorate.cli.client import run
     from quorate.cli.commands.capacity.what_if_reports import show_fit

@@ -53,8 +53,7 @@ def simulate(
 ) -> None:
     """Replay the recorded tasks with other agents, quotas or weights.
 
-    The waits and the utilization are shown as recorded, as replayed with nothing changed, and with
-    the changes.
+    The output compares the recording, an unchanged replay and the changed replay.
     """
     from quorate.cli.client import run
     from quorate.cli.commands.capacity.what_if_reports import show_simulation

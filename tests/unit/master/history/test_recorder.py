@@ -51,6 +51,11 @@ async def restart(cluster, host):
     await asyncio.sleep(5)
 
 
+def damage(path):
+    with open(path, "wb") as file:
+        file.write(b"damaged!" * 1000)
+
+
 def launches(history):
     return [each.record.launch for each in history.tasks]
 
@@ -162,6 +167,25 @@ def test_master_that_installs_a_snapshot_reports_its_gap_and_another_fills_it():
     assert (merged.tasks, merged.notes) == (complete.tasks, [])
 
 
+def test_file_of_another_master_continues_without_duplicates():
+    async def scenario(cluster):
+        batch = await start(cluster)
+        await run(cluster, batch, 2)
+        cluster.kill("m1")
+        await run(cluster, batch, 2)
+        cluster.kill("m2")
+        old, new = (os.path.join(cluster._directory, each, FILE_NAME) for each in ("m1", "m2"))
+        for host in ("m1", "m2"):
+            cluster.recorders[f"{host}:7000"]._close()
+        os.replace(old, new)
+        await restart(cluster, "m2")
+        await run(cluster, batch, 1)
+        return await history_of("m2")
+
+    history = play(scenario, masters=3)
+    assert (launches(history), history.notes) == ([1, 2, 3, 4, 5], [])
+
+
 def test_failed_write_leaves_a_gap_and_the_master_keeps_working():
     async def scenario(cluster):
         batch = await start(cluster)
@@ -186,8 +210,7 @@ def test_damaged_file_is_set_aside_and_rebuilt_from_the_log():
         cluster.kill("m1")
         cluster.recorders["m1:7000"]._close()
         path = os.path.join(cluster._directory, "m1", FILE_NAME)
-        with open(path, "wb") as file:
-            file.write(b"damaged!" * 1000)
+        damage(path)
         await restart(cluster, "m1")
         await run(cluster, batch, 1)
         return os.path.exists(f"{path}.damaged"), await history_of("m1")
