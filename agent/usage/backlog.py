@@ -67,7 +67,9 @@ class UsageBacklog:
 
 def _build_row(workload: Workload, growth: Counts, usage: IntervalUsage) -> WorkloadUsage:
     return WorkloadUsage(
-        *workload,
+        framework_id=workload[0],
+        role=workload[1],
+        name=workload[2],
         **{name: growth[index] for name, index in _REPORTED},
         cpus_micro=usage.cpus_micro,
         working_set_bytes=usage.working_set_bytes,

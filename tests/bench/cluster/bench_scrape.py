@@ -4,7 +4,6 @@ import argparse
 import asyncio
 import gzip
 import multiprocessing
-import re
 import time
 import urllib.request
 from collections.abc import Sequence
@@ -20,6 +19,7 @@ from tests.bench.cluster.bench_full import full_cluster
 from tests.bench.cluster.launches import framework
 from tests.bench.measure import describe_place, median, percentile
 from tests.bench.work_dirs import bench_directory
+from tests.support.metered_cluster import MeteredCluster
 
 PUT_GAP_S = 0.005
 VALUE = bytes(256)
@@ -80,13 +80,13 @@ async def bench(directory: Path, chosen: argparse.Namespace) -> None:
         directory,
         chosen.agents,
         chosen.tasks,
-        settings=("metrics=127.0.0.1:0",),
+        cluster_type=MeteredCluster,
         usage_interval_s=chosen.usage_interval,
     ) as (cluster, _, _):
         await asyncio.sleep(chosen.usage_interval)  # Every agent reports the usage of its tasks.
         leader = await cluster.leader()
         assert leader is not None
-        url = re.findall(r"http://\S+/metrics", cluster.masters[leader].log.read_text())[-1]
+        url = f"http://{cluster.metrics[leader]}/metrics"
         async with StateClient(framework(cluster.target), "scrape") as client:
             await measure(url, client, chosen.rounds, chosen.interval)
 

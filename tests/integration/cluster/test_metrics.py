@@ -1,5 +1,6 @@
 """The metrics pages of a real master and agent, after tasks ran and while one runs."""
 
+import json
 import subprocess
 import urllib.request
 from collections.abc import Iterator
@@ -12,8 +13,8 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from quorate.cli.dev.processes import free_ports
 from tests.support.clusters import wait_for
+from tests.support.runtimes import find_program
 from tests.support.shell import run_quorate, running_quorate
-from tests.unit.observability.test_alerts import promtool
 
 GIB = 1 << 30
 READ_S_MAX = 60
@@ -28,6 +29,7 @@ class Pages:
 
     master: str
     agent: str
+    cluster_flags: tuple[str, ...]
 
     def read(self, address: str) -> str:
         with urllib.request.urlopen(f"http://{address}/metrics", timeout=READ_S_MAX) as page:
@@ -68,17 +70,20 @@ def pages(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Pages]:
             running_quorate(home, "run", *at, *work, "--shell", "--", BUSY)
         )
         worker.wait_for_text("RUNNING")
-        pages = Pages(found[1], found[2])
+        pages = Pages(found[1], found[2], at)
         used = key("quorate_resources_used", resource="cpus")
         wait_for(lambda: pages.values(pages.master).get(used, 0) > 0, "usage to be reported")
+        pages.read(pages.master)  # A new counter is 0 on the first page that has it.
         yield pages
         worker.interrupt()
 
 
 def test_pages_are_accepted_by_promtool(pages: Pages, tmp_path: Path) -> None:
+    if not (promtool := find_program("promtool")):
+        pytest.skip("promtool is absent: it is part of Debian's package prometheus")
     for address in (pages.master, pages.agent):
         checked = subprocess.run(
-            [promtool(), "check", "metrics"],
+            [promtool, "check", "metrics"],
             input=pages.read(address),
             cwd=tmp_path,
             capture_output=True,
@@ -141,3 +146,29 @@ def test_agent_counts_what_it_runs(pages: Pages) -> None:
         value for (name, _), value in found.items() if name == "quorate_agent_tasks_ended_total"
     ]
     assert sum(ended) == 2
+
+
+def test_master_shows_the_workload_and_its_wait(pages: Pages) -> None:
+    found = pages.values(pages.master)
+    labels = {"framework": "busy", "role": "work", "workload": "busy"}
+    assert found[key("quorate_workload_requested", **labels, resource="cpus")] == 0.5
+    assert found[key("quorate_workload_used", **labels, resource="mem")] > 0
+    assert found[key("quorate_role_wait_seconds_count", role="shop")] == 2
+    assert found[key("quorate_role_allocated_seconds_total", role="shop", resource="cpus")] > 0
+    assert found[key("process_cpu_seconds_total")] > 0
+
+
+def test_discovery_names_the_metrics_listener_of_the_agent(pages: Pages) -> None:
+    url = f"http://{pages.master}/discovery/agents"
+    with urllib.request.urlopen(url, timeout=READ_S_MAX) as page:
+        [group] = json.load(page)
+    assert group["targets"] == [pages.agent]
+
+
+def test_ended_task_shows_its_recorded_usage(pages: Pages, tmp_path: Path) -> None:
+    listed = run_quorate(tmp_path, "task", "list", *pages.cluster_flags, "--all", "-o", "json")
+    [task] = [each for each in json.loads(listed.stdout) if each["framework_name"] == "good"]
+    assert task["waited_ns"] > 0
+    assert task["usage"]["cpu_ns"] > 0
+    assert task["usage"]["memory_peak_bytes"] > 0
+    assert task["usage"]["oom_kills"] == 0

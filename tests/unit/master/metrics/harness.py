@@ -13,6 +13,7 @@ from master.core.frameworks.lifecycle import SubscribeFramework
 from master.core.machine import Machine
 from master.core.offers.offers import AcceptOffers
 from master.core.settings import SECOND_NS
+from master.core.tasks.resizes import ResizeTask
 from master.core.tasks.status_updates import UpdateStatuses
 from master.metrics.monitor import MasterMonitor
 from observability.metrics.page import Page
@@ -112,12 +113,11 @@ class MonitoredCluster:
     def add_agent(self, name="a1", resources="cpus:4;mem:8GiB", isolation=(), **attributes):
         pairs = tuple(Attribute(*each) for each in attributes.items())
         register = replace(registration(name, resources), attributes=pairs, isolation=isolation)
-        self.submit(RegisterAgent(register, "agent", 1))
+        self.submit(RegisterAgent(replace(register, can_resize=True), "agent", 1))
 
     def subscribe(self, name="shop", role="web"):
         call = subscription(role, name=name)
-        framework = self.submit(SubscribeFramework(call, "team", 1)).reply.framework_id
-        return framework
+        return self.submit(SubscribeFramework(call, "team", 1)).reply.framework_id
 
     def request(self, count, size=SIZE, framework="fw-1", constraints=()):
         want = Want(listed_quantities(parse_resources(size).quantities), count, constraints)
@@ -158,6 +158,13 @@ class MonitoredCluster:
             usage=TaskTotals(**totals),
         )
         self.submit(UpdateStatuses(task.agent_id, (status,)))
+
+    def resize(self, task_id, size):
+        """Order a resize, and let the agent complete it."""
+        task = self.task(task_id)
+        self.submit(ResizeTask(task.framework_id, task_id, parse_resources(size)))
+        done = replace(task.status, sequence=task.agent_sequence + 1, resize=task.resize.number)
+        self.submit(UpdateStatuses(task.agent_id, (done,)))
 
     def report(self, agent="a1", name="api", framework="fw-1", **usage):
         row = WorkloadUsage(framework, "web", name, **usage)

@@ -144,3 +144,14 @@ def test_workload_leaves_other_when_there_is_room_again(tmp_path, monkeypatch):
     found = cluster.scrape()
     assert (found("workload_tasks", **API), found("workload_tasks", **other)) == (1, None)
     cluster.close()
+
+
+def test_resize_changes_the_request_and_the_allocated_seconds_when_it_is_done(cluster):
+    cluster.add_agent()
+    cluster.launch("t1")
+    cluster.update("t1")
+    cluster.wait(10)
+    cluster.resize("t1", "cpus:0.5;mem:1GiB")
+    cluster.wait(10)
+    assert cluster.scrape()("workload_requested", **API, resource="cpus") == 0.5
+    assert core_seconds(cluster) == 10 + 5
