@@ -82,7 +82,8 @@ async def compare(directory, agents, pairs, lasts_s):
             costs.append(median(each))
             print(
                 f"{shape.under_way:>10,}{shape.per_accept:>12}{median(rates[plain]):>10,.0f}"
-                f"{median(rates[tls]):>10,.0f}{costs[-1]:>8.0%}  {min(each):.0%} to {max(each):.0%}",
+                f"{median(rates[tls]):>10,.0f}{costs[-1]:>8.0%}"
+                f"  {min(each):.0%} to {max(each):.0%}",
                 flush=True,
             )
     return max(costs)

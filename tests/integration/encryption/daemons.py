@@ -1,4 +1,4 @@
-"""Masters, an agent and a standalone log that share one credentials file and one set of settings."""
+"""Masters, an agent and a standalone log with the same credentials and settings."""
 
 import os
 import subprocess

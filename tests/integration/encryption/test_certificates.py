@@ -1,6 +1,7 @@
 """Real daemons with a CA, mutual TLS and a Kerberos keytab."""
 
 import os
+import pty
 import signal
 import socket
 import ssl
@@ -12,6 +13,7 @@ import pytest
 
 from protocol.parsing.addresses import parse_address
 from protocol.security.tls import http_client_context
+from quorate.cli.dev.processes import free_ports
 from tests.integration.encryption.daemons import Daemons
 from tests.support.certificates import Authority
 from tests.support.kerberos import running_realm
@@ -75,6 +77,25 @@ def test_sighup_reloads_the_certificate_of_every_daemon(daemons, authority):
     os.kill(daemons.children["m0"].pid, signal.SIGHUP)
     daemons.wait_for_log("m0", "the previous certificate stays in use")
     assert presented(daemons.masters[0]) == expected
+
+
+def test_sighup_stops_a_daemon_with_a_certificate_only_after_its_terminal_closes(tmp_path):
+    own = Authority(tmp_path).issue("own")
+    command = [sys.executable, "-m", "rlog", "--insecure", "--data-dir", tmp_path / "data"]
+    command += ["--listen", f"127.0.0.1:{free_ports(1)[0]}"]
+    command += [f"--set=tls_cert={own.tls_cert}", f"--set=tls_key={own.tls_key}"]
+    ours, theirs = pty.openpty()
+    with subprocess.Popen(command, stderr=theirs) as daemon:
+        os.close(theirs)
+        try:
+            with open(ours, "rb") as terminal:
+                next(line for line in terminal if b"member started" in line)
+                daemon.send_signal(signal.SIGHUP)
+                next(line for line in terminal if b"certificate reloaded" in line)
+            daemon.send_signal(signal.SIGHUP)
+            assert daemon.wait(120) == 0
+        finally:
+            daemon.kill()
 
 
 @pytest.mark.parametrize("daemon", ["master", "agent"])

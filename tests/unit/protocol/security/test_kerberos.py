@@ -11,14 +11,21 @@ import pytest
 
 from protocol.credentials import Credentials
 from protocol.errors import Denied
-from protocol.messages.link import LinkRole, Proof
+from protocol.messages.link import Hello, LinkRole, Proof
 from protocol.security import kerberos
 from protocol.security.handshake import ClientHandshake, ServerHandshake
 from protocol.security.kerberos import KerberosError, NegotiateAcceptor, negotiate_header
 from protocol.security.tls_settings import TlsSettings
 from tests.support.kerberos import running_realm
 from tests.unit.protocol.security.test_directory import Accounts, account, terms
-from tests.unit.protocol.transport.loopback import HOST, connecting, make_identity, run_uvloop
+from tests.unit.protocol.transport.loopback import (
+    HOST,
+    RawLink,
+    connecting,
+    listen,
+    make_identity,
+    run_uvloop,
+)
 
 KERBEROS = TlsSettings(kerberos=True)
 WEB_TEAM = account("web-team", roles=[LinkRole.OPERATOR, LinkRole.AGENT])
@@ -106,6 +113,24 @@ def test_proof_is_bound_to_the_tls_connection_and_cannot_be_replayed(realm, log_
     _, _, recorded = handshakes(realm)
     assert handshakes(realm)[1].receive(recorded).code == "WRONG_TICKET"
     assert handshakes(realm)[1].receive(Proof(b"x", b"not a token")).code == "WRONG_TICKET"
+
+
+def test_token_may_exceed_the_usual_limit_of_the_handshake(realm):
+    hello = Hello(1, 2, LinkRole.OPERATOR, "client", "", kerberos.MECHANISM, bytes(24))
+
+    async def scene():
+        settings = TlsSettings(kerberos_keytab=realm.keytab)
+        listening = await listen(credentials=Credentials({}, tls=settings))
+        raw = await RawLink.open(listening.port)
+        await raw.start_tls()
+        raw.say(hello)
+        await raw.hear()
+        raw.say(Proof(b"proof", bytes(48_000)))
+        assert (await raw.hear()).body.code == "WRONG_TICKET"
+        await raw.close()
+        await listening.server.stop()
+
+    run_uvloop(scene())
 
 
 def test_client_verifies_the_server(realm, log_in):
