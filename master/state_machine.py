@@ -18,7 +18,7 @@ from master.core.reasons import Reason
 from master.core.settings import SECOND_NS
 from master.core.state import State
 from protocol.errors import CorruptLog, Malformed
-from protocol.security.bootstrap import Bootstrap
+from protocol.model.identities import Bootstrap
 from protocol.security.handshake import no_id
 from protocol.support.decision import Refused
 from rlog.core.versions import (

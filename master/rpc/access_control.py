@@ -11,7 +11,7 @@ from master.core.acl.changes import SetUpCluster
 from master.core.state import State
 from master.rpc.accounts import LogDirectory
 from protocol.credentials import Credentials
-from protocol.security.bootstrap import Bootstrap
+from protocol.model.identities import Bootstrap
 from protocol.transport.server import Server
 from rlog.apply.loop import ApplyLoop
 from rlog.core.versions import validate_upgrade

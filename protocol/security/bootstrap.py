@@ -6,34 +6,21 @@ never had access control, and enforce the rules from then on.
 
 import msgspec
 
-from protocol.messages.values import SecretVerifier
 from protocol.model.access import validate_name
+from protocol.model.identities import (
+    TTL_NS_MAX,
+    Bootstrap,
+    BootstrapToken,
+    is_token_id,
+    validate_verifier,
+)
 from protocol.parsing.text_files import FileError, expand_home, read_stream
-from protocol.security import scram
-from protocol.security.tokens import TTL_NS_MAX, is_token_id
 from protocol.support.settings import ConfigError
 
+__all__ = ["Bootstrap", "BootstrapToken", "format_bootstrap", "load_bootstrap"]
+
 BYTES_MAX = 64 << 10
-KEY_BYTES = 32  # The size of a SHA-256 digest.
-SALT_BYTES_MIN = 8
 SECOND_NS = 1_000_000_000
-
-
-class BootstrapToken(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The first join token. Its lifetime begins when the masters apply the file."""
-
-    token_id: str
-    verifier: SecretVerifier
-    ttl_s: int = 86_400
-    uses_max: int = 0  # 0 allows any number of agents.
-
-
-class Bootstrap(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The first administrator, which gets the set `admin` in the whole cluster."""
-
-    admin: str
-    verifier: SecretVerifier
-    join_token: BootstrapToken | None = None
 
 
 def format_bootstrap(bootstrap: Bootstrap) -> str:
@@ -58,17 +45,6 @@ def load_bootstrap(path: str) -> Bootstrap:
     if problem:
         raise ConfigError(f"bootstrap file {path}: {problem}; `quorate init` writes a valid file")
     return bootstrap
-
-
-def validate_verifier(verifier: SecretVerifier) -> str:
-    """Return an error message if no client could authenticate with the verifier, otherwise ""."""
-    if not SALT_BYTES_MIN <= len(verifier.salt) <= scram.NONCE_BYTES_MAX:
-        return f"the verifier's salt must have {SALT_BYTES_MIN} to {scram.NONCE_BYTES_MAX} bytes"
-    if not scram.ITERATIONS_MIN <= verifier.iterations <= scram.ITERATIONS_MAX:
-        return f"the verifier must have {scram.ITERATIONS_MIN} to {scram.ITERATIONS_MAX} iterations"
-    if len(verifier.stored) != KEY_BYTES or len(verifier.server) != KEY_BYTES:
-        return f"the verifier's keys must have {KEY_BYTES} bytes each"
-    return ""
 
 
 def _validate(bootstrap: Bootstrap) -> str:

@@ -10,16 +10,15 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from protocol.model.access import JOIN_PREFIX
+from protocol.model.identities import TOKEN_ID, TOKEN_ID_BYTES, TTL_NS_MAX, is_token_id
+
+__all__ = ["TTL_NS_MAX", "JoinToken", "TokenError", "is_token_id", "new_token", "parse_token"]
 
 PREFIX = "qj1"
-ID_BYTES = 6
 SECRET_BYTES = 24
 TEXT_CHARS_MAX = 4096  # Leaves room for white space around a token in a file.
-TTL_NS_DEFAULT = 3600 * 1_000_000_000
-TTL_NS_MAX = 365 * 24 * TTL_NS_DEFAULT
 
-_ID = re.compile(f"[0-9a-f]{{{2 * ID_BYTES}}}")
-_TOKEN = re.compile(rf"{PREFIX}\.({_ID.pattern})\.([0-9a-f]{{{2 * SECRET_BYTES}}})")
+_TOKEN = re.compile(rf"{PREFIX}\.({TOKEN_ID.pattern})\.([0-9a-f]{{{2 * SECRET_BYTES}}})")
 
 
 class TokenError(ValueError):
@@ -46,7 +45,7 @@ class JoinToken:
 
 def new_token(token_bytes: Callable[[int], bytes] = secrets.token_bytes) -> JoinToken:
     """Generate a random token."""
-    return JoinToken(token_bytes(ID_BYTES).hex(), token_bytes(SECRET_BYTES).hex())
+    return JoinToken(token_bytes(TOKEN_ID_BYTES).hex(), token_bytes(SECRET_BYTES).hex())
 
 
 def parse_token(text: str) -> JoinToken:
@@ -61,8 +60,3 @@ def parse_token(text: str) -> JoinToken:
     else:
         problem = f"does not begin with `{PREFIX}.`"
     raise TokenError(f"the join token {problem}; use the line that `quorate token create` prints")
-
-
-def is_token_id(text: str) -> bool:
-    """Return whether `text` has the form of a token's id."""
-    return _ID.fullmatch(text) is not None

@@ -19,8 +19,8 @@ from master.core.state import State, wall_time_of
 from protocol.messages import operator as wire
 from protocol.messages.values import AccessRule
 from protocol.model.access import ADMIN
+from protocol.model.identities import Bootstrap
 from protocol.model.operator_calls import AccessChange
-from protocol.security.bootstrap import Bootstrap
 from protocol.support.decision import Decision, Refused
 
 NAMED_MAX = 5  # Frameworks that one response lists.

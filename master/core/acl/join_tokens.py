@@ -12,9 +12,8 @@ from master.core.state import State
 from master.core.validation import check_count, format_duration
 from protocol.messages.operator import CreateJoinToken, JoinAgent, RemoveJoinToken
 from protocol.model.access import AGENT_PREFIX, JOIN_PREFIX, NAME_CHARS_MAX, agent_principal
+from protocol.model.identities import TTL_NS_MAX, is_token_id, validate_verifier
 from protocol.model.ids import AgentId, check_id
-from protocol.security.bootstrap import validate_verifier
-from protocol.security.tokens import TTL_NS_MAX, is_token_id
 from protocol.support.decision import Refused
 
 TOKENS_MAX = 1000

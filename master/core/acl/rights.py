@@ -5,11 +5,11 @@ Every API of the master asks `Rights`, and nothing else interprets the rules.
 
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice
+from typing import Protocol
 
 from master.allocator.role_tree import lineage
 from master.core.acl.records import Access, FilePrincipals
 from master.core.reasons import Reason
-from protocol.credentials import Credentials
 from protocol.messages.link import LinkRole
 from protocol.messages.operator import Permission, Verdict
 from protocol.messages.values import AccessRule
@@ -145,7 +145,17 @@ def rights_of(access: Access, principal: str, file: FilePrincipals | None) -> Ri
     return Rights(principal, [access.rules[s] for s in subjects if s in access.rules], groups)
 
 
-def file_principals(credentials: Credentials) -> FilePrincipals | None:
+class CredentialsFile(Protocol):
+    """The part of `protocol.credentials.Credentials` that holds no secrets."""
+
+    is_insecure: bool
+
+    @property
+    def principals(self) -> tuple[str, ...]: ...
+    def may(self, principal: str, role: LinkRole) -> bool: ...
+
+
+def file_principals(credentials: CredentialsFile) -> FilePrincipals | None:
     """Return the names in a master's credentials, or None if authentication is disabled."""
     if credentials.is_insecure:
         return None

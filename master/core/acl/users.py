@@ -12,7 +12,7 @@ from master.core.validation import check_count, check_duration, format_duration
 from protocol.messages.operator import AddUser, RemoveUser, RotateUser, SetGroups
 from protocol.messages.values import SecretVerifier
 from protocol.model.access import validate_groups, validate_name
-from protocol.security.bootstrap import validate_verifier
+from protocol.model.identities import validate_verifier
 from protocol.support.decision import Refused
 
 USERS_MAX = 10_000

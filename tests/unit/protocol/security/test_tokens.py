@@ -4,6 +4,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from protocol.model import identities
+from protocol.security import scram
 from protocol.security.bootstrap import Bootstrap, BootstrapToken, format_bootstrap, load_bootstrap
 from protocol.security.directory import make_secret_verifier
 from protocol.security.tokens import JoinToken, TokenError, is_token_id, new_token, parse_token
@@ -45,6 +47,12 @@ def test_damaged_token_is_never_read_as_the_original_nor_repeated(token, start, 
 def test_secret_is_not_in_the_representation():
     token = new_token()
     assert token.secret not in repr(token)
+
+
+def test_masters_accept_exactly_the_verifiers_that_clients_can_use():
+    assert identities.ITERATIONS_MIN == scram.ITERATIONS_MIN
+    assert identities.ITERATIONS_MAX == scram.ITERATIONS_MAX
+    assert identities.SALT_BYTES_MAX == scram.NONCE_BYTES_MAX
 
 
 def test_huge_text_is_refused():
