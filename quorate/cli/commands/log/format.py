@@ -72,6 +72,7 @@ TIMESTAMP_FIELDS = (
     "end_ns",
     "expires_ns",
     "kill_ns",
+    "overlap_until_ns",
     "stamp_ns",
     "start_ns",
     "until_ns",
