@@ -1,6 +1,6 @@
 """A stand-in for `systemctl enable --now UNIT...` on a machine of `tests.support.machines`.
 
-It applies a unit's ExecStart=, User= and StateDirectory=, and waits for READY=1 as Type=notify does.
+It applies ExecStart=, User= and StateDirectory=, and waits for READY=1 as Type=notify does.
 The first argument is the directory for the units' output.
 """
 

@@ -29,6 +29,8 @@ def test_member_reports_its_state_and_its_scheduled_backup_can_be_restored(tmp_p
             for path in ("health", "ready"):
                 url = f"http://{metrics}/{path}"
                 assert httpx.get(url, trust_env=False, timeout=WAIT_S_MAX).text == "ok\n"
+            page = httpx.get(f"http://{metrics}/metrics", trust_env=False, timeout=WAIT_S_MAX).text
+            assert "\nquorate_log_backup_timestamp_seconds " in page
             target = ("--only", "cluster", "--masters", address, "--insecure")
             checks = json.loads(run_quorate(tmp_path, "doctor", *target, "-o", "json").stdout)
         finally:

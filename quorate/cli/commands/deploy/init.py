@@ -122,7 +122,7 @@ def write_files(plan: Plan) -> None:
             raise CommandError(
                 f"{entry} exists and may hold a cluster's only secrets; choose another --out"
             )
-    plan.out.mkdir(mode=0o700, parents=True, exist_ok=True)
+    plan.out.mkdir(parents=True, exist_ok=True)
     try:
         for name, text in files.items():
             path = plan.out / name
