@@ -18,7 +18,7 @@ from quorate.gateway.call import Call, Json
 from schedulers.sdk.http.bodies import read_json
 from schedulers.sdk.http.errors import HttpError
 
-MAP_AGENTS = 2000  # Per page; a browser draws them in about 0.1 s.
+MAP_AGENTS = 2000  # Per page, because a browser needs an element for each.
 MAP_ATTRIBUTES_MAX = 30
 MEASURES = ("cpus-allocated", "mem-allocated", "cpus-used", "mem-used")
 

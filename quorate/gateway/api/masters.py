@@ -64,6 +64,7 @@ async def _query_masters(call: Call) -> list[Json]:
     for view, answer in zip(known, answers, strict=True):
         other = reported[view.address]
         own = answer[0] if answer else replace(other, role=other.role or "follower")
-        merged = replace(own, lag=other.lag, trouble=own.trouble or other.trouble)
-        found.append(asdict(merged) | {"is_measured": bool(answer)})
+        merged = replace(own, trouble=own.trouble or other.trouble)
+        lag = None if leading is known else other.lag  # Only a leader knows it.
+        found.append(asdict(merged) | {"is_measured": bool(answer), "lag": lag})
     return found

@@ -11,13 +11,12 @@ from quorate.gateway.api.agents import condition_of, reports_for
 from quorate.gateway.api.frameworks import visible_frameworks
 from quorate.gateway.api.roles import visible_roles
 from quorate.gateway.api.tasks import FAILED, ended_tasks, task_json
-from quorate.gateway.call import Call, Json, unless_slow
+from quorate.gateway.call import Call, Json
 
 ROWS = 6
 
 
 async def show_overview(call: Call) -> Json:
-    has_leader = None if call.moment_ns else await unless_slow(call.gateway.has_leader())
     reports = await reports_for(call)
     state = await call.state()
     capacity, allocated = capacity_and_allocation(state)
@@ -34,7 +33,6 @@ async def show_overview(call: Call) -> Json:
     until_ms = call.moment_ns // 1_000_000
     return {
         "is_partial": not call.rights.sees_all,
-        "has_leader": has_leader,
         "capacity": plain_resources(Resources(capacity)),
         "allocated": plain_resources(Resources(allocated)),
         "agents": Counter(condition_of(agent, reports) for agent in state.agents.values()),

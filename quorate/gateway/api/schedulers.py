@@ -11,7 +11,7 @@ import httpx
 import msgspec
 
 from master.core.records import Framework
-from master.core.state import charge
+from master.core.state import State, charge
 from protocol.resources import Resources
 from protocol.security import delegation
 from quorate.cli.output.json_views import plain_resources
@@ -28,6 +28,7 @@ RESPONSE_BYTES_MAX = 32 << 20  # Several times the summary of the most jobs that
 async def list_schedulers(call: Call) -> Json:
     kind, state = call.choice("kind", KINDS), await call.state()
     found = [each for each in visible_frameworks(call, state) if _kind_of(each) == kind]
+    found = [each for each in found if _key_of(state, each)]
     found.sort(key=lambda each: (not each.is_connected, each.name != kind, each.name))
     return {
         "schedulers": [
@@ -103,16 +104,19 @@ async def ask_scheduler(
 
 
 def _sign(call: Call, framework: Framework, request: httpx.Request) -> str:
-    space = call.gateway.mirror.state.spaces.by_name.get(framework.name)
-    # Any principal can register a framework with the name of another principal's space.
-    is_own = space is not None and space.owner == framework.principal
-    stored = space.items.get(delegation.KEY_NAME) if space is not None and is_own else None
-    if stored is None:
+    if not (key := _key_of(call.gateway.mirror.state, framework)):
         raise unavailable(f"the scheduler {framework.name} has stored no key for the console yet")
     target = request.url.raw_path
-    return delegation.sign_request(
-        stored.value, call.principal, request.method, target, time.time()
-    )
+    return delegation.sign_request(key, call.principal, request.method, target, time.time())
+
+
+def _key_of(state: State, framework: Framework) -> bytes:
+    space = state.spaces.by_name.get(framework.name)
+    # Any principal can register a framework with the name of another principal's space.
+    if space is None or space.owner != framework.principal:
+        return b""
+    stored = space.items.get(delegation.KEY_NAME)
+    return b"" if stored is None else stored.value
 
 
 async def _read_json(response: httpx.Response) -> Any:

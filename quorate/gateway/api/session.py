@@ -1,5 +1,6 @@
 """Log in and out, and describe the session and the range of the time control."""
 
+import asyncio
 import time
 
 import msgspec
@@ -9,6 +10,8 @@ from master.master import VERSION
 from quorate.gateway.call import Call, Json, unless_slow
 from quorate.gateway.gateway import Gateway
 from schedulers.sdk.http.bodies import read_json
+
+NO_LEADER = "this master knows no leader, so pages may be out of date and changes will fail"
 
 
 class Login(msgspec.Struct, forbid_unknown_fields=True):
@@ -35,13 +38,15 @@ async def log_out(call: Call) -> Json:
 
 async def show_session(call: Call) -> Json:
     gateway = call.gateway
-    earliest_ns = await unless_slow(gateway.past.earliest_ns())
+    earliest_ns, has_leader = await asyncio.gather(
+        unless_slow(gateway.past.earliest_ns()), unless_slow(gateway.has_leader())
+    )
     return {
         "principal": call.principal,
         "cluster": gateway.config.cluster,
         "master": gateway.config.name,
         "version": VERSION,
-        "warning": gateway.mirror.error,
+        "warning": gateway.mirror.error or (NO_LEADER if has_leader is False else ""),
         "earliest_ns": earliest_ns or gateway.mirror.state.now_ns,
         "now_ns": max(time.time_ns(), gateway.mirror.state.now_ns),
     }

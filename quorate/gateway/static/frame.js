@@ -38,7 +38,7 @@ export function frame(session, section, key, content) {
       h("span", { class: "muted" }, session.principal || "No authentication"),
       session.principal && h("button", { onclick: () => logOut().finally(refresh) }, "Log out")),
     h("main", { tabindex: -1, "data-key": key },
-      session.warning && notice("warning", sentence(session.warning)),
+      session.warning && notice("bad", sentence(session.warning)),
       content));
 }
 

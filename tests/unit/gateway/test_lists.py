@@ -66,7 +66,6 @@ class Console:
         self.state = self.gateway.mirror.state
         fill(self.state, agents, tasks)
         self.gateway.agent_reports.current = lambda: asyncio.sleep(0, self.reports)
-        self.gateway.has_leader = lambda: asyncio.sleep(0, True)
 
     def get(self, route, principal="admin", **query):
         request = Request({"type": "http", "query_string": urlencode(query).encode()})

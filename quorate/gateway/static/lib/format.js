@@ -3,12 +3,13 @@
 import { shownMs } from "./router.js";
 
 export const NONE = "–";
+const NUMBER_FORMATS = [0, 1, 2, 3].map((digits) => new Intl.NumberFormat("en-US", { maximumFractionDigits: digits }));
 const BYTE_UNITS = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"];
 const TIME_UNITS = [[86400, "d"], [3600, "h"], [60, "min"]];
 const RESOURCE_NAMES = { cpus: "CPU", mem: "Memory", disk: "Disk", gpus: "GPU" };
 
 export function number(value, digits = 2) {
-  return value.toLocaleString("en-US", { maximumFractionDigits: digits });
+  return NUMBER_FORMATS[digits].format(value);
 }
 
 export function count(value, noun) {

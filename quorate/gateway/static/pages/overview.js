@@ -43,11 +43,10 @@ export async function overviewPage() {
   ];
 }
 
-function alerts({ agents, frameworks, has_leader: hasLeader }) {
+function alerts({ agents, frameworks }) {
   const about = (tone, total, noun, state, page, query) => total > 0
     && notice(tone, `${format.count(total, noun)} ${total === 1 ? "is" : "are"} ${state}.`, link("Show", page, query));
   return [
-    hasLeader === false && notice("bad", "The masters have no leader, so the cluster accepts no changes.", link("Show", "masters")),
     about("bad", agents.unreachable, "agent", "unreachable", "agents", { state: "unreachable" }),
     about("warning", agents.disconnected, "agent", "disconnected", "agents", { state: "disconnected" }),
     about("warning", frameworks.disconnected, "framework", "disconnected", "frameworks"),
@@ -55,7 +54,7 @@ function alerts({ agents, frameworks, has_leader: hasLeader }) {
 }
 
 function trendChart(trend) {
-  if (trend.length < 2) return empty("The gateway has fewer than two samples for this time.");
+  if (trend.filter((row) => row[1] !== null).length < 2) return empty("The gateway has fewer than two samples for this time.");
   const series = ["CPU", "Memory"].map((name, index) => ({ name, points: trend.map((row) => [row[0], row[index + 1]]) }));
   return lineChart("Allocated share of CPU and memory", series, format.percent);
 }
