@@ -17,6 +17,7 @@ import pytest
 from protocol.support.private_files import replace_private
 from quorate.cli.dev.processes import free_ports, kill_leftovers, remove_cgroups, remove_network
 from tests.support.clusters import COMMAND_S_MAX, wait_for
+from tests.support.effort import effort
 
 ROOT = Path(__file__).parents[2]
 PAGE = ROOT / "docs/operations/upgrade.md"
@@ -25,7 +26,7 @@ USERS = {
     "web-team": "web-team secret-of-the-web-team framework,operator\n",
     "data-team": "data-team secret-of-the-data-team framework,operator\n",
 }
-MASTERS, AGENT = ("m1", "m2", "m3"), "a1"
+MASTERS, AGENT = effort(("m1",), ("m1", "m2", "m3")), "a1"
 SCRIPT = "echo before; until [ -e go ]; do sleep 0.1; done; echo after; exit 7"
 
 
@@ -159,7 +160,8 @@ def test_running_cluster_of_the_release_is_secured_without_losing_a_task(cluster
 
     cluster.run(blocks_of_step(1, "sh"))
     cluster.restart(MASTERS, of_masters)
-    assert "1 connection without TLS: agent " in cluster.run("quorate doctor --only cluster")
+    warning = "1 connection without TLS: agent "
+    wait_for(lambda: warning in cluster.run("quorate doctor --only cluster"), "the old agent")
     cluster.restart([AGENT], of_agent)
     assert cluster.run("quorate logs survivor-0", "data-team", old) == "before\n"
 
