@@ -39,6 +39,7 @@ def _history(resource: str) -> tuple[Panel, ...]:
     match = f'{{resource="{resource}"}}'
     earlier = f"sum(cluster:quorate_resources_allocated:max{match} offset 1w)"
     unavailable = f"sum(max by (state) (quorate_resources_unavailable{match}))"
+    unavailable += f" or 0 * {_total('capacity', resource)}"  # The series is absent at zero.
     return (
         graph(
             f"{noun} over time",

@@ -9,15 +9,13 @@ from observability.dashboards.model import Dashboard, Panel, Row, graph, quantil
 def capacity_panel(title: str, resource: str, unit: str) -> Panel:
     """Return the graph of one resource's totals."""
     match = f'{{resource="{resource}"}}'
-    names = {"capacity": "capacity", "allocated": "allocated", "used": "used", "offered": "offered"}
+    names = ("capacity", "allocated", "used", "offered", "borrowed")
+    totals = {name: f"max(quorate_resources_{name}{match})" for name in names}
+    for name in ("allocated", "offered", "borrowed"):  # These series are absent at zero.
+        totals[name] += f" or 0 * {totals['capacity']}"
+    totals["revocable"] = totals.pop("borrowed")
     return graph(
-        title,
-        f"Capacity, allocation, actual usage and offers of {resource}.",
-        unit,
-        {
-            legend: f"max(quorate_resources_{name}{match})"
-            for legend, name in (names | {"revocable": "borrowed"}).items()
-        },
+        title, f"Capacity, allocation, actual usage and offers of {resource}.", unit, totals
     )
 
 
