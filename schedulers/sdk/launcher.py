@@ -61,6 +61,7 @@ class Launcher:
         self._accepts: dict[int, _Accept] = {}  # by call
         self._in_flight: set[str] = set()  # first task ids of launches with an unknown outcome
         self._suspects: set[str] = set()  # instances of a refused accept; each is tried alone
+        self._unsent = 0  # accepts that wait for their launches to be stored
         self._turn = 0
         pending.on_change = self._releases.on_change = self.request_soon
         term.agents.on_change = self._agents_changed
@@ -91,6 +92,7 @@ class Launcher:
                 self._fill(accept)
             matched += len(accept.operations)
             if accept.operations:
+                self._unsent += 1
                 self._term.store.after_commit(partial(self._send, accept))
             else:
                 unsuitable.append(offer)
@@ -123,7 +125,9 @@ class Launcher:
             self.request_soon()
 
     def _request(self) -> None:
-        if not self._driver.is_subscribed:
+        # A request must not overtake an accept: the masters match each launch to the request, to
+        # record its wait and constraints. `_send` asks again.
+        if self._unsent or not self._driver.is_subscribed:
             return
         needs: dict[str, list[tuple[Need, int]]] = {each: [] for each in self._term.framework.roles}
         for instance, count in self._pending.heads():
@@ -184,6 +188,7 @@ class Launcher:
         self._instances.begin_launch(instance.name, launch, home)
 
     def _send(self, accept: _Accept) -> None:
+        self._unsent -= 1
         try:
             call = self._driver.accept(
                 [accept.offer], refuse_s=NO_FILTER_S, operations=accept.operations
