@@ -31,12 +31,12 @@ class AgentDirectory:
         self._listings = 0
         principal, credentials = framework.identify().principal, framework.credentials
         candidates = (principal, *credentials.principals)
-        principal = next((p for p in candidates if credentials.may(p, LinkRole.OPERATOR)), "")
-        self._is_allowed = credentials.is_insecure or bool(principal)
+        operator = next((p for p in candidates if credentials.may(p, LinkRole.OPERATOR)), "")
+        self._is_allowed = credentials.is_insecure or credentials.tls.kerberos or bool(operator)
         if not self._is_allowed:
             log.warning("cannot list agents to explain delays: the credentials have no operator")
         self._identity = LinkIdentity(
-            LinkRole.OPERATOR, framework.name, principal, credentials, framework.cluster
+            LinkRole.OPERATOR, framework.name, operator or principal, credentials, framework.cluster
         )
 
     async def refresh(self) -> None:
