@@ -37,7 +37,7 @@ class Access:
     def require_for_definitions(self, jobs: Sequence[Job]) -> None:
         """Raises: HttpError unless the caller may create these jobs or replace their namesakes."""
         known = self._scheduler.jobs
-        self.require("run", [*jobs, *(known[job.name] for job in jobs if job.name in known)])
+        self.require("run", [*(known[job.name] for job in jobs if job.name in known), *jobs])
         parents = {name for job in jobs for name in job.parents}
         self.require("view", [known[name] for name in sorted(parents) if name in known])
 

@@ -144,7 +144,9 @@ def test_no_route_lets_another_team_or_a_viewer_change_or_read_too_much(teams, u
             assert response.status_code == 204  # It removes the visible jobs, and there are none.
         else:
             assert response.status_code == 403, (method, path, response.text)
-            assert re.search(r"`(view|run|kill)` in role web", response.text), response.text
+            # A viewer may name the parent, but may not create its child in the role data.
+            role = "data" if (user, path) == ("auditor", f"{JOBS}/dependency") else "web"
+            assert re.search(f"`(view|run|kill)` in role {role}", response.text), response.text
     assert state() == before
 
 

@@ -69,7 +69,7 @@ def test_errors_reach_the_command_line(cluster, tmp_path):
 def test_chronos_python(cluster, monkeypatch):
     monkeypatch.setenv("no_proxy", "*")
     target = cluster.embedded.target
-    address = find_scheduler(SchedulerTarget("cron", "cron"), target).removeprefix("http://")
+    address = find_scheduler(SchedulerTarget("cron", "cron"), target).url.partition("://")[2]
     with pytest.raises(chronos.ChronosAPIError):
         chronos.connect(address).list()
     secret = load_credentials(target.credentials).secret_of("operator")
