@@ -31,6 +31,7 @@ QUICK = {
     "standby": ("--quick",),
     "tasks": ("--quick",),
     "tls": ("--quick",),
+    "whatif": ("--quick",),
 }
 PREFIX = "bench_"
 
