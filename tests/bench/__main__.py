@@ -24,6 +24,7 @@ QUICK = {
     "link": ("--count", "5000"),
     "log": ("--quick",),
     "restart": ("--quick",),
+    "scrape": ("--quick",),
     "services": ("--quick",),
     "sharing": ("--quick",),
     "snapshot": ("--quick",),
