@@ -41,7 +41,9 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 def pytest_runtest_setup(item: pytest.Item) -> None:
-    if item.get_closest_marker("long") and not effort.effort(False, True):
+    """Skip a long campaign, unless `--long` or a marker expression such as `-m long` selects it."""
+    is_selected = effort.effort(False, True) or item.config.getoption("markexpr")
+    if item.get_closest_marker("long") and not is_selected:
         pytest.skip("a long campaign; `make test-all` or --long runs it")
 
 

@@ -45,6 +45,7 @@ KEPT = {"sandboxes", "cache", "log"}  # for a while, and within bounds
 SAME_MIN = 50  # looks, so that passing things have passed
 
 
+@pytest.mark.long
 def test_many_short_tasks_leave_nothing(tmp_path: Path, request: pytest.FixtureRequest) -> None:
     """Ten times as many with `--long`."""
     tasks = TASKS_LONG if request.config.getoption("--long") else TASKS

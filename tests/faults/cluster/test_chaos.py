@@ -13,6 +13,8 @@ import time
 from collections.abc import Sequence
 from pathlib import Path
 
+import pytest
+
 from quorate.cli.dev.cluster import EmbeddedCluster
 from quorate.cli.dev.processes import Child
 from tests.faults.harness.cluster import identify_processes, staged, until_whole
@@ -24,6 +26,7 @@ PAUSE_S_MAX = 1.5
 SLEEPERS = {f"sleeper-{number}": "exec sleep 100000" for number in range(6)}
 
 
+@pytest.mark.long
 def test_random_kills_lose_and_repeat_nothing(tmp_path: Path) -> None:
     torment(tmp_path, ROUNDS, random.Random().randrange(10**6))
 

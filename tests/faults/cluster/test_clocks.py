@@ -52,6 +52,7 @@ def stage(
         yield cluster, clocks
 
 
+@pytest.mark.long
 def test_clocks_that_are_set_end_nothing_before_its_time(
     stage: tuple[EmbeddedCluster, Clocks], tmp_path: Path
 ) -> None:

@@ -28,6 +28,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EmbeddedCluste
         yield started
 
 
+@pytest.mark.long
 def test_master_started_without_its_peers_takes_nothing_over(
     cluster: EmbeddedCluster, tmp_path: Path
 ) -> None:

@@ -61,6 +61,7 @@ async def show(cluster: EmbeddedCluster) -> dict[str, object]:
     return view
 
 
+@pytest.mark.long
 def test_who_is_asked_leaves_before_and_who_stays_is_killed(
     cluster: EmbeddedCluster, tmp_path: Path
 ) -> None:

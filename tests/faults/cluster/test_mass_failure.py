@@ -71,6 +71,7 @@ def test_agents_that_fall_silent_at_once_keep_their_tasks(cluster: Cluster) -> N
     assert cluster.quorate("agents").stderr == ""
 
 
+@pytest.mark.long
 def test_operator_who_knows_better_has_them_given_up(cluster: Cluster) -> None:
     task = run_on_silent(cluster, "given-up")
     kill_agents(cluster)

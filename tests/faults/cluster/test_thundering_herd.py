@@ -2,6 +2,8 @@
 
 from pathlib import Path
 
+import pytest
+
 from tests.bench.cluster.bench_full import full_cluster, kill_leader
 from tests.faults.harness.cluster import play
 
@@ -9,6 +11,7 @@ AGENTS, TASKS = 400, 4000
 MEMORY_MIB_MAX = 300  # of the new leader; it had some 100 in a trial
 
 
+@pytest.mark.long
 def test_herd_returns_with_all_tasks_to_one_new_leader(tmp_path: Path) -> None:
     async def scene() -> None:
         async with full_cluster(tmp_path, AGENTS, TASKS) as (cluster, filler, crowds):

@@ -113,6 +113,7 @@ def test_masters_are_upgraded_one_by_one_and_back_until_something_new_is_used(
     assert "web" in replay().pop()
 
 
+@pytest.mark.long
 def test_master_of_before_stops_at_what_is_newer_and_harms_nothing(mixed: Mixed) -> None:
     for place in range(3):
         mixed.restart(place, LATER)

@@ -28,6 +28,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EmbeddedCluste
         yield started
 
 
+@pytest.mark.long
 def test_counter_counts_every_acknowledged_step_once(cluster: EmbeddedCluster) -> None:
     """Writers that race by compare-and-set, over leaders that die, and a watcher beside them."""
 

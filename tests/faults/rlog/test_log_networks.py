@@ -45,6 +45,7 @@ def test_leader_that_is_cut_off_silently_stops_leading(net: Net, tmp_path: Path)
 
 
 @pytest.mark.parametrize("shape", SHAPES, ids=lambda shape: shape.__name__)
+@pytest.mark.long
 def test_divided_network_loses_nothing_and_goes_on(
     net: Net, tmp_path: Path, shape: Shape, lasting: Lasting
 ) -> None:
@@ -65,6 +66,7 @@ def test_divided_network_loses_nothing_and_goes_on(
     play(scene())
 
 
+@pytest.mark.long
 def test_flapping_link_loses_nothing(net: Net, tmp_path: Path, lasting: Lasting) -> None:
     async def scene() -> None:
         async with running(net, tmp_path) as trio:

@@ -3,12 +3,15 @@
 import asyncio
 from pathlib import Path
 
+import pytest
+
 from tests.faults.programs.long_replay import CALLERS, COMPACTIONS, replay
 
 SHORT, LONG = 50_000, 150_000
 GROWTH_BYTES_MAX = 24 << 20  # what is in flight; the entries that it has more would take 31 MB
 
 
+@pytest.mark.long
 def test_folding_three_times_as_many_events_takes_no_more_memory(tmp_path: Path) -> None:
     found = []
     for events in (SHORT, LONG):

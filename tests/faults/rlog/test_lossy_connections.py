@@ -34,6 +34,7 @@ def net() -> Iterator[Net]:
         yield made
 
 
+@pytest.mark.long
 def test_lost_repeated_late_and_reordered_frames_lose_nothing(
     relayed: RelayedNet, tmp_path: Path
 ) -> None:
@@ -53,6 +54,7 @@ def test_lost_repeated_late_and_reordered_frames_lose_nothing(
     play(scene())
 
 
+@pytest.mark.long
 def test_narrow_link_takes_a_snapshot_and_everything_after_it(net: Net, tmp_path: Path) -> None:
     async def scene() -> None:
         async with running(net, tmp_path, BALLAST) as trio:

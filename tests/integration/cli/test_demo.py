@@ -84,6 +84,7 @@ def test_demo_whose_reader_leaves_cleans_up(home: Path) -> None:
         assert demo.said == ""
 
 
+@pytest.mark.long
 def test_demo_with_one_master_and_no_rights_says_what_is_reduced(home: Path) -> None:
     python, user, missing = sys.executable, None, ""
     if os.geteuid() == 0:

@@ -43,6 +43,7 @@ def committed(cluster: Cluster) -> int:
     return min(int(view["committed"]) for view in cluster.ask("log", "status"))
 
 
+@pytest.mark.long
 def test_replicas_and_interpreters_agree_on_every_state(cluster: Cluster) -> None:
     for number in range(3):
         assert cluster.quorate("run", "--name", f"r{number}", "--", "true").returncode == 0
@@ -63,6 +64,7 @@ def test_status_shows_every_replica(cluster: Cluster) -> None:
     assert "unreachable" in table
 
 
+@pytest.mark.long
 def test_verify_and_export_look_on_while_masters_write(cluster: Cluster) -> None:
     cluster.run("steady", SLEEPER)
     cluster.running("steady-0")
@@ -98,6 +100,7 @@ def test_lost_masters_come_back_from_a_backup_and_find_their_tasks(
     assert cluster.running("kept-0")["pid"] == before["pid"]
 
 
+@pytest.mark.long
 def test_directory_of_a_lost_master_is_copied_where_it_lies(
     cluster: Cluster, tmp_path: Path
 ) -> None:

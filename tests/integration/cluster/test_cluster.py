@@ -80,6 +80,7 @@ def test_masters_that_are_all_killed_remember_everything(cluster: Cluster) -> No
     assert weights["kept"] == 7000
 
 
+@pytest.mark.long
 def test_minority_of_masters_says_what_is_missing(cluster: Cluster) -> None:
     cluster.run("left", SLEEPER)
     cluster.running("left-0")

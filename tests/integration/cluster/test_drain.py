@@ -136,6 +136,7 @@ def test_undrain_calls_a_drain_off_before_its_deadline(cluster: Cluster) -> None
     assert cluster.running("spared-0")["pid"] == task["pid"]
 
 
+@pytest.mark.long
 def test_dead_agent_is_given_up_and_ends_its_tasks_if_it_returns(cluster: Cluster) -> None:
     cluster.run("ghost", SLEEPER)
     task = cluster.running("ghost-0")

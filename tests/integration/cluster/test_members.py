@@ -81,6 +81,7 @@ def check_remembers(cluster: Cluster, name: str, milli: int) -> None:
     assert weights[name] == milli
 
 
+@pytest.mark.long
 def test_cluster_grows_to_five_and_shrinks_again(cluster: Cluster) -> None:
     cluster.quorate("weight", "before", "7")
     new = []
@@ -99,6 +100,7 @@ def test_cluster_grows_to_five_and_shrinks_again(cluster: Cluster) -> None:
     assert len({view["cluster_id"] for view in look(cluster).values()}) == 1
 
 
+@pytest.mark.long
 def test_removed_master_knows_it_and_can_be_added_again(cluster: Cluster) -> None:
     led = leader(cluster)
     present, away = (a for a in cluster.embedded.addresses if a != led)
@@ -138,6 +140,7 @@ def test_master_is_replaced_though_nobody_reads_how_far_that_is(cluster: Cluster
     assert voters(cluster) == {*cluster.embedded.addresses, new} - {old}
 
 
+@pytest.mark.long
 def test_newcomer_that_names_one_follower_is_told_who_leads(cluster: Cluster) -> None:
     follower = next(a for a in cluster.embedded.addresses if a != leader(cluster))
     new = start_newcomer(cluster, "m4", "--join", follower)
@@ -146,6 +149,7 @@ def test_newcomer_that_names_one_follower_is_told_who_leads(cluster: Cluster) ->
     assert voters(cluster) == {*cluster.embedded.addresses, new}
 
 
+@pytest.mark.long
 def test_newcomer_that_names_nobody_of_the_cluster_is_reported_with_why(cluster: Cluster) -> None:
     new = start_newcomer(cluster, "m4", "--join", "127.0.0.1:9")
     reason = f"{new} knows only 127.0.0.1:9, and none of them has reported "
@@ -159,6 +163,7 @@ def test_newcomer_that_names_nobody_of_the_cluster_is_reported_with_why(cluster:
     assert look(cluster)[new]["trouble"].startswith(reason)
 
 
+@pytest.mark.long
 def test_agents_and_schedulers_follow_masters_that_are_all_replaced(tmp_path: Path) -> None:
     with running_cluster(3, 1, tmp_path / "cluster") as cluster:
         run = cluster.run("loyal", "echo ready; until [ -e go ]; do sleep 0.1; done; exit 5")
@@ -220,6 +225,7 @@ def test_master_that_lost_its_directory_is_filled_again(cluster: Cluster) -> Non
     check_remembers(cluster, "kept", 3000)
 
 
+@pytest.mark.long
 def test_two_lost_directories_found_no_second_cluster(cluster: Cluster) -> None:
     cluster.quorate("weight", "kept", "3")
     kept = leader(cluster)
@@ -248,6 +254,7 @@ def look_silently(cluster: Cluster) -> list[dict[str, Any]]:
     return list(json.loads(cluster.quorate("masters", "-o", "json").stdout))
 
 
+@pytest.mark.long
 def test_master_of_another_cluster_of_the_same_name_is_refused(cluster: Cluster) -> None:
     other = start_newcomer(cluster, "other", "--log-format", "console")
     stranger = cluster.embedded.masters[-1]

@@ -188,6 +188,7 @@ def test_memcached_pool_is_found_through_dns(services):
     services.do("remove", "cache", "--yes")
 
 
+@pytest.mark.long
 def test_mariadb_rows_survive_a_killed_task_an_agent_restart_and_a_failover(services):
     programs = ("sbin/mariadbd", "bin/mariadb", "bin/mariadb-admin", "bin/mariadb-install-db")
     files = ("bin/my_print_defaults", "bin/resolveip", "share/mysql", "lib/*/lib*.so.*")

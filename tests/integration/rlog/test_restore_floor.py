@@ -45,6 +45,7 @@ def are_level(lone: LoneLog) -> bool:
     return len({view["applied"] for view in lone.ask("log", "status")}) == 1
 
 
+@pytest.mark.long
 def test_recovered_member_that_was_behind_gives_no_number_twice(three: LoneLog) -> None:
     lead = three.leader()
     place = next(place for place, each in enumerate(three.members) if each is not lead)
@@ -114,6 +115,7 @@ def test_client_goes_on_when_its_log_is_restored_twice_from_one_backup(
     asyncio.run(run())
 
 
+@pytest.mark.long
 def test_agents_follow_masters_that_are_restored_twice_from_one_backup(tmp_path: Path) -> None:
     with running_cluster(1, 1, tmp_path / "cluster") as cluster:
         backup = str(tmp_path / "backup")

@@ -72,6 +72,7 @@ def test_a_seed_replays_exactly(world: str) -> None:
 
 
 @pytest.mark.parametrize("name", MUTANTS)
+@pytest.mark.long
 def test_simulation_finds_a_mistake_put_back(name: str) -> None:
     seeds = ("--first", str(MUTATIONS[name].first_seed), "--seeds", str(MUTATION_SEEDS_MAX))
     process = start("--mutation", name, *seeds, "--jobs", "1", "--until-broken")

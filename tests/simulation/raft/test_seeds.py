@@ -37,6 +37,7 @@ def test_every_seed_keeps_every_promise() -> None:
 
 
 @pytest.mark.parametrize("mutant", MUTANTS, ids=lambda mutant: mutant.mistake)
+@pytest.mark.long
 def test_simulation_notices(mutant: Mutant) -> None:
     """Of the code as it is, the seed that notices has nothing to say."""
     found = first_noticing(mutant, range(mutant.seed, mutant.seed + WITHIN))
