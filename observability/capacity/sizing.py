@@ -130,7 +130,7 @@ def _list_options(series: Series) -> _Options:
 def _quantiles(values: Floats, weights: Floats, fractions: Floats) -> Floats:
     order = np.argsort(values)
     sums = np.cumsum(weights[order])
-    return values[order][np.searchsorted(sums, fractions * sums[-1])]
+    return np.asarray(values[order][np.searchsorted(sums, fractions * sums[-1])])
 
 
 def _condense(values: Floats, weights: Floats) -> tuple[Floats, Floats]:
@@ -159,7 +159,7 @@ def _choose(options: Sequence[_Options], saving: float) -> list[float]:
     costs = sizes / np.sqrt(references * references.mean())[:, None]
 
     def choose_at(price: float) -> Floats:
-        return sizes[np.arange(len(sizes)), np.argmin(costs + price * risks, axis=1)]
+        return np.asarray(sizes[np.arange(len(sizes)), np.argmin(costs + price * risks, axis=1)])
 
     low, high = 1e-6, 1e6
     for _ in range(40):
