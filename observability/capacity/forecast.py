@@ -20,6 +20,7 @@ DAYS_MIN = 2 * WEEK  # One week gives the pattern, and a second one the trend an
 DAYS_USED_MAX = 26 * WEEK
 HORIZON_DAYS = 90
 DAY_COVERAGE_MIN = 0.8  # A day with less coverage may lack its peak, and counts as unknown.
+MISSING_SHARE_MAX = 0.05  # The total is unknown while gaps hide a larger part of it.
 PATTERN_HALF_LIFE_DAYS = 14
 DEVIATION_HALF_LIFE_DAYS = 2
 DEVIATION_DECAY = 0.8  # The part of the latest deviation from the pattern that remains a day later.
@@ -83,13 +84,20 @@ def forecast(
 
 
 def _add_up(parts: Sequence[Series]) -> Series:
-    """Return the sum of the series, in which one without a current sample counts as 0."""
+    """Return the sum of the series, each of which counts as 0 before its start and after its end.
+
+    A gap in a series is also a gap in the sum, unless the last value before it was negligible.
+    """
     times_s = np.unique(np.concatenate([each.times_s for each in parts]))
-    total = np.zeros(len(times_s))
+    total, missing = np.zeros((2, len(times_s)))
     for each in parts:
         latest = np.searchsorted(each.times_s, times_s, side="right") - 1
         is_current = (latest >= 0) & (times_s < (each.times_s + each.durations_s)[latest])
         total += np.where(is_current, each.values[latest], 0)
+        is_in_gap = ~is_current & (latest >= 0) & (times_s < each.times_s[-1])
+        missing += np.where(is_in_gap, each.values[latest], 0)
+    is_known = missing <= MISSING_SHARE_MAX * (total + missing)
+    times_s, total = times_s[is_known], total[is_known]
     # Series with different sampling times would otherwise make the total's step uneven.
     step_s = max(min(each.step_s for each in parts), 1)
     starts = np.flatnonzero(np.diff(times_s // step_s, prepend=-np.inf))

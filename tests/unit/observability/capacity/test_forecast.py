@@ -50,6 +50,25 @@ def test_missing_and_incomplete_days_are_unknown_and_not_low():
     assert "a gap of 2.8 days" in found.warning
 
 
+def test_gap_in_one_series_is_a_gap_in_the_total():
+    peaks = growing(42)
+    peaks[30:36] = np.nan
+    total = forecast([daily("web", "cpus", peaks), daily("db", "cpus", [4] * 42)], {})[-1]
+    assert [day.peak for day in total.days[:7]] == pytest.approx(growing(49)[42:] + 4)
+    assert "a gap of 6 days" in total.warning
+
+
+def test_total_stays_known_with_a_negligible_gap_and_with_series_that_start_or_end():
+    history = [
+        daily("web", "cpus", [100] * 21),
+        daily("job", "cpus", [1, np.nan, 1] * 7),
+        daily("old", "cpus", [50] * 10),
+        daily("new", "cpus", [np.nan] * 12 + [50] * 9),
+    ]
+    total = forecast(history, {})[-1]
+    assert (len(total.history), total.warning) == (21, "")
+
+
 @pytest.mark.parametrize(
     ("peaks", "reason"),
     [
