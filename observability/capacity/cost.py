@@ -20,6 +20,7 @@ from observability.capacity.series import (
 
 IDLE = "(idle)"
 GIB = 1 << 30
+COVERAGE_MIN = 0.95
 OVERCOMMIT_MAX = 1.01  # Sampling can make a full cluster appear slightly more than full.
 
 
@@ -53,12 +54,14 @@ def divide_bill(
     total: float | None = None,
     prices: Mapping[str, float] | None = None,
     depth: int = 0,
+    period_s: float = 0,
 ) -> Bill:
     """Return the charges for allocations by role. `capacity` overrides the series of that name.
 
     Give the `total` of the period, `prices` per core-hour and GiB-hour, or both, in which case the
     prices only weigh the resources. With `total` alone, CPU and memory each bear half of it.
-    `depth` merges roles into their ancestors at that depth.
+    `depth` merges roles into their ancestors at that depth. A history that is shorter than
+    `period_s`, the length of the period that the caller asked for, causes a warning.
     Raises: HistoryError.
     """
     used = [each for each in history if each.name != CAPACITY]
@@ -92,6 +95,11 @@ def divide_bill(
     cents = round(100 * (worth if total is None else total))
     common = period.describe_gaps()
     warnings = [f"{common}; that time is not charged"] if common else []
+    if (spanned_s := period.end_s - period.times_s[0]) < COVERAGE_MIN * period_s:
+        warnings.append(
+            f"the history spans only {format_span(spanned_s)} of the {format_span(period_s)} "
+            "requested, and all figures refer to that part"
+        )
     warnings += (
         f"{each.name} {each.resource}: {gaps}; it counts as holding nothing then"
         for each in used

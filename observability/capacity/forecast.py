@@ -77,10 +77,20 @@ def forecast(
     for resource in sorted({each.resource for each in history if each.name != CAPACITY}):
         parts = [each for each in history if each.resource == resource and each.name != CAPACITY]
         if len(parts) > 1:
-            found += [_forecast_series(each, None, horizon_days) for each in parts]
+            end_s = max(each.end_s for each in parts)
+            found += [_forecast_part(each, end_s, horizon_days) for each in parts]
         whole = _add_up(parts) if len(parts) > 1 else parts[0]
         found.append(_forecast_series(whole, limits.get(resource), horizon_days))
     return found
+
+
+def _forecast_part(series: Series, end_s: float, horizon_days: int) -> Forecast:
+    """Forecast one of several series, unless it ended more than a day before the others."""
+    if end_s - series.end_s <= DAY_S:
+        return _forecast_series(series, None, horizon_days)
+    reason = f"no samples in the last {format_span(end_s - series.end_s)} of the history"
+    warning = f"{reason}; the total counts it as 0 since then"
+    return Forecast(series.name, series.resource, reason, warning=warning)
 
 
 def _add_up(parts: Sequence[Series]) -> Series:

@@ -26,7 +26,7 @@ def analyze_history(question: str, url: str, cluster: str, days: int, bill: floa
             return sizing.recommend(*history.read_workloads())
         if question == "forecast":
             return forecast.forecast(history.read_totals(), {})
-        return cost.divide_bill(history.read_allocations(), {}, total=bill)
+        return cost.divide_bill(history.read_allocations(), {}, total=bill, period_s=days * DAY_S)
     except HistoryError as error:
         raise PlanningError(str(error)) from None
 

@@ -124,8 +124,12 @@ def show_costs(
     except ValueError as error:
         raise MisuseError(f"--price: {error}") from None
     limits = _parse_capacity(capacity)
-    history = source.read_file() if source.file else source.open_prometheus().read_allocations()
-    bill = divide_bill(history, limits, total=total, prices=prices, depth=depth)
+    if source.file:
+        history, period_s = source.read_file(), 0.0
+    else:
+        server = source.open_prometheus()
+        history, period_s = server.read_allocations(), server.end_s - server.start_s
+    bill = divide_bill(history, limits, total=total, prices=prices, depth=depth, period_s=period_s)
     _warn(bill.warnings)
     if form == "json":
         typer.echo(json.dumps(asdict(bill), indent=2))

@@ -65,3 +65,9 @@ def test_gap_is_not_charged_and_recorded_capacity_holds_until_it_changes():
 def test_unusable_input_is_refused(history, capacity, message):
     with pytest.raises(HistoryError, match=message):
         divide_bill(history, capacity, total=100)
+
+
+def test_history_that_is_shorter_than_the_requested_period_causes_a_warning():
+    assert divide_bill(TEAMS, CAPACITY, total=100, period_s=10 * 3600).warnings == ()
+    [warning] = divide_bill(TEAMS, CAPACITY, total=100, period_s=30 * 86_400).warnings
+    assert warning.startswith("the history spans only 10 hours of the 30 days requested")

@@ -87,3 +87,10 @@ def test_real_totals_are_forecast_better_than_by_the_same_day_last_week():
     for trace in traces.read(traces.TOTALS):
         ours, naive = traces.compare_forecasts(trace)
         assert ours <= naive, trace.name
+
+
+def test_series_that_ended_before_the_others_gets_a_warning_and_no_figure():
+    ended, current, _ = forecast([daily("a", "cpus", [5] * 20), daily("b", "cpus", [5] * 40)], {})
+    assert (ended.days, ended.reason) == ((), "no samples in the last 20 days of the history")
+    assert "the total counts it as 0" in ended.warning
+    assert len(current.days) == 90
