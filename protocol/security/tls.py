@@ -204,15 +204,12 @@ def _load_chain(context: ssl.SSLContext, chain: bytes, settings: TlsSettings) ->
 
 @contextlib.contextmanager
 def _as_file(content: bytes) -> Iterator[str]:
-    """Yield a path that holds the content, because `ssl` loads keys only from paths."""
-    if hasattr(os, "memfd_create") and os.path.isdir("/proc/self/fd"):
-        with open(os.memfd_create("pem"), "wb", buffering=0) as memory:
-            memory.write(content)
-            yield f"/proc/self/fd/{memory.fileno()}"
-        return
+    """Yield a private file that holds the content, because `ssl` loads keys only from paths."""
     import tempfile
 
-    with tempfile.NamedTemporaryFile(buffering=0) as file:
+    in_memory = "/dev/shm"  # noqa: S108 - It keeps the key off the disk, and the name is random.
+    directory = in_memory if os.access(in_memory, os.W_OK) else None
+    with tempfile.NamedTemporaryFile(buffering=0, dir=directory) as file:
         file.write(content)
         yield file.name
 
