@@ -82,7 +82,7 @@ def main() -> int:
         parser.error(f"no benchmark {', '.join(unknown)}; there are {', '.join(names())}")
     if chosen.list:
         for name in names():
-            print(f"{name:<10}{claim(name)}")
+            print(f"{name:<11} {claim(name)}")
         return 0
     print(describe_place())
     return max([min(1, abs(run(n, is_quick=chosen.quick))) for n in chosen.names or names()])

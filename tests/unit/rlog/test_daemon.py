@@ -13,6 +13,11 @@ from rlog.server.daemon import serve_until_stopped
 class BrokenMember:
     """Reports its error through the callback and raises it, as an unreadable snapshot does."""
 
+    replicated_log = None
+
+    def explain_unready(self):
+        return "the log is not open"
+
     async def start(self):
         self.on_broken(NewerLog("unknown key"))
         raise NewerLog("unknown key")
@@ -29,7 +34,7 @@ def test_error_at_startup_is_not_logged_a_second_time():
             lambda loop, report: reports.append(report)
         )
         with pytest.raises(NewerLog):
-            await serve_until_stopped(BrokenMember(), MemberConfig)
+            await serve_until_stopped(BrokenMember(), MemberConfig())
         gc.collect()
 
     asyncio.run(main())

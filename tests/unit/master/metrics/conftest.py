@@ -1,3 +1,5 @@
+"""A simulated cluster whose masters export metrics."""
+
 import pytest
 
 from tests.unit.master.metrics.harness import MonitoredCluster
