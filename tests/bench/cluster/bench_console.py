@@ -169,9 +169,10 @@ def gateway_mib():
     return gateway.memory_info().rss / (1 << 20)
 
 
-async def bench(directory, agents, tasks, seconds):
+async def bench(directory, masters, agents, tasks, seconds):
     async with contextlib.AsyncExitStack() as stack:
-        cluster, _, _ = await stack.enter_async_context(full_cluster(directory, agents, tasks))
+        filled = full_cluster(directory, agents, tasks, masters=masters)
+        cluster, _, _ = await stack.enter_async_context(filled)
         store = await stack.enter_async_context(StateClient(framework(cluster.target), "bench"))
         config = MasterConfig(
             listen=cluster.addresses[await cluster.leader()],
@@ -192,6 +193,7 @@ async def bench(directory, agents, tasks, seconds):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--masters", type=int, default=1, help="three need more than two CPUs")
     parser.add_argument("--agents", type=int, default=10_000)
     parser.add_argument("--tasks", type=int, default=100_000)
     parser.add_argument("--seconds", type=float, default=60, help="the duration of the page load")
@@ -200,7 +202,7 @@ def main():
     sizes = (100, 1000, 4) if chosen.quick else (chosen.agents, chosen.tasks, chosen.seconds)
     structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(40))
     with bench_directory() as place:
-        uvloop.run(bench(place, *sizes))
+        uvloop.run(bench(place, chosen.masters, *sizes))
     print(describe_place())
 
 

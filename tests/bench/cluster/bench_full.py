@@ -136,13 +136,14 @@ async def full_cluster(
     agents: int,
     tasks: int,
     *,
+    masters: int = MASTERS,
     settings: Sequence[str] = (),
     usage_interval_s: float = 0.0,
     cluster_type: type[EmbeddedCluster] = EmbeddedCluster,
 ) -> AsyncIterator[tuple[EmbeddedCluster, Filler, Sequence[Hosts]]]:
     """Keep a cluster in which all tasks run; say how soon they did."""
     settings = (*settings, "connections_per_ip_max=16384")  # all agents are on this machine
-    cluster = cluster_type(MASTERS, 0, directory, settings=settings)
+    cluster = cluster_type(masters, 0, directory, settings=settings)
     filler = Filler(-(-tasks // agents), tasks)
     filler.names = [f"t{number}" for number in range(tasks)]
     try:

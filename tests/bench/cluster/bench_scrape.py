@@ -80,6 +80,7 @@ async def bench(directory: Path, chosen: argparse.Namespace) -> None:
         directory,
         chosen.agents,
         chosen.tasks,
+        masters=chosen.masters,
         cluster_type=MeteredCluster,
         usage_interval_s=chosen.usage_interval,
     ) as (cluster, _, _):
@@ -93,6 +94,7 @@ async def bench(directory: Path, chosen: argparse.Namespace) -> None:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--masters", type=int, default=1, help="three need more than two CPUs")
     parser.add_argument("--agents", type=int, default=10_000)
     parser.add_argument("--tasks", type=int, default=100_000)
     parser.add_argument("--rounds", type=int, default=6)

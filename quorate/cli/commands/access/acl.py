@@ -22,7 +22,7 @@ Role = Annotated[
     typer.Option(
         "--role",
         metavar="ROLE",
-        help="The role, which includes its sub-roles.",
+        help="The role, which includes its sub-roles. `*` is a role name and not a wildcard.",
         show_default="the whole cluster",
     ),
 ]
