@@ -150,6 +150,7 @@ _TASK_DESCRIPTION__CONTAINER = _TASK_DESCRIPTION["container"]
 _TASK_DESCRIPTION__GROUP = _TASK_DESCRIPTION["group"]
 _TASK_DESCRIPTION__EXECUTION = _TASK_DESCRIPTION["execution"]
 _TASK_DESCRIPTION__CUT_OFF_NS = _TASK_DESCRIPTION["cutOffNs"]
+_TASK_DESCRIPTION__OPAQUE = _TASK_DESCRIPTION["opaque"]
 
 
 def read_task_description(reader: Any) -> TaskDescription:
@@ -185,6 +186,7 @@ def read_task_description(reader: Any) -> TaskDescription:
         if has(_TASK_DESCRIPTION__EXECUTION)
         else EXECUTION_UNSET,
         get(_TASK_DESCRIPTION__CUT_OFF_NS),
+        get(_TASK_DESCRIPTION__OPAQUE),
     )
 
 
@@ -206,6 +208,9 @@ _TASK_STATUS__RESIZE_REFUSED = _TASK_STATUS["resizeRefused"]
 _TASK_STATUS__HEALTH = _TASK_STATUS["health"]
 _TASK_STATUS__READINESS = _TASK_STATUS["readiness"]
 _TASK_STATUS__USAGE = _TASK_STATUS["usage"]
+_TASK_STATUS__DATA = _TASK_STATUS["data"]
+_TASK_STATUS__LABELS = _TASK_STATUS["labels"]
+_TASK_STATUS__OPAQUE = _TASK_STATUS["opaque"]
 
 
 def read_task_status(reader: Any) -> TaskStatus:
@@ -231,6 +236,9 @@ def read_task_status(reader: Any) -> TaskStatus:
         read_task_totals(get(_TASK_STATUS__USAGE))
         if has(_TASK_STATUS__USAGE)
         else TASK_TOTALS_UNSET,
+        get(_TASK_STATUS__DATA),
+        loader.read_structs(get(_TASK_STATUS__LABELS), read_label, 2),
+        get(_TASK_STATUS__OPAQUE),
     )
 
 
@@ -525,8 +533,8 @@ _CHECKPOINT_EVENT__VOLUME_WIPED = _CHECKPOINT_EVENT["volumeWiped"]
 _CHECKPOINT_EVENT_READERS: dict[str, loader.Arm[CheckpointEvent]] = {
     "agentNamed": (_CHECKPOINT_EVENT__AGENT_NAMED, read_agent_named, 1),
     "bootNoted": (_CHECKPOINT_EVENT__BOOT_NOTED, read_boot_noted, 1),
-    "taskAccepted": (_CHECKPOINT_EVENT__TASK_ACCEPTED, read_task_accepted, 60),
-    "stateChanged": (_CHECKPOINT_EVENT__STATE_CHANGED, read_state_changed, 25),
+    "taskAccepted": (_CHECKPOINT_EVENT__TASK_ACCEPTED, read_task_accepted, 62),
+    "stateChanged": (_CHECKPOINT_EVENT__STATE_CHANGED, read_state_changed, 28),
     "statusAcknowledged": (_CHECKPOINT_EVENT__STATUS_ACKNOWLEDGED, read_status_acknowledged, 4),
     "killAccepted": (_CHECKPOINT_EVENT__KILL_ACCEPTED, read_kill_accepted, 6),
     "taskForgotten": (_CHECKPOINT_EVENT__TASK_FORGOTTEN, read_task_forgotten, 3),

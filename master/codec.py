@@ -274,6 +274,7 @@ _TASK_DESCRIPTION__CONTAINER = _TASK_DESCRIPTION["container"]
 _TASK_DESCRIPTION__GROUP = _TASK_DESCRIPTION["group"]
 _TASK_DESCRIPTION__EXECUTION = _TASK_DESCRIPTION["execution"]
 _TASK_DESCRIPTION__CUT_OFF_NS = _TASK_DESCRIPTION["cutOffNs"]
+_TASK_DESCRIPTION__OPAQUE = _TASK_DESCRIPTION["opaque"]
 
 
 def read_task_description(reader: Any) -> TaskDescription:
@@ -309,6 +310,7 @@ def read_task_description(reader: Any) -> TaskDescription:
         if has(_TASK_DESCRIPTION__EXECUTION)
         else EXECUTION_UNSET,
         get(_TASK_DESCRIPTION__CUT_OFF_NS),
+        get(_TASK_DESCRIPTION__OPAQUE),
     )
 
 
@@ -330,6 +332,9 @@ _TASK_STATUS__RESIZE_REFUSED = _TASK_STATUS["resizeRefused"]
 _TASK_STATUS__HEALTH = _TASK_STATUS["health"]
 _TASK_STATUS__READINESS = _TASK_STATUS["readiness"]
 _TASK_STATUS__USAGE = _TASK_STATUS["usage"]
+_TASK_STATUS__DATA = _TASK_STATUS["data"]
+_TASK_STATUS__LABELS = _TASK_STATUS["labels"]
+_TASK_STATUS__OPAQUE = _TASK_STATUS["opaque"]
 
 
 def read_task_status(reader: Any) -> TaskStatus:
@@ -355,6 +360,9 @@ def read_task_status(reader: Any) -> TaskStatus:
         read_task_totals(get(_TASK_STATUS__USAGE))
         if has(_TASK_STATUS__USAGE)
         else TASK_TOTALS_UNSET,
+        get(_TASK_STATUS__DATA),
+        loader.read_structs(get(_TASK_STATUS__LABELS), read_label, 2),
+        get(_TASK_STATUS__OPAQUE),
     )
 
 
@@ -390,6 +398,9 @@ _FRAMEWORK_SUBSCRIBED__ROLES = _FRAMEWORK_SUBSCRIBED["roles"]
 _FRAMEWORK_SUBSCRIBED__FAILOVER_TIMEOUT_NS = _FRAMEWORK_SUBSCRIBED["failoverTimeoutNs"]
 _FRAMEWORK_SUBSCRIBED__LABELS = _FRAMEWORK_SUBSCRIBED["labels"]
 _FRAMEWORK_SUBSCRIBED__EPOCH = _FRAMEWORK_SUBSCRIBED["epoch"]
+_FRAMEWORK_SUBSCRIBED__CAPABILITIES = _FRAMEWORK_SUBSCRIBED["capabilities"]
+_FRAMEWORK_SUBSCRIBED__WEB_URL = _FRAMEWORK_SUBSCRIBED["webUrl"]
+_FRAMEWORK_SUBSCRIBED__OPAQUE = _FRAMEWORK_SUBSCRIBED["opaque"]
 
 
 def read_framework_subscribed(reader: Any) -> FrameworkSubscribed:
@@ -405,6 +416,9 @@ def read_framework_subscribed(reader: Any) -> FrameworkSubscribed:
         get(_FRAMEWORK_SUBSCRIBED__FAILOVER_TIMEOUT_NS),
         loader.read_structs(get(_FRAMEWORK_SUBSCRIBED__LABELS), read_label, 2),
         get(_FRAMEWORK_SUBSCRIBED__EPOCH),
+        tuple(get(_FRAMEWORK_SUBSCRIBED__CAPABILITIES)),
+        get(_FRAMEWORK_SUBSCRIBED__WEB_URL),
+        get(_FRAMEWORK_SUBSCRIBED__OPAQUE),
     )
 
 
@@ -430,6 +444,12 @@ def write_framework_subscribed(message: FrameworkSubscribed, builder: Any) -> No
         loader.write_structs(builder, _FRAMEWORK_SUBSCRIBED__LABELS, message.labels, write_label)
     if message.epoch:
         put(_FRAMEWORK_SUBSCRIBED__EPOCH, message.epoch)
+    if message.capabilities:
+        loader.write_values(builder, _FRAMEWORK_SUBSCRIBED__CAPABILITIES, message.capabilities)
+    if message.web_url:
+        put(_FRAMEWORK_SUBSCRIBED__WEB_URL, message.web_url)
+    if message.opaque:
+        put(_FRAMEWORK_SUBSCRIBED__OPAQUE, message.opaque)
 
 
 _FRAMEWORK_DISCONNECTED = _EVENTS.FrameworkDisconnected.schema.fields
@@ -1791,15 +1811,15 @@ _EVENT__AUDIT_RECORDED = _EVENT["auditRecorded"]
 
 _EVENT_READERS: dict[str, loader.Arm[Event]] = {
     "leadershipTaken": (_EVENT__LEADERSHIP_TAKEN, read_leadership_taken, 2),
-    "frameworkSubscribed": (_EVENT__FRAMEWORK_SUBSCRIBED, read_framework_subscribed, 10),
+    "frameworkSubscribed": (_EVENT__FRAMEWORK_SUBSCRIBED, read_framework_subscribed, 13),
     "frameworkDisconnected": (_EVENT__FRAMEWORK_DISCONNECTED, read_framework_disconnected, 1),
     "frameworkRemoved": (_EVENT__FRAMEWORK_REMOVED, read_framework_removed, 2),
     "rolesSuppressed": (_EVENT__ROLES_SUPPRESSED, read_roles_suppressed, 2),
     "rolesRevived": (_EVENT__ROLES_REVIVED, read_roles_revived, 2),
     "agentAdmitted": (_EVENT__AGENT_ADMITTED, read_agent_admitted, 13),
     "agentUnreachable": (_EVENT__AGENT_UNREACHABLE, read_agent_unreachable, 1),
-    "taskLaunched": (_EVENT__TASK_LAUNCHED, read_task_launched, 62),
-    "taskUpdated": (_EVENT__TASK_UPDATED, read_task_updated, 20),
+    "taskLaunched": (_EVENT__TASK_LAUNCHED, read_task_launched, 64),
+    "taskUpdated": (_EVENT__TASK_UPDATED, read_task_updated, 23),
     "updateAcknowledged": (_EVENT__UPDATE_ACKNOWLEDGED, read_update_acknowledged, 4),
     "killRequested": (_EVENT__KILL_REQUESTED, read_kill_requested, 4),
     "weightSet": (_EVENT__WEIGHT_SET, read_weight_set, 2),

@@ -8,6 +8,7 @@ struct LeadershipTaken { term @0 :UInt64; address @1 :Text; }
 struct FrameworkSubscribed {
   frameworkId @0 :Text; token @1 :Text; name @2 :Text; principal @3 :Text; user @4 :Text; hostname @5 :Text;
   roles @6 :List(Text); failoverTimeoutNs @7 :Int64; labels @8 :List(V.Label); epoch @9 :UInt64;
+  capabilities @10 :List(Text); webUrl @11 :Text; opaque @12 :Data;
 }
 struct FrameworkDisconnected { frameworkId @0 :Text; }
 # The scheduler left. Unless it subscribes again, the framework is removed when its last task ends.

@@ -24,6 +24,11 @@ struct Subscribe {
   # The fencing token of a replicated scheduler. A subscription with a lower epoch than an earlier
   # one is refused with FENCED.
   epoch @13 :UInt64;
+  # The features that the framework declares. The master lists them and does not act on them.
+  capabilities @14 :List(Text);
+  webUrl @15 :Text;               # The http or https address of the framework's own web page.
+  # Bytes that Quorate stores and lists with the framework but does not interpret.
+  opaque @16 :Data;
 }
 # Whether a framework receives offers of revocable resources, which can be taken back at any time:
 # never (refused), in addition to regular offers (taken), or exclusively (only).

@@ -157,6 +157,7 @@ struct FrameworkView {
   # `borrowed` is the resources used by revocable tasks.
   tasks @6 :UInt32; offers @7 :UInt32; allocated @8 :V.Resources; subscribedNs @9 :Int64; failoverTimeoutNs @10 :Int64; hostname @11 :Text; borrowed @12 :V.Resources;
   labels @13 :List(V.Label);
+  capabilities @14 :List(Text); webUrl @15 :Text; opaque @16 :Data;
 }
 struct TaskView {
   status @0 :V.TaskStatus; description @1 :V.TaskDescription; role @2 :Text;

@@ -97,7 +97,11 @@ struct Variable { name @0 :Text; value @1 :Text; }          # An environment var
 
 # A file to fetch into the sandbox before the task starts. `checksum` is the expected digest of the
 # download (`sha256:…`); if it is empty, the download is not verified.
-struct Uri { value @0 :Text; extract @1 :Bool; executable @2 :Bool; filename @3 :Text; checksum @4 :Text; }
+struct Uri {
+  value @0 :Text; extract @1 :Bool; executable @2 :Bool; filename @3 :Text; checksum @4 :Text;
+  # With `extract`: the agent unpacks the archive once, and all tasks share that copy read-only.
+  isShared @5 :Bool;
+}
 
 # A port of a service. `protocol` is tcp or udp.
 struct ServicePort { number @0 :UInt16; name @1 :Text; protocol @2 :Text; }
@@ -189,6 +193,8 @@ struct Container {                # A task's container options.
   # the sandbox.
   secrets @3 :List(Text);
   console @4 :Console;
+  # Make the agent's Python and Quorate available read-only. $QUORATE_PYTHON names the interpreter.
+  hasRuntime @5 :Bool;
 }
 
 # Membership of a task group: tasks that start and end together on one agent, and share volumes and
@@ -250,6 +256,8 @@ struct TaskDescription {
   # The disconnect timeout: the agent kills the task after this long without contact with a leader.
   # 0: the task keeps running.
   cutOffNs @22 :Int64;
+  # Bytes that Quorate stores and lists with the task but does not interpret.
+  opaque @23 :Data;
 }
 
 # The state of a task. Staging, starting, running and killing are active. Finished, failed, killed,
@@ -326,6 +334,10 @@ struct TaskStatus {
   health @14 :Verdict;
   readiness @15 :Verdict;
   usage @16 :TaskTotals;          # Set in a terminal status, from log version 2.
+  # `data` and `labels` are set by the task's executor, from log version 2.
+  data @17 :Data; labels @18 :List(Label);
+  # Further bytes from the executor, for a gateway that translates another API's statuses.
+  opaque @19 :Data;
 }
 
 # One sample of a container's resource usage.

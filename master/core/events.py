@@ -61,6 +61,9 @@ class FrameworkSubscribed:
     failover_timeout_ns: int = 0
     labels: tuple[Label, ...] = ()
     epoch: int = 0
+    capabilities: tuple[str, ...] = ()
+    web_url: str = ""
+    opaque: bytes = b""
 
 
 @record

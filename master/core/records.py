@@ -128,6 +128,9 @@ class Framework:
     # Resources of revocable tasks, by role.
     borrowed: dict[str, dict[str, int]] = field(default_factory=dict)
     epoch: int = 0  # Epoch of the current scheduler. Lower epochs are fenced off.
+    capabilities: tuple[str, ...] = ()  # Declared features, which the master only lists.
+    web_url: str = ""
+    opaque: bytes = b""  # Stored for the scheduler and never interpreted.
 
 
 @dataclass(frozen=True, slots=True)

@@ -88,7 +88,7 @@ def read_register_agent(reader: Any) -> RegisterAgent:
         loader.read_structs(get(_REGISTER_AGENT__ATTRIBUTES), read_attribute, 2),
         get(_REGISTER_AGENT__BOOT_ID),
         get(_REGISTER_AGENT__VERSION),
-        loader.read_structs(get(_REGISTER_AGENT__TASKS), read_task_status, 18),
+        loader.read_structs(get(_REGISTER_AGENT__TASKS), read_task_status, 21),
         tuple(get(_REGISTER_AGENT__ISOLATION)),
         loader.read_structs(get(_REGISTER_AGENT__RESERVED), read_static_reservation, 5),
         loader.read_structs(get(_REGISTER_AGENT__VOLUMES), read_volume, 9),
@@ -194,7 +194,7 @@ _STATUS_UPDATES__STATUSES = _STATUS_UPDATES["statuses"]
 def read_status_updates(reader: Any) -> StatusUpdates:
     get = reader._get_by_field
     return StatusUpdates(
-        loader.read_structs(get(_STATUS_UPDATES__STATUSES), read_task_status, 18),
+        loader.read_structs(get(_STATUS_UPDATES__STATUSES), read_task_status, 21),
     )
 
 
@@ -304,7 +304,7 @@ _LAUNCH_TASKS__LAUNCHES = _LAUNCH_TASKS["launches"]
 def read_launch_tasks(reader: Any) -> LaunchTasks:
     get = reader._get_by_field
     return LaunchTasks(
-        loader.read_structs(get(_LAUNCH_TASKS__LAUNCHES), read_launch, 60),
+        loader.read_structs(get(_LAUNCH_TASKS__LAUNCHES), read_launch, 62),
     )
 
 

@@ -5,7 +5,12 @@ from collections.abc import Callable
 from typing import Any
 
 from protocol.codecs import loader
-from protocol.codecs.values import read_task_description, write_task_description
+from protocol.codecs.values import (
+    read_label,
+    read_task_description,
+    write_label,
+    write_task_description,
+)
 from protocol.messages.executor import (
     ExecutorAcknowledge,
     ExecutorMessage,
@@ -48,6 +53,7 @@ _EXECUTOR_SUBSCRIBED = _EXECUTOR.ExecutorSubscribed.schema.fields
 _EXECUTOR_SUBSCRIBED__AGENT_ID = _EXECUTOR_SUBSCRIBED["agentId"]
 _EXECUTOR_SUBSCRIBED__FRAMEWORK_ID = _EXECUTOR_SUBSCRIBED["frameworkId"]
 _EXECUTOR_SUBSCRIBED__TASK_ID = _EXECUTOR_SUBSCRIBED["taskId"]
+_EXECUTOR_SUBSCRIBED__DATA = _EXECUTOR_SUBSCRIBED["data"]
 
 
 def read_executor_subscribed(reader: Any) -> ExecutorSubscribed:
@@ -56,6 +62,7 @@ def read_executor_subscribed(reader: Any) -> ExecutorSubscribed:
         get(_EXECUTOR_SUBSCRIBED__AGENT_ID),
         get(_EXECUTOR_SUBSCRIBED__FRAMEWORK_ID),
         get(_EXECUTOR_SUBSCRIBED__TASK_ID),
+        get(_EXECUTOR_SUBSCRIBED__DATA),
     )
 
 
@@ -67,6 +74,8 @@ def write_executor_subscribed(message: ExecutorSubscribed, builder: Any) -> None
         put(_EXECUTOR_SUBSCRIBED__FRAMEWORK_ID, message.framework_id)
     if message.task_id:
         put(_EXECUTOR_SUBSCRIBED__TASK_ID, message.task_id)
+    if message.data:
+        put(_EXECUTOR_SUBSCRIBED__DATA, message.data)
 
 
 _LAUNCH_IN_EXECUTOR = _EXECUTOR.LaunchInExecutor.schema.fields
@@ -121,6 +130,9 @@ _EXECUTOR_STATUS__LAUNCH = _EXECUTOR_STATUS["launch"]
 _EXECUTOR_STATUS__SEQUENCE = _EXECUTOR_STATUS["sequence"]
 _EXECUTOR_STATUS__STATE = _EXECUTOR_STATUS["state"]
 _EXECUTOR_STATUS__MESSAGE = _EXECUTOR_STATUS["message"]
+_EXECUTOR_STATUS__DATA = _EXECUTOR_STATUS["data"]
+_EXECUTOR_STATUS__LABELS = _EXECUTOR_STATUS["labels"]
+_EXECUTOR_STATUS__OPAQUE = _EXECUTOR_STATUS["opaque"]
 
 
 def read_executor_status(reader: Any) -> ExecutorStatus:
@@ -130,6 +142,9 @@ def read_executor_status(reader: Any) -> ExecutorStatus:
         get(_EXECUTOR_STATUS__SEQUENCE),
         _TASK_STATE_MEMBERS[get(_EXECUTOR_STATUS__STATE).raw],
         get(_EXECUTOR_STATUS__MESSAGE),
+        get(_EXECUTOR_STATUS__DATA),
+        loader.read_structs(get(_EXECUTOR_STATUS__LABELS), read_label, 2),
+        get(_EXECUTOR_STATUS__OPAQUE),
     )
 
 
@@ -143,6 +158,12 @@ def write_executor_status(message: ExecutorStatus, builder: Any) -> None:
         put(_EXECUTOR_STATUS__STATE, int(message.state))
     if message.message:
         put(_EXECUTOR_STATUS__MESSAGE, message.message)
+    if message.data:
+        put(_EXECUTOR_STATUS__DATA, message.data)
+    if message.labels:
+        loader.write_structs(builder, _EXECUTOR_STATUS__LABELS, message.labels, write_label)
+    if message.opaque:
+        put(_EXECUTOR_STATUS__OPAQUE, message.opaque)
 
 
 _EXECUTOR_ACKNOWLEDGE = _EXECUTOR.ExecutorAcknowledge.schema.fields
@@ -212,10 +233,10 @@ _EXECUTOR_MESSAGE__SHUTDOWN_EXECUTOR = _EXECUTOR_MESSAGE["shutdownExecutor"]
 
 _EXECUTOR_MESSAGE_READERS: dict[str, loader.Arm[ExecutorMessage]] = {
     "subscribeExecutor": (_EXECUTOR_MESSAGE__SUBSCRIBE_EXECUTOR, read_subscribe_executor, 2),
-    "executorSubscribed": (_EXECUTOR_MESSAGE__EXECUTOR_SUBSCRIBED, read_executor_subscribed, 3),
-    "launchInExecutor": (_EXECUTOR_MESSAGE__LAUNCH_IN_EXECUTOR, read_launch_in_executor, 56),
+    "executorSubscribed": (_EXECUTOR_MESSAGE__EXECUTOR_SUBSCRIBED, read_executor_subscribed, 4),
+    "launchInExecutor": (_EXECUTOR_MESSAGE__LAUNCH_IN_EXECUTOR, read_launch_in_executor, 58),
     "killInExecutor": (_EXECUTOR_MESSAGE__KILL_IN_EXECUTOR, read_kill_in_executor, 2),
-    "executorStatus": (_EXECUTOR_MESSAGE__EXECUTOR_STATUS, read_executor_status, 4),
+    "executorStatus": (_EXECUTOR_MESSAGE__EXECUTOR_STATUS, read_executor_status, 7),
     "executorAcknowledge": (_EXECUTOR_MESSAGE__EXECUTOR_ACKNOWLEDGE, read_executor_acknowledge, 2),
     "executorNote": (_EXECUTOR_MESSAGE__EXECUTOR_NOTE, read_executor_note, 1),
     "shutdownExecutor": (_EXECUTOR_MESSAGE__SHUTDOWN_EXECUTOR, read_shutdown_executor, 1),

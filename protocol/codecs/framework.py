@@ -130,6 +130,9 @@ _SUBSCRIBE__TAKES_INVERSE = _SUBSCRIBE["takesInverse"]
 _SUBSCRIBE__REVOCABLE = _SUBSCRIBE["revocable"]
 _SUBSCRIBE__IS_REGION_AWARE = _SUBSCRIBE["isRegionAware"]
 _SUBSCRIBE__EPOCH = _SUBSCRIBE["epoch"]
+_SUBSCRIBE__CAPABILITIES = _SUBSCRIBE["capabilities"]
+_SUBSCRIBE__WEB_URL = _SUBSCRIBE["webUrl"]
+_SUBSCRIBE__OPAQUE = _SUBSCRIBE["opaque"]
 
 
 def read_subscribe(reader: Any) -> Subscribe:
@@ -149,6 +152,9 @@ def read_subscribe(reader: Any) -> Subscribe:
         _REVOCABLE_MEMBERS[get(_SUBSCRIBE__REVOCABLE).raw],
         get(_SUBSCRIBE__IS_REGION_AWARE),
         get(_SUBSCRIBE__EPOCH),
+        tuple(get(_SUBSCRIBE__CAPABILITIES)),
+        get(_SUBSCRIBE__WEB_URL),
+        get(_SUBSCRIBE__OPAQUE),
     )
 
 
@@ -182,6 +188,12 @@ def write_subscribe(message: Subscribe, builder: Any) -> None:
         put(_SUBSCRIBE__IS_REGION_AWARE, message.is_region_aware)
     if message.epoch:
         put(_SUBSCRIBE__EPOCH, message.epoch)
+    if message.capabilities:
+        loader.write_values(builder, _SUBSCRIBE__CAPABILITIES, message.capabilities)
+    if message.web_url:
+        put(_SUBSCRIBE__WEB_URL, message.web_url)
+    if message.opaque:
+        put(_SUBSCRIBE__OPAQUE, message.opaque)
 
 
 _SUBSCRIBED = _FRAMEWORK.Subscribed.schema.fields
@@ -195,7 +207,7 @@ def read_subscribed(reader: Any) -> Subscribed:
     return Subscribed(
         get(_SUBSCRIBED__CALL),
         get(_SUBSCRIBED__FRAMEWORK_ID),
-        loader.read_structs(get(_SUBSCRIBED__TASKS), read_task_status, 18),
+        loader.read_structs(get(_SUBSCRIBED__TASKS), read_task_status, 21),
     )
 
 
@@ -418,7 +430,7 @@ _OPERATION__RESIZE_VOLUME = _OPERATION["resizeVolume"]
 _OPERATION__DESTROY_VOLUME = _OPERATION["destroyVolume"]
 
 _OPERATION_READERS: dict[str, loader.Arm[Operation]] = {
-    "launchTask": (_OPERATION__LAUNCH_TASK, read_launch_task, 56),
+    "launchTask": (_OPERATION__LAUNCH_TASK, read_launch_task, 58),
     "killTask": (_OPERATION__KILL_TASK, read_kill_task, 2),
     "reserve": (_OPERATION__RESERVE, read_reserve, 11),
     "unreserve": (_OPERATION__UNRESERVE, read_unreserve, 6),
@@ -711,7 +723,7 @@ def read_placement(reader: Any) -> Placement:
     return Placement(
         get(_PLACEMENT__AGENT_ID),
         get(_PLACEMENT__VERSION),
-        loader.read_structs(get(_PLACEMENT__LAUNCHES), read_task_description, 54),
+        loader.read_structs(get(_PLACEMENT__LAUNCHES), read_task_description, 56),
     )
 
 
@@ -1238,7 +1250,7 @@ _UPDATES__STATUSES = _UPDATES["statuses"]
 def read_updates(reader: Any) -> Updates:
     get = reader._get_by_field
     return Updates(
-        loader.read_structs(get(_UPDATES__STATUSES), read_task_status, 18),
+        loader.read_structs(get(_UPDATES__STATUSES), read_task_status, 21),
     )
 
 
@@ -1414,7 +1426,7 @@ _FRAMEWORK_MESSAGE__NOTE = _FRAMEWORK_MESSAGE["note"]
 _FRAMEWORK_MESSAGE__SET_ROLES = _FRAMEWORK_MESSAGE["setRoles"]
 
 _FRAMEWORK_MESSAGE_READERS: dict[str, loader.Arm[FrameworkMessage]] = {
-    "subscribe": (_FRAMEWORK_MESSAGE__SUBSCRIBE, read_subscribe, 12),
+    "subscribe": (_FRAMEWORK_MESSAGE__SUBSCRIBE, read_subscribe, 15),
     "subscribed": (_FRAMEWORK_MESSAGE__SUBSCRIBED, read_subscribed, 3),
     "accept": (_FRAMEWORK_MESSAGE__ACCEPT, read_accept, 4),
     "decline": (_FRAMEWORK_MESSAGE__DECLINE, read_decline, 3),

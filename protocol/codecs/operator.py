@@ -1894,6 +1894,9 @@ _FRAMEWORK_VIEW__FAILOVER_TIMEOUT_NS = _FRAMEWORK_VIEW["failoverTimeoutNs"]
 _FRAMEWORK_VIEW__HOSTNAME = _FRAMEWORK_VIEW["hostname"]
 _FRAMEWORK_VIEW__BORROWED = _FRAMEWORK_VIEW["borrowed"]
 _FRAMEWORK_VIEW__LABELS = _FRAMEWORK_VIEW["labels"]
+_FRAMEWORK_VIEW__CAPABILITIES = _FRAMEWORK_VIEW["capabilities"]
+_FRAMEWORK_VIEW__WEB_URL = _FRAMEWORK_VIEW["webUrl"]
+_FRAMEWORK_VIEW__OPAQUE = _FRAMEWORK_VIEW["opaque"]
 
 
 def read_framework_view(reader: Any) -> FrameworkView:
@@ -1913,6 +1916,9 @@ def read_framework_view(reader: Any) -> FrameworkView:
         get(_FRAMEWORK_VIEW__HOSTNAME),
         read_resources(get(_FRAMEWORK_VIEW__BORROWED)),
         loader.read_structs(get(_FRAMEWORK_VIEW__LABELS), read_label, 2),
+        tuple(get(_FRAMEWORK_VIEW__CAPABILITIES)),
+        get(_FRAMEWORK_VIEW__WEB_URL),
+        get(_FRAMEWORK_VIEW__OPAQUE),
     )
 
 
@@ -1946,6 +1952,12 @@ def write_framework_view(message: FrameworkView, builder: Any) -> None:
         write_resources(message.borrowed, builder._init_by_field(_FRAMEWORK_VIEW__BORROWED))
     if message.labels:
         loader.write_structs(builder, _FRAMEWORK_VIEW__LABELS, message.labels, write_label)
+    if message.capabilities:
+        loader.write_values(builder, _FRAMEWORK_VIEW__CAPABILITIES, message.capabilities)
+    if message.web_url:
+        put(_FRAMEWORK_VIEW__WEB_URL, message.web_url)
+    if message.opaque:
+        put(_FRAMEWORK_VIEW__OPAQUE, message.opaque)
 
 
 _TASK_VIEW = _OPERATOR.TaskView.schema.fields
@@ -2366,7 +2378,7 @@ def read_frameworks(reader: Any) -> Frameworks:
     get = reader._get_by_field
     return Frameworks(
         get(_FRAMEWORKS__CALL),
-        loader.read_structs(get(_FRAMEWORKS__FRAMEWORKS), read_framework_view, 19),
+        loader.read_structs(get(_FRAMEWORKS__FRAMEWORKS), read_framework_view, 22),
         get(_FRAMEWORKS__IS_MORE),
     )
 
@@ -2393,7 +2405,7 @@ def read_tasks(reader: Any) -> Tasks:
     get = reader._get_by_field
     return Tasks(
         get(_TASKS__CALL),
-        loader.read_structs(get(_TASKS__TASKS), read_task_view, 84),
+        loader.read_structs(get(_TASKS__TASKS), read_task_view, 89),
         get(_TASKS__IS_MORE),
     )
 

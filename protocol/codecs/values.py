@@ -505,6 +505,7 @@ _URI__EXTRACT = _URI["extract"]
 _URI__EXECUTABLE = _URI["executable"]
 _URI__FILENAME = _URI["filename"]
 _URI__CHECKSUM = _URI["checksum"]
+_URI__IS_SHARED = _URI["isShared"]
 
 
 def read_uri(reader: Any) -> Uri:
@@ -515,6 +516,7 @@ def read_uri(reader: Any) -> Uri:
         get(_URI__EXECUTABLE),
         get(_URI__FILENAME),
         get(_URI__CHECKSUM),
+        get(_URI__IS_SHARED),
     )
 
 
@@ -530,6 +532,8 @@ def write_uri(message: Uri, builder: Any) -> None:
         put(_URI__FILENAME, message.filename)
     if message.checksum:
         put(_URI__CHECKSUM, message.checksum)
+    if message.is_shared:
+        put(_URI__IS_SHARED, message.is_shared)
 
 
 _SERVICE_PORT = _VALUES.ServicePort.schema.fields
@@ -842,6 +846,7 @@ _CONTAINER__IMAGE = _CONTAINER["image"]
 _CONTAINER__ISOLATION = _CONTAINER["isolation"]
 _CONTAINER__SECRETS = _CONTAINER["secrets"]
 _CONTAINER__CONSOLE = _CONTAINER["console"]
+_CONTAINER__HAS_RUNTIME = _CONTAINER["hasRuntime"]
 
 
 def read_container(reader: Any) -> Container:
@@ -855,10 +860,12 @@ def read_container(reader: Any) -> Container:
         else ISOLATION_UNSET,
         tuple(get(_CONTAINER__SECRETS)),
         read_console(get(_CONTAINER__CONSOLE)) if has(_CONTAINER__CONSOLE) else CONSOLE_UNSET,
+        get(_CONTAINER__HAS_RUNTIME),
     )
 
 
 def write_container(message: Container, builder: Any) -> None:
+    put = builder._set_by_field
     if message.network is not NETWORK_UNSET:
         write_network(message.network, builder._init_by_field(_CONTAINER__NETWORK))
     if message.image is not IMAGE_UNSET:
@@ -869,6 +876,8 @@ def write_container(message: Container, builder: Any) -> None:
         loader.write_values(builder, _CONTAINER__SECRETS, message.secrets)
     if message.console is not CONSOLE_UNSET:
         write_console(message.console, builder._init_by_field(_CONTAINER__CONSOLE))
+    if message.has_runtime:
+        put(_CONTAINER__HAS_RUNTIME, message.has_runtime)
 
 
 _GROUP = _VALUES.Group.schema.fields
@@ -953,6 +962,7 @@ _TASK_DESCRIPTION__CONTAINER = _TASK_DESCRIPTION["container"]
 _TASK_DESCRIPTION__GROUP = _TASK_DESCRIPTION["group"]
 _TASK_DESCRIPTION__EXECUTION = _TASK_DESCRIPTION["execution"]
 _TASK_DESCRIPTION__CUT_OFF_NS = _TASK_DESCRIPTION["cutOffNs"]
+_TASK_DESCRIPTION__OPAQUE = _TASK_DESCRIPTION["opaque"]
 
 
 def read_task_description(reader: Any) -> TaskDescription:
@@ -988,6 +998,7 @@ def read_task_description(reader: Any) -> TaskDescription:
         if has(_TASK_DESCRIPTION__EXECUTION)
         else EXECUTION_UNSET,
         get(_TASK_DESCRIPTION__CUT_OFF_NS),
+        get(_TASK_DESCRIPTION__OPAQUE),
     )
 
 
@@ -1041,6 +1052,8 @@ def write_task_description(message: TaskDescription, builder: Any) -> None:
         write_execution(message.execution, builder._init_by_field(_TASK_DESCRIPTION__EXECUTION))
     if message.cut_off_ns:
         put(_TASK_DESCRIPTION__CUT_OFF_NS, message.cut_off_ns)
+    if message.opaque:
+        put(_TASK_DESCRIPTION__OPAQUE, message.opaque)
 
 
 def encode_task_description(message: TaskDescription) -> bytes:
@@ -1106,6 +1119,9 @@ _TASK_STATUS__RESIZE_REFUSED = _TASK_STATUS["resizeRefused"]
 _TASK_STATUS__HEALTH = _TASK_STATUS["health"]
 _TASK_STATUS__READINESS = _TASK_STATUS["readiness"]
 _TASK_STATUS__USAGE = _TASK_STATUS["usage"]
+_TASK_STATUS__DATA = _TASK_STATUS["data"]
+_TASK_STATUS__LABELS = _TASK_STATUS["labels"]
+_TASK_STATUS__OPAQUE = _TASK_STATUS["opaque"]
 
 
 def read_task_status(reader: Any) -> TaskStatus:
@@ -1131,6 +1147,9 @@ def read_task_status(reader: Any) -> TaskStatus:
         read_task_totals(get(_TASK_STATUS__USAGE))
         if has(_TASK_STATUS__USAGE)
         else TASK_TOTALS_UNSET,
+        get(_TASK_STATUS__DATA),
+        loader.read_structs(get(_TASK_STATUS__LABELS), read_label, 2),
+        get(_TASK_STATUS__OPAQUE),
     )
 
 
@@ -1170,6 +1189,12 @@ def write_task_status(message: TaskStatus, builder: Any) -> None:
         put(_TASK_STATUS__READINESS, int(message.readiness))
     if message.usage is not TASK_TOTALS_UNSET:
         write_task_totals(message.usage, builder._init_by_field(_TASK_STATUS__USAGE))
+    if message.data:
+        put(_TASK_STATUS__DATA, message.data)
+    if message.labels:
+        loader.write_structs(builder, _TASK_STATUS__LABELS, message.labels, write_label)
+    if message.opaque:
+        put(_TASK_STATUS__OPAQUE, message.opaque)
 
 
 def encode_task_status(message: TaskStatus) -> bytes:

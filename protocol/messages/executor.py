@@ -3,7 +3,7 @@
 
 from typing import TypeAlias
 
-from protocol.messages.values import TASK_DESCRIPTION_UNSET, TaskDescription, TaskState
+from protocol.messages.values import TASK_DESCRIPTION_UNSET, Label, TaskDescription, TaskState
 from protocol.support.records import record
 
 
@@ -19,11 +19,12 @@ class SubscribeExecutor:
 
 @record
 class ExecutorSubscribed:
-    """`task_id` is the id of the executor's own task."""
+    """`task_id` is the id of the executor's own task, and `data` is that task's `execution.data`."""
 
     agent_id: str = ""
     framework_id: str = ""
     task_id: str = ""
+    data: bytes = b""
 
 
 @record
@@ -48,12 +49,16 @@ class ExecutorStatus:
 
     - `sequence`: Numbers the statuses of one launch, from 1.
     - `state`: Running, finished, failed or killed.
+    - `data`, `labels` and `opaque` are copied to the status that the scheduler receives.
     """
 
     launch: int = 0
     sequence: int = 0
     state: TaskState = TaskState.UNKNOWN
     message: str = ""
+    data: bytes = b""
+    labels: tuple[Label, ...] = ()
+    opaque: bytes = b""
 
 
 @record

@@ -57,6 +57,10 @@ class Subscribe:
     - `is_region_aware`: Also receive offers from agents outside the masters' region.
     - `epoch`: The fencing token of a replicated scheduler. A subscription with a lower epoch than
       an earlier one is refused with FENCED.
+    - `capabilities`: The features that the framework declares. The master lists them and does not
+      act on them.
+    - `web_url`: The http or https address of the framework's own web page.
+    - `opaque`: Bytes that Quorate stores and lists with the framework but does not interpret.
     """
 
     call: int = 0
@@ -73,6 +77,9 @@ class Subscribe:
     revocable: Revocable = Revocable.REFUSED
     is_region_aware: bool = False
     epoch: int = 0
+    capabilities: tuple[str, ...] = ()
+    web_url: str = ""
+    opaque: bytes = b""
 
 
 @record

@@ -638,6 +638,9 @@ class FrameworkView:
     hostname: str = ""
     borrowed: Resources = EMPTY
     labels: tuple[Label, ...] = ()
+    capabilities: tuple[str, ...] = ()
+    web_url: str = ""
+    opaque: bytes = b""
 
 
 @record

@@ -226,6 +226,9 @@ class Variable:
 class Uri:
     """A file to fetch into the sandbox before the task starts. `checksum` is the expected digest of
     the download (`sha256:…`); if it is empty, the download is not verified.
+
+    - `is_shared`: With `extract`: the agent unpacks the archive once, and all tasks share that copy
+      read-only.
     """
 
     value: str = ""
@@ -233,6 +236,7 @@ class Uri:
     executable: bool = False
     filename: str = ""
     checksum: str = ""
+    is_shared: bool = False
 
 
 @record
@@ -429,6 +433,8 @@ class Container:
 
     - `secrets`: The names of secrets that the agent's operator provides for the role. They appear
       in secrets/ in the sandbox.
+    - `has_runtime`: Make the agent's Python and Quorate available read-only. $QUORATE_PYTHON names
+      the interpreter.
     """
 
     network: Network = NETWORK_UNSET
@@ -436,6 +442,7 @@ class Container:
     isolation: Isolation = ISOLATION_UNSET
     secrets: tuple[str, ...] = ()
     console: Console = CONSOLE_UNSET
+    has_runtime: bool = False
 
 
 CONTAINER_UNSET = Container()
@@ -502,6 +509,7 @@ class TaskDescription:
       they are revoked.
     - `cut_off_ns`: The disconnect timeout: the agent kills the task after this long without contact
       with a leader. 0: the task keeps running.
+    - `opaque`: Bytes that Quorate stores and lists with the task but does not interpret.
     """
 
     task_id: str = ""
@@ -527,6 +535,7 @@ class TaskDescription:
     group: Group = GROUP_UNSET
     execution: Execution = EXECUTION_UNSET
     cut_off_ns: int = 0
+    opaque: bytes = b""
 
 
 TASK_DESCRIPTION_UNSET = TaskDescription()
@@ -660,6 +669,9 @@ class TaskStatus:
     - `health`: Passing if all health checks pass, and failing if one fails. Unknown if there is no
       result yet or the task has no health check.
     - `usage`: Set in a terminal status, from log version 2.
+    - `data` and `labels` are set by the task's executor, from log version 2.
+    - `opaque`: Further bytes from the executor, for a gateway that translates another API's
+      statuses.
     """
 
     framework_id: str = ""
@@ -679,6 +691,9 @@ class TaskStatus:
     health: Verdict = Verdict.UNKNOWN
     readiness: Verdict = Verdict.UNKNOWN
     usage: TaskTotals = TASK_TOTALS_UNSET
+    data: bytes = b""
+    labels: tuple[Label, ...] = ()
+    opaque: bytes = b""
 
 
 TASK_STATUS_UNSET = TaskStatus()
