@@ -1,0 +1,1 @@
+"""A control plane that runs other cluster managers as tasks and sizes them to their work."""

@@ -1,0 +1,1 @@
+"""One adapter for each system that the control plane can run."""
