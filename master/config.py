@@ -27,8 +27,14 @@ class MasterConfig(MemberConfig, frozen=True, forbid_unknown_fields=True, kw_onl
     # Path of the file with the first administrator and join token, as `quorate init` writes it.
     # It is applied once, to a cluster that has never had access control, and enforces the rules.
     bootstrap: str = ""
-    # The host:port on which a gateway process serves the web console. If empty, there is none.
+    # The host:port on which a gateway process serves the web console and the Mesos APIs. If empty,
+    # there is none.
     http: str = ""
+    # The principal that Mesos clients without credentials act as. If empty, they must log in.
+    http_anonymous: str = ""
+    # Serve the Mesos APIs over plain HTTP even if the gateway otherwise requires HTTPS. The secrets
+    # of Mesos clients then cross the network unencrypted.
+    http_allow_plaintext: bool = False
     # The URL of the Prometheus server from which the console's capacity page reads its history.
     prometheus: str = ""
     # Seconds that an agent may be disconnected before the master marks it unreachable.
