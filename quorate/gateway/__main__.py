@@ -15,6 +15,7 @@ from observability.logs import configure
 from protocol.parsing.addresses import parse_address
 from protocol.security.kerberos import KerberosError, NegotiateAcceptor
 from protocol.security.tls import ServerTls
+from protocol.support.fd_limit import bound_connections
 from protocol.support.reloading import reload_all
 from quorate.gateway.app import App
 from quorate.gateway.gateway import Gateway
@@ -22,6 +23,7 @@ from rlog.server.daemon import exit_with_error
 from rlog.snapshots.gc_freeze import limit_gc_pauses
 from schedulers.sdk.http.server import serving
 
+CONNECTIONS_MAX = 4000  # A Mesos framework keeps two open.
 NICENESS = 10  # The master comes first when both need the CPU.
 CERTIFICATE_FILE = "http.pem"  # In the data directory, so that browsers keep trusting it.
 
@@ -55,7 +57,8 @@ async def _serve(gateway: Gateway, listener: socket.socket, tls: ServerTls | Non
 
     loop = asyncio.get_running_loop()
     loop.add_reader(sys.stdin.fileno(), read_stdin)
-    async with serving(App(gateway), listener, tls.listener_context() if tls else None):
+    context = tls.listener_context() if tls else None
+    async with serving(App(gateway), listener, context, bound_connections(CONNECTIONS_MAX)):
         log.info("serving the console", url=f"http{'s' * bool(tls)}://{gateway.config.http}/")
         await asyncio.wait([running])
     if not running.cancelled():

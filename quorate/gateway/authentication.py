@@ -1,7 +1,6 @@
 """Find the principal of a request from a session token, a secret or a Kerberos ticket."""
 
 import asyncio
-import base64
 import hmac
 import secrets
 import time
@@ -9,12 +8,12 @@ from dataclasses import dataclass
 
 from starlette.requests import Request
 
-from protocol.credentials import PRINCIPAL_CHARS_MAX, SECRET_CHARS_MAX
 from protocol.errors import Denied
 from protocol.messages.link import LinkRole
 from protocol.security.kerberos import KerberosError, NegotiateAcceptor, is_negotiate
 from quorate.gateway.connections import Connections
 from quorate.gateway.mirror import Mirror
+from schedulers.sdk.http.basic_authentication import is_valid_login, parse_basic
 from schedulers.sdk.http.errors import HttpError
 
 SESSION_S = 12 * 3600.0
@@ -43,36 +42,51 @@ class Authenticator:
         self._sessions: dict[bytes, _Session] = {}
         self._handshakes = asyncio.Semaphore(HANDSHAKES_MAX)
 
-    async def authenticate(self, request: Request) -> str:
-        """Return the request's principal, or "" in an insecure cluster. Raises: HttpError."""
+    async def authenticate(
+        self, request: Request, role: LinkRole = LinkRole.OPERATOR, anonymous: str = ""
+    ) -> str:
+        """Return the request's principal, or "" in an insecure cluster. Raises: HttpError.
+
+        The principal must have `role`. A request that names no principal of the cluster acts as
+        `anonymous`, if that is set.
+        """
         if self._connections.credentials.is_insecure:
             return ""
         header = request.headers.get("authorization", "")
         if is_negotiate(header):
             return self.check_ticket(request)
-        if (session := self._sessions.get(self._digest(header))) and self._is_valid(session):
-            return session.principal
+        cached = f"{role.name}\n{header}"  # A check for one role says nothing about another.
+        for key in (header, cached):
+            if (session := self._sessions.get(self._digest(key))) and self._is_valid(session):
+                return session.principal
+        principal, secret = parse_basic(header) or ("", "")
+        if anonymous and not self._is_known(principal):
+            return self._check_anonymous(anonymous, role)
         if header.partition(" ")[0].lower() != "basic":
             text = "log in, or send a principal and its secret with HTTP basic authentication"
             raise self._challenge(request, text)
-        principal, secret = _parse_basic(header)
-        await self.check_secret(request, principal, secret)
-        self._store(header, principal, SECRET_CACHE_S)
+        await self.check_secret(request, principal, secret, role)
+        self._store(cached, principal, SECRET_CACHE_S)
         return principal
 
-    async def check_secret(self, request: Request, principal: str, secret: str) -> None:
-        """Raises: HttpError unless the master accepts the secret for an operator connection."""
+    async def check_secret(
+        self, request: Request, principal: str, secret: str, role: LinkRole = LinkRole.OPERATOR
+    ) -> None:
+        """Raises: HttpError unless the master accepts the secret and the principal has `role`."""
         wrong = self._challenge(request, "the principal or its secret is wrong")
-        is_valid = 0 < len(principal) <= PRINCIPAL_CHARS_MAX and 0 < len(secret) <= SECRET_CHARS_MAX
-        if not is_valid or not principal.isprintable():
+        if not is_valid_login(principal, secret):
             raise wrong
         async with self._handshakes:
             try:
                 await self._connections.verify(principal, secret)
             except Denied as error:
+                is_secret_right = error.code == "WRONG_ROLE"  # The handshake asks for `operator`.
+                if is_secret_right and self._connections.credentials.may(principal, role):
+                    return
                 await asyncio.sleep(FAILURE_DELAY_S)
-                if error.code == "WRONG_ROLE":
-                    raise HttpError(403, f"principal {principal} lacks the role operator") from None
+                if is_secret_right:
+                    text = f"principal {principal} lacks the role {role.name.lower()}"
+                    raise HttpError(403, text) from None
                 raise wrong from None
         self._require_user(principal)
 
@@ -113,11 +127,21 @@ class Authenticator:
         session = _Session(principal, time.monotonic() + duration_s, self._version_of(principal))
         self._sessions[self._digest(header)] = session
 
-    def _require_user(self, principal: str) -> None:
+    def _is_known(self, principal: str) -> bool:
+        in_file = principal in self._connections.credentials.principals
+        return in_file or principal in self._mirror.state.access.users
+
+    def _check_anonymous(self, principal: str, role: LinkRole) -> str:
+        if self._connections.credentials.may(principal, LinkRole.REPLICA):
+            text = f"http_anonymous names {principal}, a master's principal; name a user instead"
+            raise HttpError(403, text)
+        self._require_user(principal, role)
+        return principal
+
+    def _require_user(self, principal: str, role: LinkRole = LinkRole.OPERATOR) -> None:
         """Refuse unknown principals, and those of agents and join tokens."""
-        credentials = self._connections.credentials
-        is_operator = credentials.may(principal, LinkRole.OPERATOR)
-        if not is_operator and principal not in self._mirror.state.access.users:
+        has_role = self._connections.credentials.may(principal, role)
+        if not has_role and principal not in self._mirror.state.access.users:
             text = f"{principal} is not a user of this cluster; `quorate user add` creates one"
             raise HttpError(403, text)
 
@@ -137,12 +161,3 @@ class Authenticator:
         challenge = "Bearer" if CONSOLE_HEADER in request.headers else ", ".join(schemes)
         extra = {"has_kerberos": self._kerberos is not None}
         return HttpError(401, text, extra=extra, headers={"www-authenticate": challenge})
-
-
-def _parse_basic(header: str) -> tuple[str, str]:
-    try:
-        decoded = base64.b64decode(header.partition(" ")[2].strip()).decode()
-    except ValueError:
-        return "", ""
-    principal, _, secret = decoded.partition(":")
-    return principal, secret

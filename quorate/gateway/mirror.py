@@ -4,6 +4,7 @@ Pages are computed from this copy, so their number and size do not affect the ma
 """
 
 import asyncio
+import contextlib
 from collections.abc import Iterable
 
 import structlog
@@ -22,10 +23,12 @@ from rlog.log import Committed
 from rlog.messages import Entry
 from rlog.raft.membership import PAYLOAD, kind_of
 from rlog.snapshots.gc_freeze import gc_paused
+from schedulers.sdk.http.errors import unavailable
 
 WAIT_NS = 2_000_000_000  # The long-poll timeout for new entries.
 BATCH_S = 0.1  # Entries collect for this long, so the master answers at most 10 reads per second.
 RETRY_S = 0.3
+LOAD_WAIT_S = 10.0
 
 log = structlog.get_logger()
 
@@ -69,6 +72,14 @@ class Mirror:
     @property
     def index(self) -> int:
         return self._replay.index
+
+    async def wait_until_loaded(self) -> None:
+        """Raises: HttpError if the copy does not catch up for the first time soon."""
+        if not self.loaded.is_set():
+            with contextlib.suppress(TimeoutError):
+                await asyncio.wait_for(self.loaded.wait(), LOAD_WAIT_S)
+        if not self.loaded.is_set():
+            raise unavailable(self.error)
 
     async def run(self) -> None:
         """Follow the log until cancelled, and start again from a snapshot after a gap."""

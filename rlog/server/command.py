@@ -91,7 +91,15 @@ def member_command(
             str,
             typer.Option(
                 metavar="ADDRESS",
-                help="The host:port on which to serve the web console.",
+                help="The host:port on which to serve the web console and the Mesos APIs.",
+                hidden=gateway is None,
+            ),
+        ] = "",
+        http_anonymous: Annotated[
+            str,
+            typer.Option(
+                metavar="PRINCIPAL",
+                help="The principal that Mesos clients without credentials act as.",
                 hidden=gateway is None,
             ),
         ] = "",
@@ -99,7 +107,7 @@ def member_command(
         config: flags.ConfigFile = "",
         settings: flags.Settings = None,
     ) -> None:
-        if http and gateway is None:
+        if (http or http_anonymous) and gateway is None:
             exit_with_error(command, "--http: only a master serves the web console", 2)
         arguments = locals()
         given = {key: arguments[key] for key in defaults.__struct_fields__ if arguments.get(key)}

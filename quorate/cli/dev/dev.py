@@ -91,6 +91,7 @@ def _print_usage(cluster: EmbeddedCluster) -> None:
         f"""running; files and logs in {cluster.directory}
 pids: {pids}
 console:                 http://{cluster.console}/
+masters (Mesos API):     http://{cluster.console}/state
 services (Marathon API): http://{services}/v2/apps
 cron (Chronos API):      http://{cron}/v1/scheduler/jobs
 

@@ -1,17 +1,16 @@
 """Identify the sender of a request by a secret, a token, a Kerberos ticket or a signature."""
 
-import base64
 import time
 from dataclasses import replace
 from typing import Any
 
 from starlette.requests import Request
 
-from protocol.credentials import PRINCIPAL_CHARS_MAX, SECRET_CHARS_MAX
 from protocol.messages.operator import CheckAccess, Failed, OperatorMessage, Permission, RecordAudit
 from protocol.model.scheduler_labels import TOKEN_SCHEME
 from protocol.security import delegation
 from protocol.security.kerberos import KerberosError, NegotiateAcceptor
+from schedulers.sdk.http.basic_authentication import parse_basic
 from schedulers.sdk.http.caller import Caller
 from schedulers.sdk.http.errors import HttpError, unavailable
 from schedulers.sdk.http.logins import CHALLENGE, Logins
@@ -46,7 +45,11 @@ class Authenticator:
         if scheme.lower() == "negotiate":
             principal, reply_headers["www-authenticate"] = self._accept_ticket(request, header)
             return await self._check_without_secret(principal)
-        principal, secret = self._parse_basic(scheme, value)
+        if (login := parse_basic(header)) is None:
+            raise self._unauthorized(
+                "send a principal of the cluster and its secret with HTTP basic authentication"
+            )
+        principal, secret = login
         await self._logins.link_of(principal, secret)
 
         async def ask(message: CheckAccess | RecordAudit) -> OperatorMessage | None:
@@ -88,18 +91,6 @@ class Authenticator:
             return self._acceptor.authenticate(header)
         except KerberosError as error:
             raise self._unauthorized(str(error)) from None
-
-    def _parse_basic(self, scheme: str, encoded: str) -> tuple[str, str]:
-        try:
-            principal, _, secret = base64.b64decode(encoded.strip()).decode().partition(":")
-        except ValueError:
-            principal = secret = ""
-        is_valid = 0 < len(principal) <= PRINCIPAL_CHARS_MAX and 0 < len(secret) <= SECRET_CHARS_MAX
-        if scheme.lower() != "basic" or not is_valid or not principal.isprintable():
-            raise self._unauthorized(
-                "send a principal of the cluster and its secret with HTTP basic authentication"
-            )
-        return principal, secret
 
     def _unauthorized(self, message: str) -> HttpError:
         schemes = ["Negotiate"] * (self._acceptor is not None) + [CHALLENGE["www-authenticate"]]

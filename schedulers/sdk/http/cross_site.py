@@ -12,6 +12,14 @@ FORM_TYPES = ("application/x-www-form-urlencoded", "multipart/form-data", "text/
 
 def refuse_cross_site(request: Request, own_address: str, *, is_authenticated: bool) -> None:
     """Raises: HttpError if the request may change something and may come from another site."""
+    refuse_foreign_origin(request, own_address, is_authenticated=is_authenticated)
+    media_type = request.headers.get("content-type", "").partition(";")[0].strip().lower()
+    if request.method == "POST" and media_type in FORM_TYPES:
+        raise HttpError(415, f"{media_type} is not accepted; send Content-Type: application/json")
+
+
+def refuse_foreign_origin(request: Request, own_address: str, *, is_authenticated: bool) -> None:
+    """Like `refuse_cross_site`, for an API that has to accept the media types of HTML forms."""
     if request.method in SAFE_METHODS:
         return
     headers = request.headers
@@ -24,9 +32,6 @@ def refuse_cross_site(request: Request, own_address: str, *, is_authenticated: b
         is_foreign |= not (is_authenticated or host == own_address or _needs_no_dns(host))
     if is_foreign:
         raise HttpError(403, "a request from another site may not change anything")
-    media_type = headers.get("content-type", "").partition(";")[0].strip().lower()
-    if request.method == "POST" and media_type in FORM_TYPES:
-        raise HttpError(415, f"{media_type} is not accepted; send Content-Type: application/json")
 
 
 def _needs_no_dns(host: str) -> bool:

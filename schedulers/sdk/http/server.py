@@ -10,6 +10,7 @@ from collections.abc import AsyncIterator, Iterator, Sequence
 from dataclasses import dataclass
 
 import uvicorn
+from starlette.requests import Request
 from starlette.types import ASGIApp
 from uvicorn.protocols.http.h11_impl import H11Protocol
 
@@ -27,6 +28,7 @@ CONNECTIONS_MAX = 400  # a forwarded request takes two of the usual 1,024 file d
 HEAD_BYTES_MAX = 32 << 10
 IDLE_S_MAX = 15.0  # for a request's line and headers to arrive
 SHUTDOWN_S_MAX = 2
+_KEEP_OPEN = "quorate.keep_open"  # a key of the ASGI scope
 _ADDRESS = re.compile(r"(?:\[([0-9A-Fa-f:.]+)\]|([A-Za-z0-9._-]*))(?::([0-9]{1,5}))?")
 
 
@@ -91,11 +93,15 @@ async def serve_replica(
 
 @contextlib.asynccontextmanager
 async def serving(
-    app: ASGIApp, listener: socket.socket, context: ssl.SSLContext | None
+    app: ASGIApp,
+    listener: socket.socket,
+    context: ssl.SSLContext | None,
+    connections_max: int = 0,
 ) -> AsyncIterator[None]:
     """Serve an application within the limits above, and close the socket afterwards.
 
     With a context, the socket serves both HTTP and HTTPS; see the request's `scheme`.
+    `connections_max` replaces the limit on connections.
     """
     config = uvicorn.Config(
         app,
@@ -117,7 +123,7 @@ async def serving(
     acceptor = Acceptor(
         lambda: _Connection(config, state, {}),
         context,
-        lambda opening: opening + len(state.connections) < CONNECTIONS_MAX,
+        lambda opening: opening + len(state.connections) < (connections_max or CONNECTIONS_MAX),
         IDLE_S_MAX,
     )
     running = asyncio.ensure_future(server.serve(sockets=[]))
@@ -129,6 +135,11 @@ async def serving(
         server.should_exit = True
         await asyncio.wait([accepting])
         await running
+
+
+def keep_connection_open(request: Request) -> None:
+    """Exempt the request's connection from the idle limit. TCP keepalive detects a dead peer."""
+    request.scope[_KEEP_OPEN] = True
 
 
 def listener_settings(credentials: Credentials) -> TlsSettings:
@@ -154,14 +165,23 @@ class _Connection(H11Protocol):
     """Limits the idle time of a connection, which uvicorn does not."""
 
     _check: asyncio.TimerHandle | None = None
+    _is_kept_open = False
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         super().connection_made(transport)
         self._restart_check()
 
     def on_response_complete(self) -> None:
+        if not self._is_kept_open and _KEEP_OPEN in self.scope and not self.transport.is_closing():
+            self._is_kept_open = True
+            connection = self.transport.get_extra_info("socket")
+            connection.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
         self._restart_check()
         super().on_response_complete()
+
+    def timeout_keep_alive_handler(self) -> None:
+        if not self._is_kept_open:
+            super().timeout_keep_alive_handler()
 
     def connection_lost(self, exc: Exception | None) -> None:
         if self._check is not None:
@@ -171,7 +191,8 @@ class _Connection(H11Protocol):
     def _restart_check(self) -> None:
         if self._check is not None:
             self._check.cancel()
-        self._check = self.loop.call_later(IDLE_S_MAX, self._close_if_idle)
+        if not self._is_kept_open:
+            self._check = self.loop.call_later(IDLE_S_MAX, self._close_if_idle)
 
     def _close_if_idle(self) -> None:
         is_sending = self.cycle is not None and self.transport.get_write_buffer_size() > 0

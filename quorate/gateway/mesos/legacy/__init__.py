@@ -1,0 +1,1 @@
+"""The endpoints that Mesos masters served before the v1 API, such as `/state`."""

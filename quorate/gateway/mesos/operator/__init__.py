@@ -1,0 +1,1 @@
+"""The v1 operator API of a master, at `POST /api/v1`."""
