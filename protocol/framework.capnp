@@ -45,6 +45,8 @@ struct LaunchTask {
   # The reservations to use first, in order. Empty: use all offered reservations, most refined
   # first. "-": use none.
   reservations @1 :List(Text);
+  # The agent of the task, in an accept that launches a gang on the offers of several agents.
+  agentId @2 :Text;
 }
 # An operation that kills a task. If `graceNs` is 0, the task's own grace period applies.
 struct KillTask { taskId @0 :Text; graceNs @1 :Int64; }
@@ -80,7 +82,8 @@ struct Operation { union {
 } }
 
 # Apply operations to offers of one agent, in order and atomically. Unused resources are not offered
-# to the framework again for `refuseNs`.
+# to the framework again for `refuseNs`. The offers may belong to several agents if every operation
+# is a launch that names its agent.
 struct Accept { call @0 :UInt64; offers @1 :List(Text); operations @2 :List(Operation); refuseNs @3 :Int64; }
 # Return offers. Their resources are not offered to the framework again for `refuseNs`.
 struct Decline { call @0 :UInt64; offers @1 :List(Text); refuseNs @2 :Int64; }
@@ -95,7 +98,12 @@ struct SetRoles { call @0 :UInt64; roles @1 :List(Text); filters @2 :List(OfferF
 struct Want { amounts @0 :List(V.Quantity); count @1 :UInt32; constraints @2 :List(V.Constraint); }
 # Replace the framework's resource requests for a role; an empty list stops its offers there. Each
 # launch reduces the matching request. Requests end with the subscription.
-struct Request { call @0 :UInt64; role @1 :Text; wants @2 :List(Want); }
+struct Request {
+  call @0 :UInt64; role @1 :Text; wants @2 :List(Want);
+  # Offer resources for all of the tasks at once, or for none. The first launch ends the request.
+  isGang @3 :Bool;
+  perAgent @4 :UInt32;            # The most tasks of a gang on one agent. 0: no limit.
+}
 # Watch the free resources of every agent, in a role that uses transactions and not offers. The
 # master sends a full `ClusterView` and then the changes.
 struct Observe { call @0 :UInt64; role @1 :Text; }
@@ -151,6 +159,8 @@ struct Offer {
   # The resources are revocable. When their owner needs them, tasks on them get a preemption notice
   # and are then killed.
   isRevocable @13 :Bool;
+  # In an offer for a gang, the number of tasks that it holds of each item of the request.
+  gangCounts @14 :List(UInt32);
 }
 # A request to move tasks off an agent before it is drained at `unavailableNs`.
 struct InverseOffer {

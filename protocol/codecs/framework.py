@@ -224,6 +224,7 @@ def write_subscribed(message: Subscribed, builder: Any) -> None:
 _LAUNCH_TASK = _FRAMEWORK.LaunchTask.schema.fields
 _LAUNCH_TASK__DESCRIPTION = _LAUNCH_TASK["description"]
 _LAUNCH_TASK__RESERVATIONS = _LAUNCH_TASK["reservations"]
+_LAUNCH_TASK__AGENT_ID = _LAUNCH_TASK["agentId"]
 
 
 def read_launch_task(reader: Any) -> LaunchTask:
@@ -234,16 +235,20 @@ def read_launch_task(reader: Any) -> LaunchTask:
         if has(_LAUNCH_TASK__DESCRIPTION)
         else TASK_DESCRIPTION_UNSET,
         tuple(get(_LAUNCH_TASK__RESERVATIONS)),
+        get(_LAUNCH_TASK__AGENT_ID),
     )
 
 
 def write_launch_task(message: LaunchTask, builder: Any) -> None:
+    put = builder._set_by_field
     if message.description is not TASK_DESCRIPTION_UNSET:
         write_task_description(
             message.description, builder._init_by_field(_LAUNCH_TASK__DESCRIPTION)
         )
     if message.reservations:
         loader.write_values(builder, _LAUNCH_TASK__RESERVATIONS, message.reservations)
+    if message.agent_id:
+        put(_LAUNCH_TASK__AGENT_ID, message.agent_id)
 
 
 _KILL_TASK = _FRAMEWORK.KillTask.schema.fields
@@ -430,7 +435,7 @@ _OPERATION__RESIZE_VOLUME = _OPERATION["resizeVolume"]
 _OPERATION__DESTROY_VOLUME = _OPERATION["destroyVolume"]
 
 _OPERATION_READERS: dict[str, loader.Arm[Operation]] = {
-    "launchTask": (_OPERATION__LAUNCH_TASK, read_launch_task, 58),
+    "launchTask": (_OPERATION__LAUNCH_TASK, read_launch_task, 59),
     "killTask": (_OPERATION__KILL_TASK, read_kill_task, 2),
     "reserve": (_OPERATION__RESERVE, read_reserve, 11),
     "unreserve": (_OPERATION__UNRESERVE, read_unreserve, 6),
@@ -608,6 +613,8 @@ _REQUEST = _FRAMEWORK.Request.schema.fields
 _REQUEST__CALL = _REQUEST["call"]
 _REQUEST__ROLE = _REQUEST["role"]
 _REQUEST__WANTS = _REQUEST["wants"]
+_REQUEST__IS_GANG = _REQUEST["isGang"]
+_REQUEST__PER_AGENT = _REQUEST["perAgent"]
 
 
 def read_request(reader: Any) -> Request:
@@ -616,6 +623,8 @@ def read_request(reader: Any) -> Request:
         get(_REQUEST__CALL),
         get(_REQUEST__ROLE),
         loader.read_structs(get(_REQUEST__WANTS), read_want, 3),
+        get(_REQUEST__IS_GANG),
+        get(_REQUEST__PER_AGENT),
     )
 
 
@@ -627,6 +636,10 @@ def write_request(message: Request, builder: Any) -> None:
         put(_REQUEST__ROLE, message.role)
     if message.wants:
         loader.write_structs(builder, _REQUEST__WANTS, message.wants, write_want)
+    if message.is_gang:
+        put(_REQUEST__IS_GANG, message.is_gang)
+    if message.per_agent:
+        put(_REQUEST__PER_AGENT, message.per_agent)
 
 
 _OBSERVE = _FRAMEWORK.Observe.schema.fields
@@ -1006,6 +1019,7 @@ _OFFER__UNAVAILABLE_NS = _OFFER["unavailableNs"]
 _OFFER__AVAILABLE_NS = _OFFER["availableNs"]
 _OFFER__BOOKINGS = _OFFER["bookings"]
 _OFFER__IS_REVOCABLE = _OFFER["isRevocable"]
+_OFFER__GANG_COUNTS = _OFFER["gangCounts"]
 
 
 def read_offer(reader: Any) -> Offer:
@@ -1025,6 +1039,7 @@ def read_offer(reader: Any) -> Offer:
         get(_OFFER__AVAILABLE_NS),
         loader.read_structs(get(_OFFER__BOOKINGS), read_announcement, 7),
         get(_OFFER__IS_REVOCABLE),
+        tuple(get(_OFFER__GANG_COUNTS)),
     )
 
 
@@ -1058,6 +1073,8 @@ def write_offer(message: Offer, builder: Any) -> None:
         loader.write_structs(builder, _OFFER__BOOKINGS, message.bookings, write_announcement)
     if message.is_revocable:
         put(_OFFER__IS_REVOCABLE, message.is_revocable)
+    if message.gang_counts:
+        loader.write_values(builder, _OFFER__GANG_COUNTS, message.gang_counts)
 
 
 _INVERSE_OFFER = _FRAMEWORK.InverseOffer.schema.fields
@@ -1218,7 +1235,7 @@ _OFFERS__OFFERS = _OFFERS["offers"]
 def read_offers(reader: Any) -> Offers:
     get = reader._get_by_field
     return Offers(
-        loader.read_structs(get(_OFFERS__OFFERS), read_offer, 16),
+        loader.read_structs(get(_OFFERS__OFFERS), read_offer, 17),
     )
 
 
@@ -1444,7 +1461,7 @@ _FRAMEWORK_MESSAGE_READERS: dict[str, loader.Arm[FrameworkMessage]] = {
     "keep": (_FRAMEWORK_MESSAGE__KEEP, read_keep, 1),
     "kept": (_FRAMEWORK_MESSAGE__KEPT, read_kept, 1),
     "leave": (_FRAMEWORK_MESSAGE__LEAVE, read_leave, 1),
-    "request": (_FRAMEWORK_MESSAGE__REQUEST, read_request, 3),
+    "request": (_FRAMEWORK_MESSAGE__REQUEST, read_request, 4),
     "operationUpdates": (_FRAMEWORK_MESSAGE__OPERATION_UPDATES, read_operation_updates, 1),
     "acknowledgeOperations": (
         _FRAMEWORK_MESSAGE__ACKNOWLEDGE_OPERATIONS,

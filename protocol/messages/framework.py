@@ -97,10 +97,13 @@ class LaunchTask:
 
     - `reservations`: The reservations to use first, in order. Empty: use all offered reservations,
       most refined first. "-": use none.
+    - `agent_id`: The agent of the task, in an accept that launches a gang on the offers of several
+      agents.
     """
 
     description: TaskDescription = TASK_DESCRIPTION_UNSET
     reservations: tuple[str, ...] = ()
+    agent_id: str = ""
 
 
 @record
@@ -185,7 +188,8 @@ Operation: TypeAlias = (
 @record
 class Accept:
     """Apply operations to offers of one agent, in order and atomically. Unused resources are not
-    offered to the framework again for `refuse_ns`.
+    offered to the framework again for `refuse_ns`. The offers may belong to several agents if every
+    operation is a launch that names its agent.
     """
 
     call: int = 0
@@ -243,11 +247,17 @@ class Want:
 class Request:
     """Replace the framework's resource requests for a role; an empty list stops its offers there.
     Each launch reduces the matching request. Requests end with the subscription.
+
+    - `is_gang`: Offer resources for all of the tasks at once, or for none. The first launch ends
+      the request.
+    - `per_agent`: The most tasks of a gang on one agent. 0: no limit.
     """
 
     call: int = 0
     role: str = ""
     wants: tuple[Want, ...] = ()
+    is_gang: bool = False
+    per_agent: int = 0
 
 
 @record
@@ -405,6 +415,8 @@ class Offer:
     - `bookings`: Current or upcoming bookings of this agent for other roles.
     - `is_revocable`: The resources are revocable. When their owner needs them, tasks on them get a
       preemption notice and are then killed.
+    - `gang_counts`: In an offer for a gang, the number of tasks that it holds of each item of the
+      request.
     """
 
     offer_id: str = ""
@@ -421,6 +433,7 @@ class Offer:
     available_ns: int = 0
     bookings: tuple[Announcement, ...] = ()
     is_revocable: bool = False
+    gang_counts: tuple[int, ...] = ()
 
 
 @record
