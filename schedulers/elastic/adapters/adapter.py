@@ -123,6 +123,7 @@ class Adapter(ABC, Generic[S]):
         self.settings = settings
         self.http = http  # It has a timeout and ignores proxy variables.
         self.head: Endpoint | None = None  # The control plane sets it before each call.
+        self.max_capacity = Size()  # The largest profile. The control plane sets it as well.
 
     def head_program(self) -> Program | None:
         """Return the head, or None if the system's server runs elsewhere.
@@ -139,7 +140,14 @@ class Adapter(ABC, Generic[S]):
         return {}
 
     def addresses(self) -> Mapping[str, str]:
-        """Return the addresses that users need, by name. The first is the one for clients."""
+        """Return the addresses that users need, by name. The first is the one for clients.
+
+        Like `client_files`, it is called only while the head, if there is one, is launched.
+        """
+        return {}
+
+    def client_files(self) -> Mapping[str, str]:
+        """Return the configuration files of clients by name, for `quorate elastic config`."""
         return {}
 
     @abstractmethod
