@@ -6,13 +6,16 @@ Pages are computed from this copy, so their number and size do not affect the ma
 import asyncio
 import contextlib
 from collections.abc import Iterable
+from typing import Protocol
 
 import structlog
 
+from master.core.events import Event
 from master.core.state import State
 from protocol.errors import QuorateError
 from protocol.messages.operator import EntriesPart, Failed, LogEntry, ReadEntries
 from protocol.transport.operator_client import OperatorClient
+from quorate.cli.client import send_over
 from quorate.cli.commands.log.log_types import MASTERS
 from quorate.cli.commands.log.remote_reader import INDEX_MAX, Compacted, EntryReader
 from quorate.cli.commands.log.replay import Replay
@@ -26,7 +29,7 @@ from rlog.snapshots.gc_freeze import gc_paused
 from schedulers.sdk.http.errors import unavailable
 
 WAIT_NS = 2_000_000_000  # The long-poll timeout for new entries.
-BATCH_S = 0.1  # Entries collect for this long, so the master answers at most 10 reads per second.
+BATCH_S = 0.1  # Entries collect for this long, unless a request waits for them.
 RETRY_S = 0.3
 LOAD_WAIT_S = 10.0
 
@@ -56,6 +59,16 @@ def state_of(replay: Replay) -> State:
     return replay.state
 
 
+class Observer(Protocol):
+    """Follows the changes of a mirror. Its methods must neither block nor raise."""
+
+    def on_event(self, event: Event) -> None:
+        """Handle an event that has just been applied."""
+
+    def on_gap(self) -> None:
+        """Handle the replacement of the state by a snapshot, which skips events."""
+
+
 class Mirror:
     """The committed state. `error` says why it is not current, and is empty while it is."""
 
@@ -64,6 +77,8 @@ class Mirror:
         self._replay = Replay(MASTERS, None, 0)
         self.error = "the gateway is loading the cluster's state"
         self.loaded = asyncio.Event()  # Set once the copy has caught up for the first time.
+        self.observers: dict[Observer, None] = {}
+        self._advanced, self._is_awaited = asyncio.Event(), asyncio.Event()
 
     @property
     def state(self) -> State:
@@ -80,6 +95,22 @@ class Mirror:
                 await asyncio.wait_for(self.loaded.wait(), LOAD_WAIT_S)
         if not self.loaded.is_set():
             raise unavailable(self.error)
+
+    async def catch_up(self) -> None:
+        """Wait until the copy has every change that the leader has committed.
+
+        Raises: Unavailable or CommandError without a leader; HttpError if the copy stays behind.
+        """
+        leader = await self._connections.leader()
+        committed = (await send_over(leader, ReadEntries(), EntriesPart)).committed
+        try:
+            async with asyncio.timeout(LOAD_WAIT_S):
+                while self.index < committed:
+                    self._is_awaited.set()
+                    self._advanced.clear()
+                    await self._advanced.wait()
+        except TimeoutError:
+            raise unavailable(self.error or "this master lags behind the leader") from None
 
     async def run(self) -> None:
         """Follow the log until cancelled, and start again from a snapshot after a gap."""
@@ -106,8 +137,22 @@ class Mirror:
             if not isinstance(part, EntriesPart):
                 raise CommandError(part.text if isinstance(part, Failed) else "unexpected response")
             apply_entries(replay, part.entries)
+            self._advanced.set()
             if replay.index >= part.committed:
                 if replay.index:
-                    self._replay, self.error = replay, ""
-                    self.loaded.set()
-                await asyncio.sleep(BATCH_S)
+                    self._adopt(replay)
+                self._is_awaited.clear()
+                with contextlib.suppress(TimeoutError):
+                    await asyncio.wait_for(self._is_awaited.wait(), BATCH_S)
+
+    def _adopt(self, replay: Replay) -> None:
+        if replay is not self._replay:
+            self._replay, replay.on_event = replay, self._notify
+            for observer in tuple(self.observers):
+                observer.on_gap()
+        self.error = ""
+        self.loaded.set()
+
+    def _notify(self, event: Event) -> None:
+        for observer in tuple(self.observers):
+            observer.on_event(event)

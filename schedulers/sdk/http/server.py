@@ -169,6 +169,7 @@ class _Connection(H11Protocol):
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         super().connection_made(transport)
+        self.app_state = {"abort_connection": transport.abort}  # Each scope's `state` copies it.
         self._restart_check()
 
     def on_response_complete(self) -> None:

@@ -105,6 +105,7 @@ class Replay:
         self.events = 0  # The number of events applied so far.
         self.until_ns: int | None = None  # Entries with a later timestamp are not applied.
         self.digest_every = 0  # The number of events between printed digests.
+        self.on_event: Callable[[Any], None] | None = None  # Called after each applied event.
 
     @classmethod
     def of_archive(cls, archive: ReadOnlyLog) -> "Replay":
@@ -133,6 +134,8 @@ class Replay:
         try:
             for event in events:
                 self._machine.apply(self.state, event)
+                if self.on_event is not None:
+                    self.on_event(event)
         except Exception as error:
             raise CorruptLog(f"entry {entry.index} cannot be applied: {error!r}") from error
         before, self.events = self.events, self.events + len(events)

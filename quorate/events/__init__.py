@@ -1,0 +1,1 @@
+"""The operator event stream of the SDK: changes to tasks, frameworks and agents."""
