@@ -12,6 +12,8 @@ EXPORTS = {
         "Revision Store Table Term Timers UpdatePolicy VolumeSpec is_failure run_replica"
     ),
     "quorate.testing": "SimulatedAgent SimulatedCluster SimulatedReplica SimulatedTask simulate",
+    "quorate.events.stream": "EventStream",
+    "quorate.events.changes": "AgentChanged ClusterSnapshot FrameworkChanged TaskAdded TaskChanged",
     "schedulers.driver": "Driver Scheduler",
     "schedulers.identity": "Framework",
     "schedulers.executor": "Executor serve",
