@@ -1,0 +1,1 @@
+"""The encodings of the Mesos HTTP APIs: JSON, protobuf and RecordIO."""
