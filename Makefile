@@ -30,6 +30,7 @@ check: $(VENV)/installed-dev
 	$(BIN)/mypy
 	$(BIN)/lint-imports --no-cache
 	$(BIN)/python -m protocol.codegen.generate --check
+	$(BIN)/python -m quorate.gateway.mesos.wire.generate --check
 	$(BIN)/python -m quorate.reference --check
 
 bench: $(VENV)/installed-dev chromium $(addprefix $(VENV)/debian/usr/,bin/etcd bin/clientv3 sbin/runc bin/crun bin/bwrap)
@@ -37,6 +38,7 @@ bench: $(VENV)/installed-dev chromium $(addprefix $(VENV)/debian/usr/,bin/etcd b
 
 generate: $(VENV)/installed-dev
 	$(BIN)/python -m protocol.codegen.generate
+	$(BIN)/python -m quorate.gateway.mesos.wire.generate
 	$(BIN)/python -m quorate.reference
 
 install: $(VENV)/installed
