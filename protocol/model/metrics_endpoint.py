@@ -15,13 +15,20 @@ def metrics_entry(listener: str, *, has_tls: bool) -> str:
 
 
 def find_metrics_endpoint(isolation: Iterable[str], agent_address: str) -> tuple[str, str] | None:
-    """Return the scheme and the address of the agent's metrics listener, if it has one.
+    """Return the scheme and the address of the agent's metrics listener, if it has one."""
+    return find_endpoint(METRICS, isolation, agent_address)
+
+
+def find_endpoint(
+    prefix: str, isolation: Iterable[str], agent_address: str
+) -> tuple[str, str] | None:
+    """Return the scheme and the address in the entry with this prefix, if there is one.
 
     A listener on all interfaces is reached at the host that the agent advertises.
     """
     for entry in isolation:
-        if entry.startswith(METRICS):
-            scheme, _, address = entry.removeprefix(METRICS).partition("://")
+        if entry.startswith(prefix):
+            scheme, _, address = entry.removeprefix(prefix).partition("://")
             host, _, port = address.rpartition(":")
             if host in ALL_INTERFACES:
                 host = agent_address.rpartition(":")[0]

@@ -21,6 +21,7 @@ from protocol.messages.operator import (
     WindowView,
 )
 from protocol.messages.values import Quantity, TaskReason, TaskState
+from protocol.model.http_endpoint import GATEWAY
 from protocol.model.metrics_endpoint import METRICS
 from protocol.model.task import HEALTH, READINESS, TERMINAL
 from protocol.resources import Resources, format_amount, format_resources
@@ -190,7 +191,8 @@ def state_of(view: AgentView) -> str:
 
 def isolation_of(view: AgentView) -> str:
     """Return the names of an agent's isolation features, without their details."""
-    parts = [part.partition(":")[0] for part in view.isolation if not part.startswith(METRICS)]
+    features = (part for part in view.isolation if not part.startswith((METRICS, GATEWAY)))
+    parts = [part.partition(":")[0] for part in features]
     return " ".join(dict.fromkeys(parts)) or "none"
 
 

@@ -6,9 +6,10 @@ strings, and a single value may stand for a list of one. Default values are not 
 
 import base64
 import contextlib
+import re
 from typing import Any
 
-from quorate.gateway.mesos.wire.schema import Field, Message, message_type
+from quorate.gateway.mesos.wire.schema import DURATION, Field, Message, message_type
 
 DEPTH_MAX = 32  # Nested messages. The deepest call without nested containers has about ten.
 NUMBER_CHARS_MAX = 64
@@ -18,6 +19,7 @@ _INTEGER_RANGES = {
     "uint32": range(1 << 32),
     "uint64": range(1 << 64),
 }
+_SECONDS = re.compile(r"([0-9]{1,12})(?:\.([0-9]{1,9}))?s")
 _BOOLEANS = {"true": True, "false": False}
 _URL_SAFE_TO_STANDARD = str.maketrans("-_", "+/", "=\r\n")
 
@@ -40,6 +42,8 @@ def check_depth(depth: int) -> None:
 
 def normalize(value: Any, type_name: str, depth: int = 1) -> Message:
     """Return the canonical form of a decoded JSON object. Raises: InvalidMessage."""
+    if type_name == DURATION and isinstance(value, str):
+        value = _duration(value)
     if not isinstance(value, dict):
         raise InvalidMessage("expected an object")
     check_depth(depth)
@@ -135,3 +139,9 @@ def _base64(text: str) -> str:
     except ValueError:
         raise InvalidMessage("expected bytes in base64") from None
     return base64.b64encode(data).decode()
+
+
+def _duration(text: str) -> Message:
+    if (match := _SECONDS.fullmatch(text)) is None:
+        raise InvalidMessage('expected a duration such as "30s" or {"seconds": 30}')
+    return {"seconds": match[1], "nanos": (match[2] or "").ljust(9, "0")}

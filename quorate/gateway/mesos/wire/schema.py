@@ -9,6 +9,7 @@ from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
 from google.protobuf.descriptor import FieldDescriptor
 
 PACKAGE = "mesos.v1"
+DURATION = "google.protobuf.Duration"  # The only type from another package.
 DESCRIPTORS_FILE = "descriptors.binpb"
 
 Message = dict[str, Any]
@@ -70,13 +71,13 @@ def _describe(descriptor: Any) -> Field:
         _KINDS[value.type],
         is_repeated=descriptor.is_repeated and not is_map,
         is_map=is_map,
-        type_name=value.message_type.full_name[len(PACKAGE) + 1 :] if value.message_type else "",
+        type_name=getattr(value.message_type, "full_name", "").removeprefix(f"{PACKAGE}."),
         enum_names={each.number: each.name for each in getattr(value.enum_type, "values", ())},
     )
 
 
 def _descriptor(name: str) -> Any:
-    return _pool().FindMessageTypeByName(f"{PACKAGE}.{name}")
+    return _pool().FindMessageTypeByName(name if name == DURATION else f"{PACKAGE}.{name}")
 
 
 @functools.cache
