@@ -29,6 +29,7 @@ class AgentMetrics(LoopMetrics):
         self._fetch = Histogram(
             "quorate_agent_fetch_seconds", "Time to fetch the URIs of one task.", registry=registry
         )
+        self.ended_by_state: dict[str, int] = {}
         self._ended = Counter(
             "quorate_agent_tasks_ended",
             "Tasks that ended, by state and reason.",
@@ -123,6 +124,7 @@ class AgentMetrics(LoopMetrics):
 
     def task_ended(self, state: str, reason: str) -> None:
         self._ended.labels(state, reason).inc()
+        self.ended_by_state[state] = self.ended_by_state.get(state, 0) + 1
 
     def check_lost(self) -> None:
         self._checks_lost.inc()
