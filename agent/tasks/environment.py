@@ -26,6 +26,8 @@ def environment_of(
         "QUORATE_AGENT_HOST": agent_host,
         "QUORATE_SANDBOX": sandbox,
     }
+    if variables.get("MESOS_SANDBOX") == "":  # The Mesos gateway does not know the path.
+        variables["MESOS_SANDBOX"] = sandbox
     if spans:
         variables["QUORATE_PORTS"] = ",".join(_span_text(*span) for span in spans)
         ports = (port for first, last in spans for port in range(first, last + 1))

@@ -82,6 +82,10 @@ class Connections:
         for key in [key for key, each in self._pool.items() if now_s - each.used_s >= idle_s]:
             await self._close(key)
 
+    def identity_for(self, principal: str, role: LinkRole) -> LinkIdentity:
+        """Return the identity for a connection that the caller manages itself."""
+        return replace(self._as(principal), role=role)
+
     def _as(self, principal: str) -> LinkIdentity:
         return replace(self._identity, act_as=principal or self._identity.principal)
 

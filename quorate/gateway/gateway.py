@@ -12,6 +12,7 @@ from quorate.gateway.aggregates import AllocationTrend, TaskCounts
 from quorate.gateway.analyses import Analyses
 from quorate.gateway.authentication import Authenticator
 from quorate.gateway.connections import Connections
+from quorate.gateway.mesos.scheduler.sessions import Sessions
 from quorate.gateway.mirror import Mirror
 from quorate.gateway.past_states import PastStates
 
@@ -31,6 +32,7 @@ class Gateway:
         self.agent_reports = AgentReports(self.connections)
         self.task_counts = TaskCounts()
         self.analyses = Analyses()
+        self.scheduler_sessions = Sessions()
         self.trend = AllocationTrend()
         self.file_principals = file_principals(self.connections.credentials)
 
@@ -47,7 +49,10 @@ class Gateway:
 
     async def run(self) -> None:
         """Follow the log and release idle resources, until cancelled."""
-        await asyncio.gather(self.mirror.run(), self._keep_up())
+        try:
+            await asyncio.gather(self.mirror.run(), self._keep_up())
+        finally:
+            self.scheduler_sessions.end_all()
 
     async def _keep_up(self) -> None:
         await self.mirror.loaded.wait()

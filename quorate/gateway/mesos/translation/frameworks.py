@@ -5,6 +5,7 @@ from typing import Protocol
 from master.core.settings import Settings
 from protocol.messages.framework import OfferFilter, Revocable, Subscribe
 from protocol.messages.values import Constraint, Label
+from protocol.model.framework_capabilities import POLLS_OFFERS
 from quorate.gateway.mesos.translation.reservations import UNRESERVED
 from quorate.gateway.mesos.translation.values import (
     SECOND_NS,
@@ -18,8 +19,6 @@ from quorate.gateway.mesos.translation.values import (
 )
 
 FAILOVER_MAX_NS = Settings().failover_max_ns
-# The native capability that marks a Mesos framework. See master/core/allocation/backoff.py.
-POLLS_OFFERS = "POLLS_OFFERS"
 PSEUDOATTRIBUTES = {"HOSTNAME": "hostname", "REGION": "region", "ZONE": "zone"}
 
 

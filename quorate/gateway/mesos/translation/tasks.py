@@ -53,15 +53,15 @@ def read_command_task(task: Message, native_id: str, volumes: Iterable[str]) -> 
     )
 
 
-def read_executor_task(task: Message, native_id: str, executor: str) -> TaskDescription:
-    """Translate a TaskInfo for the custom executor with the native id `executor`."""
+def read_executor_task(task: Message, native_id: str, execution: Execution) -> TaskDescription:
+    """Translate a TaskInfo for the custom executor that `execution` names."""
     return TaskDescription(
         task_id=native_id,
         name=_read_name(task),
         resources=read_resources(task.get("resources", ())),
         labels=read_listed_labels(task),
         discovery=_read_discovery(task.get("discovery", {})),
-        execution=Execution(executor=executor),
+        execution=execution,
         opaque=pack(task),
         **_read_policies(task),
     )

@@ -1,0 +1,1 @@
+"""The v1 scheduler API. Each subscribed client has a session with its own native connection."""
