@@ -305,6 +305,9 @@ def _view_framework(state: State, framework: Framework) -> FrameworkView:
         hostname=framework.hostname,
         borrowed=Resources(borrowed),
         labels=framework.labels,
+        capabilities=framework.capabilities,
+        web_url=framework.web_url,
+        opaque=framework.opaque,
     )
 
 
