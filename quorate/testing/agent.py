@@ -43,6 +43,7 @@ class SimulatedTask:
         self.task_id = launch.description.task_id
         self.started_at = agent.now()
         self.ended_at: float | None = None
+        self.used_mem_bytes = 0  # A resize to less memory is refused.
         self.status = TaskStatus(launch.framework_id, self.task_id, agent.name, launch.launch)
         self.unacknowledged: list[TaskStatus] = []
 
@@ -70,6 +71,20 @@ class SimulatedTask:
     def fail_health_check(self) -> None:
         """Kill the task, as an agent does after too many failed health checks."""
         self.end(TaskState.KILLED, TaskReason.UNHEALTHY, message="the health check failed")
+
+    def resize(self, resize: wire.Resize) -> None:
+        """Internal: apply a resize to `description`, or refuse it."""
+        if resize.number <= self.status.resize:
+            return
+        is_refused = resize.resources.scalars.get("mem", 0) < self.used_mem_bytes
+        if not is_refused:
+            self.description = replace(self.description, resources=resize.resources)
+        self.report(
+            reason=TaskReason.RESIZE_REFUSED if is_refused else TaskReason.RESIZED,
+            message="the task uses more memory than that" if is_refused else "",
+            resize=resize.number,
+            resize_refused=is_refused,
+        )
 
     def end(self, state: TaskState, reason: TaskReason, **fields: Any) -> None:
         """Report a terminal status, and end the rest of the task's group unless it finished."""
@@ -174,6 +189,7 @@ class SimulatedAgent:
             tasks=tuple(task.status for task in self._tasks.values()),
             volumes=tuple(self.volumes.values()),
             keeps_volumes=True,
+            can_resize=True,
         )
         self._session.register(registration)
 
@@ -187,6 +203,10 @@ class SimulatedAgent:
             case wire.KillTasks(kills):
                 for kill in kills:
                     self._kill(kill)
+            case wire.ResizeTasks(resizes):
+                for resize in resizes:
+                    if resized := self._tasks.get(resize.launch):
+                        resized.resize(resize)
             case wire.AcknowledgeStatuses(acknowledgements):
                 for each in acknowledgements:
                     self._acknowledged(each.launch, each.sequence)

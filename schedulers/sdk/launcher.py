@@ -1,7 +1,7 @@
 """Request resources for waiting instances, match the offers, and launch on them."""
 
 from collections import deque
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 
@@ -54,6 +54,7 @@ class Launcher:
         prepare: Prepare,
     ) -> None:
         self.on_settled: Callable[[Instance], None] = lambda instance: None
+        self.other_needs: Callable[[], Iterable[tuple[str, Need]]] = tuple  # with their roles
         self._term, self._driver, self._instances = term, driver, instances
         self._pending, self._prepare = pending, prepare
         self._releases = VolumeReleases(term, instances)
@@ -134,7 +135,7 @@ class Launcher:
             role = self._pending.role_of(instance)
             need, hosts = self._pending.need_of(instance), self._term.agents.hosts or ()
             needs.get(role, []).extend(widen_for_fixed_ports(need, count, hosts))
-        for role, need in self._releases.needs():
+        for role, need in (*self._releases.needs(), *self.other_needs()):
             needs.get(role, []).append((need, 1))
         for role, listed in needs.items():
             wants, is_partial = make_wants(listed, self._turn)

@@ -6,6 +6,7 @@ from schedulers.sdk.drains import Drains
 from schedulers.sdk.instance import Instance
 from schedulers.sdk.instances import Instances
 from schedulers.sdk.replica_sets import ReplicaSet, ReplicaSets
+from schedulers.sdk.resizer import Resizer
 
 
 class DeclarativeScheduler:
@@ -15,6 +16,7 @@ class DeclarativeScheduler:
     the framework subscribes. Keep everything that must survive a failover in `store` tables.
 
     - `instances`, `replica_sets`: declare single instances, or sets with rolling updates.
+    - `resizer`: changes the CPUs and the memory of a running instance.
     - `store`: your own durable tables. They are committed together with the instances.
     - `timers`, `now`: timers and the wall clock. Timers are not stored, so set them in `started`.
     - `agents`: the cached list of agents.
@@ -35,6 +37,7 @@ class DeclarativeScheduler:
         self.drains = Drains()
         self.instances = Instances(term)
         self.replica_sets = ReplicaSets(term, self.instances, self.drains)
+        self.resizer = Resizer(term, self.instances)
         self.framework_id = ""  # Known after the first subscription.
         self.is_subscribed = False
 

@@ -25,6 +25,9 @@ class Session(Scheduler):
         pending = PendingQueue(term, instances, scheduler.drains)
         self._launcher = Launcher(term, self.driver, instances, pending, scheduler.prepare_task)
         self._killer = Killer(term, self.driver, instances, self._launcher)
+        self._resizer = scheduler.resizer
+        self._resizer.driver, self._resizer.on_change = self.driver, self._launcher.request_soon
+        self._launcher.other_needs = self._resizer.needs
         # The scheduler's hook comes last, because it may change instances itself.
         instances.listeners.append(scheduler.instance_changed)
         scheduler.replica_sets.on_change = scheduler.replica_set_changed
@@ -44,6 +47,7 @@ class Session(Scheduler):
         for start in range(0, len(doubtful), RECONCILE_MAX):
             driver.reconcile(doubtful[start : start + RECONCILE_MAX])
         self._instances.reconciliation.begin(doubtful)
+        self._resizer.subscribed()
         self._launcher.request_soon()
 
     def disconnected(self, driver: Driver) -> None:
@@ -52,13 +56,16 @@ class Session(Scheduler):
         self._scheduler.drains.remove()
 
     def offered(self, driver: Driver, offers: Sequence[Offer]) -> None:
+        self._resizer.offered(offers)
         self._launcher.offered(offers)
 
     def done(self, driver: Driver, call: int) -> None:
+        self._resizer.done(call)
         self._launcher.done(call)
 
     def refused(self, driver: Driver, call: int, reason: str, text: str) -> None:
-        self._launcher.refused(call, reason, text)
+        if not self._resizer.refused(call, reason, text):
+            self._launcher.refused(call, reason, text)
 
     def updated(self, driver: Driver, status: TaskStatus) -> None:
         self._apply(status)
@@ -83,6 +90,7 @@ class Session(Scheduler):
     def _apply(self, status: TaskStatus) -> None:
         instance = self._instances.of_task(status.task_id)
         if instance is not None:
+            self._resizer.updated(status)
             self._instances.update(instance, status)
         elif not is_ended(status.state) and status.state != TaskState.UNKNOWN:
             self._killer.kill((status.task_id,))
