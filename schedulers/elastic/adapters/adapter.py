@@ -123,7 +123,8 @@ class Adapter(ABC, Generic[S]):
         self.settings = settings
         self.http = http  # It has a timeout and ignores proxy variables.
         self.head: Endpoint | None = None  # The control plane sets it before each call.
-        self.max_capacity = Size()  # The largest profile. The control plane sets it as well.
+        self.max_capacity = Size()  # The capacity up to which nodes grow automatically.
+        self.default_capacity = Size()  # The default profile. The control plane sets both.
 
     def head_program(self) -> Program | None:
         """Return the head, or None if the system's server runs elsewhere.
@@ -145,6 +146,10 @@ class Adapter(ABC, Generic[S]):
         Like `client_files`, it is called only while the head, if there is one, is launched.
         """
         return {}
+
+    def profiles_used(self) -> Sequence[str]:
+        """Return the profiles that the settings name. The definition must have them."""
+        return ()
 
     def client_files(self) -> Mapping[str, str]:
         """Return the configuration files of clients by name, for `quorate elastic config`."""

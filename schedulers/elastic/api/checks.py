@@ -1,0 +1,60 @@
+"""Refuse clusters and nodes that can never run, before anything is stored."""
+
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Any
+
+from protocol.messages.values import Constraint
+from schedulers.elastic.adapters.adapter import Adapter, AdapterError
+from schedulers.elastic.definition import Definition, read_constraints, require_profile
+from schedulers.elastic.policy.scaling import explain_no_agent
+from schedulers.elastic.policy.state import ClusterState
+from schedulers.elastic.records import ClusterRecord
+from schedulers.elastic.sizes import Size
+from schedulers.elastic.specs import make_spec
+from schedulers.sdk.http import HttpError
+from schedulers.sdk.placement import Host
+from schedulers.sdk.validation import checked_spec
+
+
+def check_cluster(
+    record: ClusterRecord, adapter: Adapter[Any], roles: Sequence[str], hosts: Sequence[Host] | None
+) -> None:
+    """Raises: HttpError unless the head and a node of each profile in use can run."""
+    definition = record.definition
+    if record.role not in roles:
+        text = f"the scheduler lacks this role; use one of {', '.join(roles)}, or add it by --role"
+        raise HttpError(400, text, field="role")
+    for name in adapter.profiles_used():
+        size = require_profile(definition, name, "settings")
+        check_node(definition, adapter, size, hosts, field=f"profiles.{name}")
+    size = definition.sizes[definition.default_profile]
+    check_node(definition, adapter, size, hosts, field="scaling.profile")
+    try:
+        if (head := adapter.head_program()) is None:
+            return
+        checked_spec(make_spec(record, definition.name, head), roles)
+    except (AdapterError, ValueError) as error:
+        raise HttpError(400, str(error)) from None
+    state = ClusterState(definition, constraints=read_constraints(definition.constraints))
+    if hosts and not state.suitable(hosts, head.size):
+        text = f"the head needs {head.size}, and no suitable agent is that large"
+        raise HttpError(400, text, field="settings")
+
+
+def check_node(
+    definition: Definition,
+    adapter: Adapter[Any],
+    size: Size,
+    hosts: Sequence[Host] | None,
+    constraints: tuple[Constraint, ...] = (),
+    field: str = "profile",
+) -> None:
+    """Raises: HttpError unless a node of this capacity can run on one of the hosts."""
+    if not adapter.can_resize and not (size.cpus and size.mem_mib):
+        text = f"nodes of {definition.kind} cannot grow, so they need both cpus and mem"
+        raise HttpError(400, text, field=field)
+    state = ClusterState(definition, overhead=adapter.node_overhead())
+    state = replace(state, constraints=read_constraints(definition.constraints) + constraints)
+    if reason := explain_no_agent(state, size, hosts):
+        raise HttpError(400, reason, field=field)

@@ -1,0 +1,110 @@
+"""The handlers that create, show, resize and remove clusters."""
+
+import msgspec
+from msgspec.structs import replace
+
+from schedulers.elastic.api import access
+from schedulers.elastic.api.checks import check_cluster, check_node
+from schedulers.elastic.api.views import Json, view_cluster, view_definition
+from schedulers.elastic.definition import Definition, Section, read_definition, require_profile
+from schedulers.elastic.records import ClusterRecord
+from schedulers.elastic.scheduler import ElasticScheduler
+from schedulers.sdk.http import HttpError, Request, Response, json_response, read_json
+
+CLUSTERS_MAX = 100  # each is polled every second
+DEFINITION_BYTES_MAX = 64 << 10  # the spec of each node repeats most of it
+FIXED_FIELDS = ("kind", "home", "image", "user", "role")
+
+
+class ResizeRequest(Section, frozen=True):
+    """The body of a request to resize a node."""
+
+    profile: str
+
+
+def list_clusters(scheduler: ElasticScheduler, request: Request) -> list[Json]:
+    """List the clusters that the caller may view."""
+    return [view_cluster(each) for each in access.visible_clusters(scheduler, request)]
+
+
+def get_cluster(scheduler: ElasticScheduler, request: Request) -> Json:
+    """Show one cluster with its definition."""
+    cluster = access.find_cluster(scheduler, request)
+    return view_cluster(cluster) | {"definition": view_definition(cluster, request.state.caller)}
+
+
+def get_client_files(scheduler: ElasticScheduler, request: Request) -> dict[str, str]:
+    """Return the configuration files of clients. They can repeat the cluster's settings."""
+    cluster = access.find_cluster(scheduler, request)
+    access.require(request, "run", cluster.record)
+    if not cluster.is_ready:
+        raise HttpError(409, f"{cluster.name} is not running yet; see `quorate elastic status`")
+    cluster.find_head()
+    return dict(cluster.adapter.client_files())
+
+
+async def create_cluster(scheduler: ElasticScheduler, request: Request) -> Response:
+    """Create a cluster, or change the definition of one. Running tasks are not restarted."""
+    if len(request.state.body) > DEFINITION_BYTES_MAX:
+        raise HttpError(413, f"a definition has at most {DEFINITION_BYTES_MAX >> 10} KiB")
+    definition, roles = read_definition(read_json(request)), scheduler.term.framework.roles
+    await scheduler.agents.refresh()
+    record = ClusterRecord(definition, definition.role or roles[0], scheduler.now())
+    adapter, known = scheduler.adapter_for(definition), scheduler.clusters.get(definition.name)
+    if record.role in roles:
+        access.require(request, "run", record)
+    check_cluster(record, adapter, roles, scheduler.agents.hosts)
+    if known is None:
+        if len(scheduler.clusters) >= CLUSTERS_MAX or scheduler.store.is_full:
+            raise HttpError(409, "the scheduler has no room for another cluster; remove one")
+        change = "created"
+    else:
+        access.require(request, "run", known.record)
+        _check_change(known.record, definition)
+        change = "unchanged" if definition == known.record.definition else "updated"
+        record = replace(known.record, definition=definition, not_before=0)
+    scheduler.put(record, adapter)
+    cluster = scheduler.clusters[definition.name]
+    access.audit(request, "run", cluster, change)
+    return json_response(view_cluster(cluster) | {"change": change}, 200 if known else 201)
+
+
+def _check_change(old: ClusterRecord, new: Definition) -> None:
+    if old.is_removed:
+        raise HttpError(409, f"the cluster {new.name} is being removed; try again once it is gone")
+    before, after = msgspec.structs.asdict(old.definition), msgspec.structs.asdict(new)
+    for field in FIXED_FIELDS:
+        if before[field] != after[field]:
+            text = f"this field cannot change; run `quorate elastic remove {new.name}` first"
+            raise HttpError(409, text, field=field)
+
+
+def remove_cluster(scheduler: ElasticScheduler, request: Request) -> Response:
+    """Kill all tasks of a cluster, and forget it once they have ended."""
+    cluster = access.find_cluster(scheduler, request)
+    access.require(request, "kill", cluster.record)
+    cluster.update(is_removed=True)
+    cluster.reconcile()
+    access.audit(request, "kill", cluster, "removed")
+    return Response(status_code=202)
+
+
+def resize_node(scheduler: ElasticScheduler, request: Request) -> Response:
+    """Fix a node at a profile. A node that cannot be resized in place is drained and replaced."""
+    cluster, name = access.cluster_to_change(scheduler, request, "run"), request.path_params["node"]
+    profile, definition = read_json(request, ResizeRequest).profile, cluster.record.definition
+    size, node = require_profile(definition, profile), cluster.nodes.get(name)
+    if node is None or not node.stays:
+        text = f"{cluster.name} has no active node {name!r}; `quorate elastic status` lists them"
+        raise HttpError(404, text)
+    hosts, launch = scheduler.agents.hosts, cluster.nodes.launch_of(name)
+    if hosts and launch and cluster.adapter.can_resize:
+        hosts = [each for each in hosts if each.agent_id == launch.agent_id]
+    check_node(definition, cluster.adapter, size, hosts, node.constraints)
+    if cluster.adapter.can_resize or size == node.size:
+        cluster.nodes.update(name, profile=profile, size=size, is_manual=True, is_fixed=True)
+    else:
+        cluster.drain(name)
+        name = cluster.nodes.add(profile, size, is_manual=True, constraints=node.constraints)
+    access.audit(request, "run", cluster, f"resized {node.name} to {profile}")
+    return json_response({"nodes": [name]}, 202)
