@@ -91,7 +91,7 @@ class RecordStream(Response):
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         writing = asyncio.ensure_future(self._write(send))
-        others = (_wait_for_disconnect(receive), self._is_too_slow.wait(), self._send_heartbeats())
+        others = (wait_for_disconnect(receive), self._is_too_slow.wait(), self._send_heartbeats())
         tasks = [writing, *map(asyncio.ensure_future, others)]
         try:
             await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
@@ -105,7 +105,7 @@ class RecordStream(Response):
             log.warning("closing a stream whose client reads too slowly", peer=scope.get("client"))
             if abort := scope.get("state", {}).get(ABORT_CONNECTION):
                 abort()
-                await _wait_for_disconnect(receive)
+                await wait_for_disconnect(receive)
 
     async def _write(self, send: Send) -> None:
         await send({"type": "http.response.start", "status": 200, "headers": self.raw_headers})
@@ -144,6 +144,6 @@ class RecordStream(Response):
             self._callbacks.pop(0)()
 
 
-async def _wait_for_disconnect(receive: Receive) -> None:
+async def wait_for_disconnect(receive: Receive) -> None:
     while (await receive())["type"] != "http.disconnect":
         pass
