@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import random
 import secrets
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import cast
@@ -421,6 +421,17 @@ class Driver:
         steps += [KillTask(each) for each in kills]
         return self._use(offers, Accept(0, ids_of(offers), tuple(steps), _ns(refuse_s)))
 
+    def accept_gang(
+        self, offers: Sequence[Offer | str], launches: Mapping[str, Sequence[TaskDescription]]
+    ) -> int:
+        """Launch tasks on several agents, either all of them or none.
+
+        `launches` has the tasks for each agent ID. The offers must be of one role. The call is
+        otherwise handled like `accept`.
+        """
+        steps = (LaunchTask(task, agent_id=each) for each in launches for task in launches[each])
+        return self._use(offers, Accept(0, ids_of(offers), tuple(steps)))
+
     def decline(self, offers: Sequence[Offer | str], refuse_s: float = 0.0) -> int:
         """Decline offers and filter their resources for `refuse_s` seconds.
 
@@ -446,6 +457,15 @@ class Driver:
         it in `Scheduler.subscribed`.
         """
         return self._call(Request(0, role or self._first_role, tuple(wants)))
+
+    def request_gang(self, wants: Sequence[Want], role: str = "", *, per_agent: int = 0) -> int:
+        """Like `request`, but receive offers only when all of the tasks fit at once.
+
+        The offers arrive in one call of `Scheduler.offered`, and `Offer.gang_counts` has the number
+        of tasks of each want. Launch them with `accept_gang`, which ends the request. `per_agent`
+        limits the number of tasks on one agent.
+        """
+        return self._call(Request(0, role or self._first_role, tuple(wants), True, per_agent))
 
     def revive(self, roles: Sequence[str] = ()) -> int:
         """Resume offers and clear the decline filters for `roles` (default: all roles)."""

@@ -1,7 +1,7 @@
 """A framework's resource request, and the matching of supplies against it."""
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from master.allocator.waiting import WaitingTasks
 from protocol.constraints import HostDescription, is_admitted
@@ -29,10 +29,24 @@ class Want:
         return min(supply.get(name, 0) // amount for name, amount in self.amounts.items())
 
 
+@dataclass(frozen=True, slots=True)
+class Gang:
+    """The state of a request whose tasks are offered all at once."""
+
+    per_agent: int  # The most tasks on one agent, or 0.
+    since_ns: int  # The time of the request.
+    first_later_launch: int  # Tasks from this launch number on have overtaken the gang.
+    offers: frozenset[str] = frozenset()  # The last complete set of offers.
+    held: Mapping[str, Mapping[str, int]] = field(default_factory=dict)  # Amounts by agent.
+    held_until_ns: int = 0
+    check_ns: int = 0  # The time at which the need for a hold is checked again.
+
+
 class Demand:
     """A framework's wants in priority order, and the part of them that open offers cover."""
 
-    def __init__(self, wants: Iterable[Want]) -> None:
+    def __init__(self, wants: Iterable[Want], gang: Gang | None = None) -> None:
+        self.gang = gang
         self.wants = tuple(wants)
         self.counts = [want.count for want in self.wants]  # Tasks not yet launched.
         self._sums = [0] * len(self.wants)  # Tasks covered by all offers.
@@ -59,6 +73,8 @@ class Demand:
     @property
     def left(self) -> list[int]:
         """For each want, the number of tasks that no open offer covers."""
+        if self.gang is not None:
+            return [0 if self._covered else count for count in self.counts]
         return [max(0, all_ - some) for all_, some in zip(self.counts, self._sums, strict=True)]
 
     @property
@@ -70,7 +86,8 @@ class Demand:
         """Return whether `other` equals the unlaunched remainder of this request."""
         mine = [(want.amounts, want.constraints, count) for want, count in self.all_left if count]
         theirs = [(want.amounts, want.constraints, want.count) for want in other.wants]
-        return mine == theirs
+        limits = [each.gang and each.gang.per_agent for each in (self, other)]
+        return mine == theirs and limits[0] == limits[1]
 
     def exceeds(self, before: "Demand | None") -> bool:
         """Return whether this request has a task that the remainder of `before` does not have."""
@@ -111,7 +128,12 @@ class Demand:
         self._sums = [some - less for some, less in zip(self._sums, counts, strict=True)]
 
     def launched(self, amounts: Mapping[str, int]) -> None:
-        """Deduct one launched task from the first want of the same size."""
+        """Deduct one launched task from the first want of the same size.
+
+        A gang's request ends with its first launch, because its tasks may have been combined.
+        """
+        if self.gang is not None:
+            self.counts, self.waiting = [0] * len(self.wants), {}
         for index, want in enumerate(self.wants):
             if self.counts[index] and want.amounts == amounts:
                 self.counts[index] -= 1

@@ -37,12 +37,16 @@ class Candidates(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Hold:
-    """Keeps one task's resources from the frameworks that come after this one in the order."""
+    """Keeps one task's resources from the frameworks that come after this one in the order.
+
+    A hold for a gang keeps them from all frameworks, except in roles below their guarantee.
+    """
 
     framework_id: str
     role: str
     want: Want
     until_ns: int
+    is_for_gang: bool = False
 
     def rest_of(self, supply: Supply) -> Supply:
         """Return the part of the supply that is not held."""
@@ -80,7 +84,7 @@ class Matcher:
         self._contenders = contenders
         self._quota_tracker = quota_tracker
         self.candidates = candidates
-        self.is_withheld = False  # Quotas withheld part of the current supply from some role.
+        self.is_withheld = False  # Quotas or a gang's hold withheld part of the current supply.
         self._lookahead = Lookahead(supplies)
         self._holds = holds
         self._hold: Hold | None = None  # The hold on the current supply.
@@ -97,12 +101,14 @@ class Matcher:
     def next(self, supply: Supply) -> Grant | None:
         """Return the next grant from the supply, or None if no framework takes any of it."""
         roles, only, hold = self._contenders.roles, self._contenders.only, self._hold
-        if hold is not None and only not in (None, (hold.framework_id, hold.role)):
+        if hold and not hold.is_for_gang and only not in (None, (hold.framework_id, hold.role)):
             supply = hold.rest_of(supply)
         if self._quota_tracker is not None and any(self._quota_tracker.lacking_below("").values()):
             lacking = [role for role in roles if self._quota_tracker.owed(role)]
             if lacking and (grant := self._find(supply, lacking, is_owed=True)):
                 return grant
+        if hold is not None and hold.is_for_gang:
+            supply, self.is_withheld = hold.rest_of(supply), True  # The hold may end at any time.
         return self._find(supply, roles)
 
     def _find(self, supply: Supply, roles: Iterable[str], *, is_owed: bool = False) -> Grant | None:
@@ -125,7 +131,7 @@ class Matcher:
                     if is_holder:
                         self._hold = None
                     return Grant(framework_id, role, taken)
-                if hold and is_holder:
+                if hold and is_holder and not hold.is_for_gang:
                     supply = hold.rest_of(supply)
                     part = self._part_for(role, supply, is_owed=is_owed)
         return None

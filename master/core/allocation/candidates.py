@@ -51,6 +51,8 @@ class Candidates:
         if demand is None:
             may = self._may_offer(framework_id, role, supply)
             return supply if may and not self.obstacle(framework_id, role, supply, None) else None
+        if demand.gang is not None:
+            return None  # A gang is served separately, from several agents at once.
         left = self._left.get((framework_id, role))
         if left is None:
             left = self._left[framework_id, role] = demand.left
@@ -133,6 +135,10 @@ class Candidates:
             and self.is_large_enough(role, supply.everything)
             and not self.is_filtered(framework_id, role, supply)
         )
+
+    def part_of(self, role: str, supply: Supply, want: Want, count: int) -> Supply:
+        """Return the part of the supply for `count` tasks."""
+        return self._part(role, supply, supply.everything.quantities, want, count)
 
     def _part(
         self, role: str, supply: Supply, amounts: Mapping[str, int], want: Want, count: int

@@ -1,6 +1,6 @@
 """The allocation pass, which turns free resources into offers."""
 
-from collections.abc import Container, Iterable
+from collections.abc import Container, Iterable, Sequence
 from dataclasses import replace
 from functools import partial
 from itertools import islice
@@ -13,10 +13,13 @@ from master.allocator.supply import Grant, ReservedSupply, Supply
 from master.core.allocation.candidates import Candidates
 from master.core.allocation.demand_state import is_paused
 from master.core.allocation.dirty_agents import IdleAgentsDirty, PassDone
+from master.core.allocation.gang_plans import GangRequest
+from master.core.allocation.gangs import CHECK_NS, GangPass, gang_requests, incomplete_offers
 from master.core.allocation.holds import begin_hold, end_served_holds, holds_in_force
 from master.core.allocation.policies import open_among, policy_of
 from master.core.decision_builder import DecisionBuilder, put
 from master.core.leader_state import AllocatorCached, OfferMade
+from master.core.offers.offers import close_offers
 from master.core.offers.shared_offers import (
     duplicate_offer,
     find_sharers,
@@ -58,6 +61,9 @@ from protocol.resources import EMPTY, Resources
 def run_allocation_pass(builder: DecisionBuilder, state: State) -> None:
     """Offer the free resources of a batch of dirty agents. Further passes handle the rest."""
     soft, settings = state.soft, builder.settings
+    if (gangs := gang_requests(state)) and _serve_gangs(builder, state, gangs):
+        builder.set_timer(TimerKind.ALLOCATION, (), 0)  # The next pass sees the changed offers.
+        return
     touched = tuple(islice(soft.touched, settings.pass_agents_max))
     withheld_before = tuple(islice(soft.withheld, settings.pass_withheld_max))
     agent_ids = tuple(dict.fromkeys((*touched, *withheld_before)))
@@ -87,8 +93,35 @@ def run_allocation_pass(builder: DecisionBuilder, state: State) -> None:
     if soft.offers:
         _schedule_early_rescind(builder, state)
     is_more_withheld = len(withheld_before) < len(soft.withheld)
-    if len(touched) < len(soft.touched) or (result.grants and is_more_withheld):
+    is_left_for_gangs = gangs and touched and idle
+    if (
+        len(touched) < len(soft.touched)
+        or (result.grants and is_more_withheld)
+        or is_left_for_gangs
+    ):
         builder.set_timer(TimerKind.ALLOCATION, (), 0)
+
+
+def _serve_gangs(builder: DecisionBuilder, state: State, requests: Sequence[GangRequest]) -> bool:
+    """Rescind incomplete sets of offers, or make the offers for one gang. Returns if it did."""
+    builder.set_timer(TimerKind.ALLOCATION, (), CHECK_NS)
+    if incomplete := incomplete_offers(requests):
+        close_offers(builder, state, incomplete, send_rescind=True)
+        return True
+    gangs = GangPass(builder, state, requests, partial(_active_supplies, state))
+    ledger = state.soft.ledger or build_allocator(state, builder.settings)
+    found = gangs.find_grant(ledger, holds_in_force(state, builder.now_ns))
+    if found is None:
+        gangs.update_holds()
+        return False
+    offer_ids = []
+    for part, counts in found.parts:
+        offer = _new_offer(builder, state, Grant(*found.request.claim, part))
+        _add_offer(builder, state, offer, counts)
+        builder.mark_dirty(offer.agent_id)
+        offer_ids.append(offer.id)
+    gangs.record_offers(found.request, offer_ids)
+    return True
 
 
 def serve_request(
@@ -194,27 +227,31 @@ def make_offers(
     """Create and return an offer for each grant."""
     made = []
     for grant in grants:
-        supply = grant.supply
-        offer = Offer(
-            id=_next_id(builder, state),
-            framework_id=FrameworkId(grant.framework_id),
-            agent_id=AgentId(supply.agent_id),
-            role=grant.role,
-            resources=supply.everything,
-            made_ns=builder.now_ns,
-            draws=tuple(
-                Draw(each.reservation, each.resources) for each in supply.reserved if each.resources
-            ),
-            volumes=tuple(name for each in supply.reserved for name in each.volumes),
-            is_shared=bool(supply.resources)
-            and not is_revocable
-            and policy_of(state, grant.role).sharers > 1,
-            is_revocable=is_revocable,
-        )
+        offer = _new_offer(builder, state, grant)
+        if is_revocable:
+            offer = replace(offer, is_revocable=True)
+        elif grant.supply.resources and policy_of(state, grant.role).sharers > 1:
+            offer = replace(offer, is_shared=True)
         _add_offer(builder, state, offer)
         made.append(offer)
     _schedule_early_rescind(builder, state)
     return made
+
+
+def _new_offer(builder: DecisionBuilder, state: State, grant: Grant) -> Offer:
+    supply = grant.supply
+    return Offer(
+        id=_next_id(builder, state),
+        framework_id=FrameworkId(grant.framework_id),
+        agent_id=AgentId(supply.agent_id),
+        role=grant.role,
+        resources=supply.everything,
+        made_ns=builder.now_ns,
+        draws=tuple(
+            Draw(each.reservation, each.resources) for each in supply.reserved if each.resources
+        ),
+        volumes=tuple(name for each in supply.reserved for name in each.volumes),
+    )
 
 
 def _schedule_early_rescind(builder: DecisionBuilder, state: State) -> None:
@@ -310,14 +347,18 @@ def allocator_input(state: State, excludes: frozenset[str] = frozenset()) -> All
 
 
 def _supplies(state: State, agent_ids: Iterable[AgentId], candidates: Candidates) -> list[Supply]:
-    """Return the supplies that are worth offering. A disconnected agent may have been removed."""
-    supplies = []
-    for agent_id in agent_ids:
-        if agent_id in state.soft.agent_links and state.agents[agent_id].is_active:
-            supply = supply_of(state, state.agents[agent_id])
-            if supply.reserved or candidates.is_worth_offering(supply.resources):
-                supplies.append(supply)
-    return supplies
+    """Return the supplies that are worth offering."""
+    return [
+        supply
+        for supply in _active_supplies(state, agent_ids)
+        if supply.reserved or candidates.is_worth_offering(supply.resources)
+    ]
+
+
+def _active_supplies(state: State, agent_ids: Iterable[AgentId]) -> list[Supply]:
+    """Return the supplies of the active agents. A disconnected agent may have been removed."""
+    agents = (state.agents[each] for each in agent_ids if each in state.soft.agent_links)
+    return [supply_of(state, agent) for agent in agents if agent.is_active]
 
 
 def supply_of(state: State, agent: Agent) -> Supply:
@@ -373,13 +414,15 @@ def _next_id(builder: DecisionBuilder, state: State) -> OfferId:
     return OfferId(f"o{state.leaderships}-{state.soft.offers_made + builder.offers_made}")
 
 
-def _add_offer(builder: DecisionBuilder, state: State, offer: Offer) -> None:
+def _add_offer(
+    builder: DecisionBuilder, state: State, offer: Offer, gang_counts: tuple[int, ...] = ()
+) -> None:
     builder.soft.append(OfferMade(offer))
     builder.set_timer(TimerKind.OFFER_TIMEOUT, (offer.id,), builder.settings.offer_timeout_ns)
-    put(builder.offers, offer.framework_id, offer_of(state, offer))
+    put(builder.offers, offer.framework_id, offer_of(state, offer, gang_counts))
 
 
-def offer_of(state: State, offer: Offer) -> wire.Offer:
+def offer_of(state: State, offer: Offer, gang_counts: tuple[int, ...] = ()) -> wire.Offer:
     """Convert an offer to its wire form."""
     agent = state.agents[offer.agent_id]
     absence = unavailability_of(state, agent)
@@ -401,6 +444,7 @@ def offer_of(state: State, offer: Offer) -> wire.Offer:
         is_revocable=offer.is_revocable,
         unavailable_ns=absence.from_ns if absence else 0,
         available_ns=absence.until_ns if absence else 0,
+        gang_counts=gang_counts,
     )
 
 

@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from master.allocator.demand import Demand, Want
+from master.allocator.demand import Demand, Gang, Want
 from master.core.allocation.backoff import is_backed_off, try_end_pause
 from master.core.allocation.cycle import serve_request
 from master.core.allocation.demand_state import DemandStated, cover_offers, demand_of
@@ -14,11 +14,13 @@ from master.core.frameworks.filters import check_constraints, check_patterns
 from master.core.leader_state import DeclineFilterExpired
 from master.core.reasons import Reason
 from master.core.records import REVOCABLE_SUFFIX
+from master.core.roles.revocable_pool import takes_only_revocable
 from master.core.settings import Settings
 from master.core.state import State, find_framework
 from master.core.timers import TimerKind
 from master.core.validation import check_count
 from protocol.messages import framework as wire
+from protocol.model.gangs import GANG_AGENTS_MAX
 from protocol.model.ids import FrameworkId
 from protocol.model.quantities import amounts_of, check_quantities
 from protocol.support.decision import Decision, Refused
@@ -42,7 +44,8 @@ def decide_request(
 
     If those do not meet the request, agents that the framework declined earlier are offered too.
 
-    Refuses: UNKNOWN_FRAMEWORK, FRAMEWORK_REMOVED, NOT_ITS_ROLE, BAD_RESOURCES, TOO_MANY, BAD_NAME.
+    Refuses: UNKNOWN_FRAMEWORK, FRAMEWORK_REMOVED, NOT_ITS_ROLE, BAD_RESOURCES, TOO_MANY, BAD_NAME,
+    and for a gang BAD_POLICY and IS_REVOCABLE.
     """
     framework = find_framework(state, command.framework_id)
     if isinstance(framework, Refused):
@@ -51,25 +54,32 @@ def decide_request(
     if role not in framework.roles:
         text = f"framework {framework.id} is not in role {role[:140]!r}"
         return Refused(Reason.NOT_ITS_ROLE, text)
-    if refused := _check_wants(wants):
+    if refused := _check_wants(wants) or _check_gang(state, command):
         return refused
     if framework.id not in state.soft.framework_links or framework.has_left:
         return Decision()
     demand = Demand(
         Want(amounts_of(each.amounts), each.count, each.constraints) for each in wants if each.count
     )
+    if command.request.is_gang and demand.wants:
+        demand.gang = Gang(command.request.per_agent, now_ns, state.launches_next)
     before = demand_of(state, framework.id, role)
     is_growing = demand.exceeds(before)
     filters = _filters_to_clear(state, (framework.id, role), is_growing=is_growing)
-    if before is not None and before.is_same(demand) and not filters:
-        return Decision()
+    if before is not None and before.is_same(demand):
+        if not filters:
+            return Decision()
+        demand.gang = demand.gang and before.gang  # The gang keeps its place in the queue.
     demand.start_waiting(before, now_ns)
     cover_offers(state, framework.id, role, demand)
     builder = DecisionBuilder(now_ns, settings)
     builder.soft.append(DemandStated(framework.id, role, demand))
     if role in framework.suppressed:
         return builder.decision()
-    if policy_of(state, role).is_open:
+    if demand.gang is not None:
+        is_met = False
+        builder.set_timer(TimerKind.ALLOCATION, (), 0)
+    elif policy_of(state, role).is_open:
         is_met = demand.is_met
         builder.soft.append(IdleAgentsDirty(now_ns))  # The role may have reservations to offer.
     else:
@@ -107,6 +117,23 @@ def _filters_to_clear(
         for (name, agent_id), each in state.soft.refusals.get(framework_id, {}).items()
         if name.removesuffix(REVOCABLE_SUFFIX) == role and (is_growing or each.is_default)
     ]
+
+
+def _check_gang(state: State, command: RequestResources) -> Refused | None:
+    request = command.request
+    if not request.is_gang:
+        text = "a limit of tasks per agent needs a gang request"
+        return Refused(Reason.BAD_RESOURCES, text) if request.per_agent else None
+    if policy_of(state, request.role).is_open:
+        text = f"role {request.role} uses transactions; send an all-or-nothing transaction"
+        return Refused(Reason.BAD_POLICY, f"{text}, or request the gang in another role")
+    if takes_only_revocable(state, command.framework_id):
+        return Refused(Reason.IS_REVOCABLE, "a gang cannot use revocable resources")
+    if not all(each.count for each in request.wants):
+        return Refused(Reason.BAD_RESOURCES, "an item of the gang has no tasks; omit it")
+    tasks = sum(each.count for each in request.wants)
+    agents = -(-tasks // request.per_agent) if request.per_agent else 1
+    return check_count("agents in one gang", agents, GANG_AGENTS_MAX)
 
 
 def _check_wants(wants: tuple[wire.Want, ...]) -> Refused | None:

@@ -4,7 +4,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any, TypeAlias
 
-from master.allocator.demand import Demand
+from master.allocator.demand import Demand, Gang
 from master.allocator.matcher import Hold
 from master.core.records import Agent, BackOff, HoldPause, Offer, Preemption
 from master.core.state import State, charge
@@ -31,6 +31,15 @@ class DemandServed:
     framework_id: FrameworkId
     role: str
     tasks: tuple[Resources, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class GangChanged:
+    """The offers or the hold of a gang changed."""
+
+    framework_id: FrameworkId
+    role: str
+    gang: Gang
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,6 +96,7 @@ class FiltersUpdated:
 DemandEvent: TypeAlias = (
     DemandStated
     | DemandServed
+    | GangChanged
     | BackOffSet
     | BackOffCleared
     | PreemptionBegun
@@ -108,6 +118,12 @@ def apply_demand_served(state: State, event: DemandServed) -> None:
         for each in event.tasks:
             demand.launched(each.quantities)
         _sync_allocator(state, event.framework_id, event.role)
+
+
+def apply_gang_changed(state: State, event: GangChanged) -> None:
+    demand = demand_of(state, event.framework_id, event.role)
+    if demand is not None:
+        demand.gang = event.gang
 
 
 def apply_back_off_set(state: State, event: BackOffSet) -> None:
@@ -243,6 +259,7 @@ def _agent_of(state: State, offer: Offer) -> tuple[AgentId, Agent]:
 APPLY: dict[type, Callable[[State, Any], None]] = {
     DemandStated: apply_demand_stated,
     DemandServed: apply_demand_served,
+    GangChanged: apply_gang_changed,
     BackOffSet: apply_back_off_set,
     BackOffCleared: apply_back_off_cleared,
     PreemptionBegun: apply_preemption_begun,

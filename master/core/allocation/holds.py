@@ -20,6 +20,7 @@ from master.core.allocation.demand_state import (
     is_paused,
 )
 from master.core.allocation.eligibility import FrameworkRole, declined_of, obstacle_of
+from master.core.allocation.gangs import gang_holds
 from master.core.allocation.policies import policy_of
 from master.core.decision_builder import DecisionBuilder
 from master.core.records import Agent, HoldPause
@@ -42,7 +43,7 @@ def holds_in_force(state: State, now_ns: int) -> dict[str, Hold]:
         agent_id: hold
         for agent_id, hold in state.soft.holds.items()
         if hold.until_ns > now_ns and _is_needed(state, agent_id, hold)
-    }
+    } | gang_holds(state, now_ns)
 
 
 def end_served_holds(builder: DecisionBuilder, state: State, grants: Sequence[Grant]) -> None:
@@ -71,7 +72,7 @@ def begin_hold(
             return
         demand = demand_of(state, *claim)
         pause = _pause_of(state, claim)
-        if demand is None or claim in served or pause.until_ns > builder.now_ns:
+        if demand is None or demand.gang or claim in served or pause.until_ns > builder.now_ns:
             continue
         want = next(want for want, left in zip(demand.wants, demand.left, strict=True) if left)
         if policy_of(state, role).is_open or not ledger.is_within_limits(role, want.amounts):
@@ -128,7 +129,7 @@ def _is_needed(state: State, agent_id: AgentId, hold: Hold) -> bool:
     """Return whether the agent can be offered and the framework still waits for the task."""
     framework_id, role = _claim_of(hold)
     demand = demand_of(state, framework_id, role)
-    if demand is None or agent_id not in state.soft.agent_links:
+    if demand is None or demand.gang or agent_id not in state.soft.agent_links:
         return False
     framework = state.frameworks[framework_id]
     if framework.has_left or role in framework.suppressed or is_paused(state, framework_id, role):

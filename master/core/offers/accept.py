@@ -117,11 +117,6 @@ class Acceptance:
         self._agent = state.agents[offers[0].agent_id] if offers else None
         self.left = RemainingResources(self._agent, offers)
 
-    @property
-    def launched(self) -> tuple[Resources, ...]:
-        """The resources of each launched task."""
-        return tuple(event.description.resources for event in self._launched.values())
-
     def apply(self, operation: Operation) -> Refused | None:
         """Validate one operation and add it to the decision.
 

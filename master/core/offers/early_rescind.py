@@ -7,6 +7,7 @@ from master.allocator.quota_tracker import QuotaTracker
 from master.allocator.supply import Grant, Supply
 from master.core.allocation.candidates import Candidates
 from master.core.allocation.demand_state import back_off_of, demand_of, is_paused
+from master.core.allocation.gangs import gang_holds
 from master.core.allocation.policies import policy_of
 from master.core.decision_builder import DecisionBuilder
 from master.core.offers.offers import rescind_unanswered
@@ -33,12 +34,13 @@ def on_early_rescind_timer(builder: DecisionBuilder, state: State, key: tuple[st
     if state.quotas:
         quota_tracker = QuotaTracker(state.quotas, charged_by_role(state), state.capacity)
     candidates = Candidates(state, settings, builder.now_ns)
+    held = gang_holds(state, builder.now_ns)
     checks_ns: list[int] = []
     for offer in islice(state.soft.offers.values(), OFFERS_MAX):
         if offer.is_shared or demand_of(state, offer.framework_id, offer.role) is not None:
             continue  # The offer was requested, or it is shared and so blocks no other framework.
         grant = find_waiting_grant(candidates, quota_tracker, offer, waiting)
-        if grant is not None:
+        if grant is not None or offer.agent_id in held:
             yields_ns = yield_deadline_ns(state, offer, settings.offer_yield_ns)
         elif grant := find_waiting_grant(candidates, quota_tracker, offer, idle):
             yields_ns = starvation_deadline_ns(state, offer, grant, settings)
@@ -50,6 +52,8 @@ def on_early_rescind_timer(builder: DecisionBuilder, state: State, key: tuple[st
             checks_ns.append(yields_ns)
             continue
         rescind_unanswered(builder, state, offer)
+        if grant is None:
+            continue  # The gang's hold keeps the resources.
         claim = FrameworkId(grant.framework_id), grant.role
         if claim in idle:
             idle.remove(claim)  # One offer is enough to end its starvation.

@@ -9,9 +9,11 @@ from master.core.allocation.backoff import record_unused, reset_backoff
 from master.core.allocation.demand_state import DemandServed, demand_of
 from master.core.allocation.dirty_agents import IdleAgentsDirty
 from master.core.decision_builder import DecisionBuilder, Outcome, put
+from master.core.events import TaskLaunched
 from master.core.frameworks.call_dedup import CallMade, is_repeated
 from master.core.leader_state import DeclineFilterSet, OfferClosed
 from master.core.offers.accept import Acceptance
+from master.core.offers.gang_launches import is_gang_launch, split_by_agent
 from master.core.offers.shared_offers import group_of
 from master.core.reasons import Reason
 from master.core.records import REVOCABLE_SUFFIX, DeclineFilter, Framework, Offer
@@ -23,6 +25,7 @@ from master.core.tasks.lifecycle import find_task
 from master.core.tasks.waits import record_waits
 from master.core.validation import OFFERS_MAX, OPERATIONS_MAX, check_count, check_duration
 from protocol.messages.framework import Accept, Decline, KillTask, LaunchTask
+from protocol.model.gangs import GANG_AGENTS_MAX
 from protocol.model.ids import FrameworkId, OfferId
 from protocol.model.quantities import format_quantities
 from protocol.resources import Resources
@@ -48,7 +51,8 @@ class DeclineOffers:
 def decide_accept(state: State, command: AcceptOffers, now_ns: int, settings: Settings) -> Outcome:
     """Apply the operations in order to the offers' resources, and decline the remainder.
 
-    Retrying an accept that succeeded has no further effect.
+    Retrying an accept that succeeded has no further effect. The launches of a gang may use the
+    offers of several agents.
 
     Refuses: TOO_MANY, UNKNOWN_OFFER, FOREIGN_OFFER, REPEATED_OFFER, MIXED_OFFERS, BAD_DURATION,
     OFFER_TAKEN, QUOTA_EXCEEDED for a shared offer, and the refusals of `Acceptance`.
@@ -57,8 +61,9 @@ def decide_accept(state: State, command: AcceptOffers, now_ns: int, settings: Se
     if isinstance(framework, Refused):
         return framework
     accept = command.accept
+    is_gang = is_gang_launch(accept)
     refused = (
-        check_count("offers", len(accept.offers), OFFERS_MAX)
+        check_count("offers", len(accept.offers), GANG_AGENTS_MAX if is_gang else OFFERS_MAX)
         or check_count("operations", len(accept.operations), OPERATIONS_MAX)
         or check_duration("decline duration", accept.refuse_ns, settings.refuse_max_ns)
     )
@@ -66,23 +71,22 @@ def decide_accept(state: State, command: AcceptOffers, now_ns: int, settings: Se
         return refused
     if is_repeated(state, framework.id, accept.call, accept.offers):
         return Decision()
-    offers = _find_offers(state, command.framework_id, accept.offers)
+    offers = _find_offers(state, command.framework_id, accept.offers, is_mixed=is_gang)
     if isinstance(offers, Refused):
         is_void = offers.reason is Reason.UNKNOWN_OFFER
         return Decision() if is_void and _is_done(state, framework, accept) else offers
-    if refused := _check_revoked(state, offers):
-        return refused
     builder = DecisionBuilder(now_ns, settings)
-    acceptance = Acceptance(builder, state, framework, offers)
-    for operation in accept.operations:
-        if refused := acceptance.apply(operation):
-            return refused
-    if refused := acceptance.finish() or _check_limits(state, offers, acceptance.launched):
+    launched: dict[str, TaskLaunched] = {}
+    remainders = _apply_operations(builder, state, framework, (accept, offers), launched)
+    if isinstance(remainders, Refused):
+        return remainders
+    tasks = tuple(event.description.resources for event in launched.values())
+    if refused := _check_limits(state, offers, tasks):
         return refused
     record_waits(state, builder.events, now_ns)
     _close_taken(builder, state, offers)
     close_offers(builder, state, accept.offers, send_rescind=False)
-    if offers and (tasks := acceptance.launched):
+    if offers and tasks:
         builder.soft.append(DemandServed(framework.id, offers[0].role, tasks))
     if all(isinstance(each, KillTask) for each in accept.operations):
         record_unused(builder, state, offers)
@@ -90,8 +94,35 @@ def decide_accept(state: State, command: AcceptOffers, now_ns: int, settings: Se
         reset_backoff(builder, state, framework.id, offers[0].role)
     if offers:
         builder.soft.append(CallMade(framework.id, accept.call, offers[0].id))
-        _install_filter(builder, state, (offers[0], acceptance.left.refused), accept.refuse_ns)
+    for remainder in remainders:
+        _install_filter(builder, state, remainder, accept.refuse_ns)
     return builder.decision()
+
+
+def _apply_operations(
+    builder: DecisionBuilder,
+    state: State,
+    framework: Framework,
+    call: tuple[Accept, Sequence[Offer]],
+    launched: dict[str, TaskLaunched],
+) -> list[tuple[Offer, Resources]] | Refused:
+    """Apply the operations, and return an offer and the unused resources of each agent."""
+    parts = split_by_agent(*call)
+    if isinstance(parts, Refused):
+        return parts
+    remainders = []
+    for offers, operations in parts:
+        if refused := _check_revoked(state, offers):
+            return refused
+        acceptance = Acceptance(builder, state, framework, offers, launched)
+        for operation in operations:
+            if refused := acceptance.apply(operation):
+                return refused
+        if refused := acceptance.finish():
+            return refused
+        if offers:
+            remainders.append((offers[0], acceptance.left.refused))
+    return remainders
 
 
 def decide_decline(

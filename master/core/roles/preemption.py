@@ -285,11 +285,11 @@ def _may_wait(state: State) -> bool:
 
 
 def unmet_requests(state: State) -> Iterator[UnmetRequest]:
-    """Yield the unmet requests of the roles that may preempt."""
+    """Yield the unmet requests of the roles that may preempt. Gangs do not preempt."""
     for framework_id, by_role in state.soft.demands.items():
         for role, demand in by_role.items():
             is_suppressed = role in state.frameworks[framework_id].suppressed
-            if is_suppressed or is_paused(state, framework_id, role):
+            if is_suppressed or demand.gang or is_paused(state, framework_id, role):
                 continue
             if policy_of(state, role).reclaims and not takes_only_revocable(state, framework_id):
                 for want, left in zip(demand.wants, demand.left, strict=True):

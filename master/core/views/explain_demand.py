@@ -9,6 +9,8 @@ from master.core.state import State
 from master.core.views.explain_quota import find_quota_block
 from protocol.constraints import format_constraints
 from protocol.messages.operator import Finding
+from protocol.model.gangs import Amounts, amounts_for, place_gang
+from protocol.model.ids import AgentId
 from protocol.model.quantities import format_quantities
 from protocol.support.text import count_of
 
@@ -31,6 +33,8 @@ def explain_demand(
         tasks = count_of(count, "task")
         offered = "all offered" if not left else f"{left} not offered yet"
         yield Finding(role, "DEMAND", f"requests {tasks} of {describe_want(want)}: {offered}")
+    if demand.gang is not None and not demand.is_met:
+        yield from _explain_gang(state, settings, claim, demand)
     for want, _, left in pairs[:WANTS_NAMED_MAX]:
         if not left:
             continue
@@ -38,6 +42,32 @@ def explain_demand(
             yield Finding(role, "SHORTAGE", text)
         if text := find_quota_block(state, role, want):
             yield Finding(role, "QUOTA_BLOCKS", text)
+
+
+def _explain_gang(
+    state: State, settings: Settings, claim: FrameworkRole, demand: Demand
+) -> Iterator[Finding]:
+    """Report whether the gang can ever fit, and whether resources are held for it."""
+    gang, role = demand.gang, claim[1]
+    assert gang is not None
+
+    def is_eligible(want: Want, agent_id: str) -> bool:
+        agent = state.agents[AgentId(agent_id)]
+        has_reservation = bool(agent.reservations)
+        return not obstacle_of(state, settings, claim, agent, want, has_reservation=has_reservation)
+
+    totals: dict[str, Amounts] = {key: each.total.quantities for key, each in state.agents.items()}
+    total = Want(amounts_for(demand.wants, demand.counts), 1)
+    limit = f", at most {gang.per_agent} on one agent" if gang.per_agent else ""
+    subject = f"the gang ({format_quantities(total.amounts)} in total{limit})"
+    if place_gang(demand.wants, gang.per_agent, totals, is_eligible) is None:
+        agents = count_of(len(totals), "agent")
+        yield Finding(role, "GANG_TOO_LARGE", f"{subject} exceeds the cluster's {agents}")
+    elif text := find_quota_block(state, role, total):
+        yield Finding(role, "QUOTA_BLOCKS", text)
+    else:
+        held = f"; {count_of(len(gang.held), 'agent')} held for it" if gang.held else ""
+        yield Finding(role, "GANG_WAITING", f"{subject} waits until all of its tasks fit{held}")
 
 
 def find_shortage(state: State, settings: Settings, claim: FrameworkRole, want: Want) -> str:

@@ -262,12 +262,17 @@ class _Explainer:
         if mismatch := self._mismatch(agent, framework_id, role, supply):
             return mismatch
         hold = self._holds.get(agent.id)
-        if hold is not None and self._comes_after((role, framework_id), hold):
+        if hold is not None and self._is_kept_out((role, framework_id), hold):
             rest = hold.rest_of(supply)
             is_usable = own or self._candidates.is_worth_offering(rest.resources)
             if not is_usable or self._candidates.part_for(framework_id, role, rest) is None:
                 text = f"held for a larger task of {hold.framework_id}, which has a lower share"
+                if hold.is_for_gang:
+                    text = f"held for a gang of {hold.framework_id}, which later tasks overtook"
                 return _AgentReason("HELD", text)
+        demand = demand_of(state, FrameworkId(framework_id), role)
+        if demand is not None and demand.gang is not None:
+            return _AgentReason("FREE", "free: will be offered when the whole gang fits")
         if self._candidates.part_for(framework_id, role, supply) is None:
             refusal = state.soft.refusals.get(FrameworkId(framework_id), {}).get((role, agent.id))
             if refusal is None:  # Quotas leave too little for the request.
@@ -279,9 +284,11 @@ class _Explainer:
             )
         return _AgentReason("FREE", "free: will be offered in fair-share order")
 
-    def _comes_after(self, entry: tuple[str, str], hold: Hold) -> bool:
-        """Return whether a (role, framework) pair comes after the holder in the offer order."""
+    def _is_kept_out(self, entry: tuple[str, str], hold: Hold) -> bool:
+        """Return whether the hold applies to a (role, framework) pair."""
         holder = hold.role, hold.framework_id
+        if hold.is_for_gang:
+            return entry != holder
         return holder in self._order and entry in self._order[self._order.index(holder) + 1 :]
 
     def _mismatch(
