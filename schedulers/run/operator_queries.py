@@ -1,26 +1,14 @@
-"""Operator API queries that `quorate run` uses to locate agents and explain delays."""
+"""Operator API queries that `quorate run` uses to explain delays."""
 
-import getpass
-import socket
 from collections.abc import Collection
 
-from protocol.errors import QuorateError
-from protocol.messages.link import LinkRole
 from protocol.messages.operator import (
-    Explain,
-    Explanation,
-    ListTasks,
     ListVolumes,
-    OperatorMessage,
-    Tasks,
     Volumes,
 )
 from protocol.security.handshake import LinkIdentity
-from protocol.transport.operator_client import OperatorClient
-from schedulers.identity import Framework
-from schedulers.run.log_follower import Source
+from schedulers.task_io.queries import find_findings, query
 
-REQUEST_TIMEOUT_S = 3.0  # The timeout for connecting and for each response.
 # The findings that explain a delay, best first, each with a hint. A job that needs specific ports
 # sends no request, so the masters report only the last two for it.
 QUOTA_HINT = "`quorate quota list` shows the quotas"
@@ -35,27 +23,9 @@ DELAYS = {
 VOLUME_HINT = "`quorate volume list` shows the volumes, and `quorate volume create` creates one"
 
 
-def identify_reader(framework: Framework) -> LinkIdentity:
-    """Return the identity for queries and task output. Raises: ValueError."""
-    secrets, role = framework.credentials, LinkRole.OPERATOR
-    operators = (name for name in secrets.principals if secrets.may(name, role))
-    principal = next(operators, None) or framework.identify().principal
-    return LinkIdentity(role, f"{getpass.getuser()}@{socket.gethostname()}", principal, secrets)
-
-
-async def find_agent(masters: tuple[str, ...], identity: LinkIdentity, source: Source) -> str:
-    """Return the address of the agent that runs the source's task, or "" if it is unknown."""
-    name = f"{source.framework_id}/{source.task_id}"
-    answer = await _query(masters, identity, ListTasks(task=name))
-    views = answer.tasks if isinstance(answer, Tasks) else ()
-    return max(views, key=lambda view: view.status.launch).agent_address if views else ""
-
-
 async def find_shortage(masters: tuple[str, ...], identity: LinkIdentity, framework_id: str) -> str:
     """Return the masters' explanation of a framework's delay with a hint, or "" if none."""
-    answer = await _query(masters, identity, Explain(framework_id=framework_id))
-    findings = answer.findings if isinstance(answer, Explanation) else ()
-    texts = {each.reason: each.text for each in reversed(findings)}
+    texts = await find_findings(masters, identity, framework_id)
     reason = next((each for each in DELAYS if each in texts), "")
     if not reason:
         return ""
@@ -71,7 +41,7 @@ async def find_absent_volume(
     roles: dict[str, dict[str, None]] = {}
     request, is_more = ListVolumes(), True
     while is_more:
-        answer = await _query(masters, identity, request)
+        answer = await query(masters, identity, request)
         if not isinstance(answer, Volumes):
             return None
         for each in answer.volumes:
@@ -88,16 +58,3 @@ async def find_absent_volume(
             )
             return f"role {role} has no volume {name!r}; {why}"
     return ""
-
-
-async def _query(
-    masters: tuple[str, ...], identity: LinkIdentity, request: ListTasks | Explain | ListVolumes
-) -> OperatorMessage | None:
-    try:
-        client = await OperatorClient.connect(masters, identity, REQUEST_TIMEOUT_S)
-        try:
-            return await client.ask(request, REQUEST_TIMEOUT_S)
-        finally:
-            await client.close()
-    except QuorateError:
-        return None

@@ -8,7 +8,7 @@ from protocol.messages.values import AccessRule
 from protocol.model.access import GROUP_PREFIX, expand
 from protocol.security.handshake import LinkIdentity
 from protocol.transport.operator_client import OperatorClient
-from schedulers.run.operator_queries import REQUEST_TIMEOUT_S
+from schedulers.task_io.queries import REQUEST_TIMEOUT_S
 
 LISTED_MAX = 8  # The most roles or users that one piece of advice names.
 

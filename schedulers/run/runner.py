@@ -16,20 +16,19 @@ from protocol.model.task import is_ended
 from protocol.security.handshake import LinkIdentity
 from schedulers.driver import Driver
 from schedulers.identity import Framework
-from schedulers.run.agent_connector import AgentConnector
 from schedulers.run.errors import JournalRefused, TakenOver
 from schedulers.run.job import DETACHED_FAILOVER_S, Job
-from schedulers.run.log_follower import AgentOutput, Source, follow, write_stderr, write_stdout
 from schedulers.run.operator_queries import (
     AGENTS_HINT,
     find_absent_volume,
-    find_agent,
     find_shortage,
-    identify_reader,
 )
 from schedulers.run.permissions import advise_after_refusal
 from schedulers.run.progress import ProgressPrinter
 from schedulers.run.scheduler import JobScheduler
+from schedulers.task_io.agent_connector import AgentConnector
+from schedulers.task_io.log_follower import AgentOutput, Source, follow, write_stderr, write_stdout
+from schedulers.task_io.queries import find_agent, identify_reader
 
 if TYPE_CHECKING:  # Only durable jobs need this import, which slows start-up.
     from schedulers.run.run_journal import RunJournal

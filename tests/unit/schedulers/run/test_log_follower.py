@@ -16,7 +16,7 @@ from protocol.messages.operator import Failed, FileChunk, ReadFile
 from protocol.security.handshake import LinkIdentity
 from protocol.transport.connection import Peer
 from protocol.transport.server import Server, ServerConfig
-from schedulers.run.log_follower import AgentOutput, LineWriter, Source, follow
+from schedulers.task_io.log_follower import AgentOutput, LineWriter, Source, follow
 
 
 class FileServer:

@@ -6,6 +6,7 @@ import pytest
 
 from protocol.messages.operator import Explanation, Finding
 from schedulers.run import operator_queries
+from schedulers.task_io import queries
 
 SHORTAGE = Finding("web", "SHORTAGE", "no agent offers cpus:2")
 QUOTA = Finding("web", "QUOTA_BLOCKS", "the quota of role web limits it to cpus:1")
@@ -25,5 +26,5 @@ def test_delay_is_explained_with_a_hint(monkeypatch, findings, expected):
     async def query(masters, identity, request):
         return Explanation(0, findings)
 
-    monkeypatch.setattr(operator_queries, "_query", query)
+    monkeypatch.setattr(queries, "query", query)
     assert asyncio.run(operator_queries.find_shortage((), None, "fw-1")) == expected

@@ -1,4 +1,4 @@
-"""Opens the connections over which `quorate run` reads its tasks' output."""
+"""Opens the connections over which a scheduler reaches its tasks' output and input."""
 
 import asyncio
 
@@ -7,7 +7,7 @@ from protocol.messages.operator import IssueGrant
 from protocol.security.handshake import LinkIdentity
 from protocol.transport.agent_client import connect_with_grant
 from protocol.transport.operator_client import OperatorClient
-from schedulers.run.log_follower import GIVE_UP_S, REQUEST_TIMEOUT_S, Source
+from schedulers.task_io.log_follower import GIVE_UP_S, REQUEST_TIMEOUT_S, Source
 
 
 class AgentConnector:
@@ -21,15 +21,19 @@ class AgentConnector:
 
     async def connect(self, agent_id: str, address: str, source: Source) -> OperatorClient:
         """Return a client that may read the source's file. Raises: Denied, Unavailable."""
-        masters = await self._open_masters()
-        if masters is None:
-            return await OperatorClient.connect_agent(address, self._identity, GIVE_UP_S)
         request = IssueGrant(
             action="logs",
             framework_id=source.framework_id,
             task_id=source.task_id,
             agent_id=agent_id,
         )
+        return await self.connect_for(request, address)
+
+    async def connect_for(self, request: IssueGrant, address: str) -> OperatorClient:
+        """Return a client that has this grant. Raises: Denied, Unavailable."""
+        masters = await self._open_masters()
+        if masters is None:
+            return await OperatorClient.connect_agent(address, self._identity, GIVE_UP_S)
         return await connect_with_grant(masters, self._identity, request, address, GIVE_UP_S)
 
     async def close(self) -> None:

@@ -1,0 +1,1 @@
+"""The connections over which a scheduler reaches the output and input of its tasks."""
