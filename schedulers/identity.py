@@ -50,6 +50,9 @@ class Framework:
     - `principal`, `credentials`: the identity and the secrets for authentication. The default
       principal is the first one that may act as a framework.
     - `labels`: key-value pairs that describe the framework.
+    - `capabilities`: the names of features that it declares. The masters only list them.
+    - `web_url`: the http or https address of its own web page.
+    - `opaque`: up to 64 KiB that the masters store and list with it, but do not interpret.
     - `filters`: if a role has filters, an offer in that role must match one of them.
     - `revocable`: whether the framework receives revocable resources.
     - `is_region_aware`: whether it also receives offers from agents outside the masters' region.
@@ -75,6 +78,9 @@ class Framework:
     revocable: Revocable = Revocable.REFUSED
     is_region_aware: bool = False
     epoch: int = 0
+    capabilities: tuple[str, ...] = ()
+    web_url: str = ""
+    opaque: bytes = b""
 
     def __post_init__(self) -> None:
         if self.masters is not _NO_MASTERS:
@@ -108,6 +114,9 @@ class Framework:
             revocable=self.revocable,
             is_region_aware=self.is_region_aware,
             epoch=self.epoch,
+            capabilities=self.capabilities,
+            web_url=self.web_url,
+            opaque=self.opaque,
         )
 
     def identify(self) -> LinkIdentity:

@@ -1,17 +1,11 @@
-"""Snapshot encoding, state digests and the version of the log format.
+"""Snapshot encoding and state digests."""
 
-An event or event field that is added after a release belongs to the next log version. Raise
-`VERSION`, and add an entry to `SINCE` that returns the version which the event requires. Such an
-event is written only when all masters support that version.
-"""
-
-from collections.abc import Callable
 from dataclasses import replace
-from typing import Any
 
 import msgspec
 
-from master.core import events
+from master.core.log_versions import SINCE as SINCE
+from master.core.log_versions import VERSION as VERSION
 from master.core.state import LeaderState, State
 from master.core.validation import estimate_description_bytes
 from rlog.core.digest import digest_of
@@ -57,23 +51,3 @@ def _count_tasks(state: State) -> None:
 def digest(state: State) -> str:
     """Return a digest that two states share if and only if their durable parts are equal."""
     return digest_of(replace(state, soft=LeaderState()))
-
-
-_OF_VERSION_2 = (
-    events.UserAdded,
-    events.UserRotated,
-    events.UserRemoved,
-    events.GroupsSet,
-    events.RuleSet,
-    events.RulesEnforced,
-    events.JoinTokenCreated,
-    events.JoinTokenRemoved,
-    events.AgentJoined,
-    events.AuditRecorded,
-)
-
-VERSION = 2
-SINCE: dict[type, Callable[[Any], int]] = {
-    events.LogUpgraded: lambda event: event.version,
-    **dict.fromkeys(_OF_VERSION_2, lambda event: 2),
-}

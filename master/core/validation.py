@@ -121,10 +121,10 @@ def check_description(description: TaskDescription, settings: Settings) -> Refus
         return Refused(Reason.BAD_ID, f"task id {task_id[:140]!r}: {error}")
     if refused := check_resources(f"task {task_id}", description.resources):
         return refused
-    for name in ("cpus", "mem"):
-        if name not in description.resources.scalars:
-            text = f"task {task_id} requests no {name}; every task needs cpus and mem"
-            return Refused(Reason.BAD_RESOURCES, text)
+    execution = description.execution
+    if not (description.resources or execution.is_executor or execution.executor):
+        text = f"task {task_id} requests no resources; give it cpus and mem"
+        return Refused(Reason.BAD_RESOURCES, text)
     for name in description.resources.scalars:
         if name.startswith(DISKS):
             text = f"task {task_id} requests {name} directly; reserve it and create a volume"
@@ -249,6 +249,7 @@ def estimate_description_bytes(description: TaskDescription) -> int:
     for items in description.resources.sets.values():
         weight += sum(map(estimate_text_bytes, items))
     weight += len(description.execution.data) + estimate_text_bytes(description.execution.executor)
+    weight += len(description.opaque)
     return weight + 16 * sum(map(len, description.resources.ranges.values()))
 
 

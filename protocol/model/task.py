@@ -40,6 +40,9 @@ def describe_check(check: Check) -> str:
     return text.removesuffix(":")
 
 
+# As the first word of a command, this stands for the interpreter of `Container.has_runtime`.
+RUNTIME_PYTHON = "$QUORATE_PYTHON"
+
 GROUP_MAX = 64  # Tasks per group.
 
 

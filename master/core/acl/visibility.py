@@ -58,6 +58,7 @@ def show_description(rights: Rights, role: str, description: TaskDescription) ->
         uris=tuple(replace(each, value=redact_secrets(each.value)) for each in description.uris),
         container=replace(container, image=image),
         execution=replace(description.execution, data=b""),
+        opaque=b"",
     )
 
 

@@ -75,7 +75,9 @@ def decide_register(
         return refused
     agent = state.agents.get(agent_id)
     builder = DecisionBuilder(now_ns, settings)
-    recorder = StatusRecorder(builder, state)
+    # An agent with other resources may fit only after its ended tasks have been recorded.
+    is_resized = agent is not None and agent.total != register.resources
+    recorder = StatusRecorder(builder, state, may_skip=is_resized)
     remaining = _reconcile_tasks(builder, recorder, state, register)
     if recorder.is_full:
         return builder.decision(ToBeContinued())

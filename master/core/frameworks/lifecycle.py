@@ -15,6 +15,7 @@ from master.core.events import (
     FrameworkSubscribed,
 )
 from master.core.frameworks.filters import check_filters
+from master.core.frameworks.validation import check_framework_details
 from master.core.leader_state import (
     DeclineFiltersCleared,
     FrameworkAttached,
@@ -35,10 +36,12 @@ from master.core.validation import check_subscribe, check_texts
 from protocol.messages.framework import Subscribe, Subscribed
 from protocol.messages.values import TaskReason, TaskStatus
 from protocol.model.ids import FrameworkId, task_key
+from protocol.model.status_details import measure_details
 from protocol.support.decision import Decision, Refused
 
 KILL_BATCH_MAX = 2000  # Kills scheduled per decision when a framework is removed.
 RESEND_BATCH_MAX = 1000  # Unacknowledged updates resent per batch after a resubscription.
+RESEND_UNIT_BYTES = 1024  # This many bytes of an executor's data count as one more update.
 RESEND_INTERVAL_NS = SECOND_NS // 10  # Interval between those batches.
 
 
@@ -89,8 +92,10 @@ def decide_subscribe(
     with a higher epoch has subscribed, and the refusals of `check_subscribe` and `check_filters`.
     """
     subscribe = command.subscribe
-    refused = check_subscribe(subscribe, settings) or check_filters(
-        subscribe.filters, subscribe.roles
+    refused = (
+        check_subscribe(subscribe, settings)
+        or check_framework_details(subscribe)
+        or check_filters(subscribe.filters, subscribe.roles)
     )
     if refused:
         return refused
@@ -121,6 +126,9 @@ def decide_subscribe(
             failover_timeout_ns=subscribe.failover_timeout_ns,
             labels=subscribe.labels,
             epoch=subscribe.epoch,
+            capabilities=tuple(dict.fromkeys(subscribe.capabilities)),
+            web_url=subscribe.web_url,
+            opaque=subscribe.opaque,
         )
     )
     builder.soft.append(_attachment(framework_id, command))
@@ -263,6 +271,9 @@ def apply_framework_subscribed(state: State, event: FrameworkSubscribed) -> None
             labels=event.labels,
             subscribed_ns=state.now_ns,
             epoch=event.epoch,
+            capabilities=event.capabilities,
+            web_url=event.web_url,
+            opaque=event.opaque,
         )
         state.frameworks[framework_id] = framework
         if event.token:
@@ -274,6 +285,8 @@ def apply_framework_subscribed(state: State, event: FrameworkSubscribed) -> None
     framework.name, framework.user, framework.hostname = event.name, event.user, event.hostname
     framework.roles, framework.labels, framework.epoch = event.roles, event.labels, event.epoch
     framework.failover_timeout_ns = event.failover_timeout_ns
+    framework.capabilities, framework.web_url = event.capabilities, event.web_url
+    framework.opaque = event.opaque
     framework.suppressed = tuple(role for role in framework.suppressed if role in event.roles)
     framework.subscribed_ns = state.now_ns
     framework.is_connected, framework.disconnected_ns = True, 0
@@ -343,4 +356,4 @@ def _schedule_resends(builder: DecisionBuilder, state: State, framework: Framewo
         if pending := state.tasks[key].pending:
             after_ns = before // RESEND_BATCH_MAX * RESEND_INTERVAL_NS
             builder.set_timer(TimerKind.UPDATE_RETRY, (key,), after_ns)
-            before += len(pending)
+            before += sum(1 + measure_details(each) // RESEND_UNIT_BYTES for each in pending)

@@ -9,6 +9,7 @@ from master.core.reservations.expiry import is_over
 from master.core.restore_offset import offset_of
 from master.core.state import State
 from master.core.tasks.agent_commands import acknowledgement_of, schedule_update_retry
+from master.core.tasks.back_pressure import is_backlogged, requires_every_status
 from master.core.tasks.kill_causes import describe_kill
 from master.core.tasks.waits import USAGE_VERSION
 from master.core.timers import TimerKind
@@ -16,6 +17,7 @@ from master.core.validation import estimate_text_bytes
 from protocol.messages.agent import Kill
 from protocol.messages.values import TASK_TOTALS_UNSET, TaskReason, TaskState, TaskStatus
 from protocol.model.ids import AgentId, TaskKey, task_key
+from protocol.model.status_details import measure_details, without_details
 from protocol.model.task import TERMINAL
 
 # An agent's reports must not decrease in rank. Only the master assigns the states not listed here.
@@ -31,6 +33,7 @@ RANKS = {
     TaskState.DROPPED: 4,
 }
 MESSAGE_CHARACTERS_MAX = 1024  # A message is stored in the log and in up to 16 pending updates.
+DETAILS_VERSION = 2  # An older log does not hold the data and labels of statuses.
 STATUS_BYTES_MAX = 256 << 10  # Status bytes per decision, which must fit in one log entry.
 
 
@@ -47,7 +50,9 @@ class Progress:
 class StatusRecorder:
     """Adds task statuses to a decision, preserving their order for each task."""
 
-    def __init__(self, builder: DecisionBuilder, state: State) -> None:
+    def __init__(self, builder: DecisionBuilder, state: State, *, may_skip: bool = False) -> None:
+        """With `may_skip`, a status counts even if earlier ones of an executor are missing."""
+        self._may_skip = may_skip
         self._builder = builder
         self._state = state
         self._progress: dict[TaskKey, Progress] = {}
@@ -95,11 +100,17 @@ class StatusRecorder:
             else:
                 put(self._builder.kills, agent_id, _stray_kill(status))
             return
-        self._acknowledge(agent_id, status)
+        progress = self.progress_of(task)
+        has_gap = status.sequence > progress.agent_sequence + 1
+        if has_gap and not self._may_skip and requires_every_status(self._state, task):
+            return
+        pending = len(task.pending) + progress.updates_made - task.updates_made
+        pending += status.sequence > progress.agent_sequence
+        if status.state in TERMINAL or not is_backlogged(task, pending):
+            self._acknowledge(agent_id, status)
         self._record_resize(task, status)
         if status.sequence <= task.agent_sequence:
             return  # A duplicate. A reregistering agent resends the status of every task.
-        progress = self.progress_of(task)
         rank = RANKS.get(status.state, 0)
         is_new = status.sequence > progress.agent_sequence
         if is_new and rank > 0 and rank >= RANKS[progress.reported]:
@@ -114,7 +125,7 @@ class StatusRecorder:
     def infer(self, task: Task, state: TaskState, reason: TaskReason, message: str) -> None:
         """Record and forward a state that the master itself has determined."""
         status = replace(
-            task.status,
+            without_details(task.status),
             state=state,
             reason=reason,
             message=message,
@@ -146,6 +157,8 @@ class StatusRecorder:
         progress = self.progress_of(task)
         assert progress.state not in TERMINAL
         status = self._with_totals(task, status)
+        if self._state.version < DETAILS_VERSION:
+            status = without_details(status)
         progress.state = status.state
         progress.updates_made += 1
         self._status_bytes += estimate_status_bytes(status)
@@ -189,7 +202,7 @@ class StatusRecorder:
 def estimate_status_bytes(status: TaskStatus) -> int:
     """Return a generous estimate of a status's size in the log."""
     texts = (status.framework_id, status.task_id, status.agent_id, status.message)
-    return 176 + sum(map(estimate_text_bytes, texts))
+    return 200 + sum(map(estimate_text_bytes, texts)) + measure_details(status)
 
 
 def number_status(status: TaskStatus, sequence: int) -> TaskStatus:

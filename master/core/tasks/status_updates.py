@@ -1,9 +1,9 @@
 """Stores status updates until the framework acknowledges them, and keeps the task history."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import islice
 
-from master.core.decision_builder import DecisionBuilder, Outcome
+from master.core.decision_builder import DecisionBuilder, Outcome, put
 from master.core.events import TaskUpdated, UpdateAcknowledged
 from master.core.reasons import Reason
 from master.core.records import Framework, Task
@@ -11,10 +11,12 @@ from master.core.restore_offset import offset_of
 from master.core.roles.accounting import credit_task
 from master.core.settings import Settings
 from master.core.state import State, credit
+from master.core.tasks.back_pressure import is_backlogged
 from master.core.tasks.status_transitions import StatusRecorder, number_status
 from master.core.validation import estimate_description_bytes
+from protocol.messages.agent import StatusAcknowledgement
 from protocol.messages.framework import Acknowledgement
-from protocol.messages.values import TaskDescription, TaskStatus
+from protocol.messages.values import Execution, TaskDescription, TaskStatus
 from protocol.model.ids import AgentId, FrameworkId, TaskKey, task_key
 from protocol.resources import Resources
 from protocol.support.decision import Decision, Refused
@@ -81,7 +83,27 @@ def decide_acknowledge(
             acknowledged[task.key] = UpdateAcknowledged(
                 command.framework_id, each.task_id, each.launch, sequence
             )
-    return Decision(events=tuple(acknowledged.values()))
+    released = [
+        task
+        for key, event in acknowledged.items()
+        if _ends_backlog(task := state.tasks[key], event.sequence)
+    ]
+    if not released:
+        return Decision(events=tuple(acknowledged.values()))
+    builder = DecisionBuilder(now_ns, settings)
+    builder.events += acknowledged.values()
+    for task in released:
+        names = (task.framework_id, task.task_id, task.launch)
+        withheld = StatusAcknowledgement(*names, task.agent_sequence)
+        put(builder.acknowledgements, task.agent_id, withheld)
+    return builder.decision()
+
+
+def _ends_backlog(task: Task, sequence: int) -> bool:
+    """Return whether the task's agent may continue once the updates up to `sequence` are gone."""
+    if task.is_ended or not is_backlogged(task, len(task.pending)):
+        return False
+    return not is_backlogged(task, sum(each.sequence > sequence for each in task.pending))
 
 
 def apply_task_updated(state: State, event: TaskUpdated) -> None:
@@ -99,6 +121,8 @@ def apply_task_updated(state: State, event: TaskUpdated) -> None:
     task.status = number_status(status, task.updates_made)
     if not framework.is_removed:
         task.pending = (*task.pending[: PENDING_MAX - 1], task.status)
+    if status.data:  # Data is only delivered. Listings and reconciliation results omit it.
+        task.status = replace(task.status, data=b"")
     if task.is_ended:
         _end(state, framework, task)
     else:
@@ -144,7 +168,10 @@ def abridge(description: TaskDescription) -> TaskDescription:
             break
         command.append(argument if len(argument) <= left else argument[: left - 1] + "…")
         left -= len(argument) + 1
+    # Only descriptions of log version 2 keep this, because all masters must hold the same state.
+    is_new = description.opaque or description.container.has_runtime
     return TaskDescription(
+        execution=replace(description.execution, data=b"") if is_new else Execution(),
         task_id=description.task_id,
         name=description.name,
         command=tuple(command),

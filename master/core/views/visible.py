@@ -113,6 +113,7 @@ def _show_framework(state: State, rights: Rights, view: FrameworkView) -> Framew
     return replace(
         view,
         roles=tuple(filter(rights.sees, view.roles)),
+        opaque=b"",  # It may name the other roles.
         tasks=sum(not each.is_ended and _cached(seen, each.role, rights) for each in tasks),
         offers=sum(_cached(seen, each.role, rights) for each in offers),
         allocated=_sum_visible(rights, framework.allocated.items()),
