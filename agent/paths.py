@@ -7,6 +7,8 @@
   port                              the last listening port, reused after a restart
   usage                             counted usage of each container, for the next start
   cache/                            the fetcher cache
+  archives/                         archives that are unpacked once and shared by tasks
+  runtime/                          the Python environment that tasks may ask for
   images/                           the image store
   roots/<launch>/                   writable layer of an image, or a container's /tmp and /var/tmp
   etc/                              the containers' copies of /etc/hosts and /etc/resolv.conf
@@ -56,6 +58,8 @@ class Paths:
         self.containers = self.work_dir / "containers"
         self.sandboxes = self.work_dir / "sandboxes"
         self.cache = self.work_dir / "cache"
+        self.archives = self.work_dir / "archives"
+        self.runtime = self.work_dir / "runtime"
         self.images = self.work_dir / "images"
         self.roots = self.work_dir / "roots"
         self.volumes = self.work_dir / "volumes"

@@ -7,32 +7,38 @@ agent, resends unacknowledged status updates, and reconnects when the agent rest
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import os
-import socket
-from collections.abc import Mapping
-from dataclasses import dataclass, field
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 
-from protocol.codecs.executor import decode_executor_message, encode_executor_message
-from protocol.errors import Malformed
 from protocol.messages.executor import (
-    ExecutorAcknowledge,
     ExecutorMessage,
     ExecutorNote,
     ExecutorStatus,
-    ExecutorSubscribed,
     KillInExecutor,
     LaunchInExecutor,
     ShutdownExecutor,
-    SubscribeExecutor,
 )
-from protocol.messages.values import TaskDescription, TaskState
-from protocol.transport.streams import read_content
+from protocol.messages.values import Label, TaskDescription, TaskState
+from schedulers.executor_session import MESSAGE_CHARACTERS_MAX as MESSAGE_CHARACTERS_MAX
+from schedulers.executor_session import SOCKET as SOCKET
+from schedulers.executor_session import ExecutorSession
 
-SOCKET = "executor.sock"
-RETRY_S_MIN, RETRY_S_MAX = 0.05, 2.0  # Bounds of the reconnection backoff.
-MESSAGE_CHARACTERS_MAX = 500
-PENDING_MAX = 64  # The limit on unacknowledged statuses per task.
+
+@dataclass(frozen=True, slots=True)
+class TaskResult:
+    """The terminal status that `Executor.run` returns for a task.
+
+    - `message`: a text for people, which is truncated to 500 characters.
+    - `data`: up to 384 KiB for the scheduler, which finds them in `TaskStatus.data`.
+    - `labels`: up to 16 KiB of key-value pairs, which listings also show.
+    - `is_failed`: the task ends as FAILED instead of FINISHED.
+    """
+
+    message: str = ""
+    data: bytes = b""
+    labels: tuple[Label, ...] = ()
+    is_failed: bool = False
 
 
 class Executor:
@@ -44,13 +50,13 @@ class Executor:
 
     link: AgentConnection
 
-    async def run(self, task: TaskDescription) -> str | None:
+    async def run(self, task: TaskDescription) -> TaskResult | str | None:
         """Run one task. The task is reported as RUNNING when this method is called.
 
         If the method returns, the task is FINISHED, and the returned text becomes the status
-        message. If it raises an exception, the task is FAILED. A kill or a shutdown cancels the
-        coroutine, and the task is then KILLED. The method must stop any work that it started when
-        it is cancelled.
+        message. Return a `TaskResult` to add data or labels. If the method raises an exception, the
+        task is FAILED. A kill or a shutdown cancels the coroutine, and the task is then KILLED. The
+        method must stop any work that it started when it is cancelled.
 
         Mesos: `launchTask`. Cancellation replaces `killTask` and `shutdown`.
         """
@@ -69,14 +75,12 @@ class Executor:
         """Deprecated alias of `framework_message`."""
 
 
-@dataclass(slots=True)
+@dataclass(frozen=True, slots=True)
 class _Run:
-    """The state of one launch, kept until the agent acknowledges its terminal status."""
+    """A task that has not ended."""
 
-    description: TaskDescription
-    work: asyncio.Future[str | None] | None
-    sequence: int = 0
-    pending: list[ExecutorStatus] = field(default_factory=list)
+    task_id: str
+    work: asyncio.Future[TaskResult | str | None]
 
 
 class AgentConnection:
@@ -90,12 +94,9 @@ class AgentConnection:
         """
         environment = os.environ if environment is None else environment
         self._executor = executor
-        self._token = environment["QUORATE_EXECUTOR_TOKEN"]
-        self._sandbox = environment["QUORATE_SANDBOX"]
+        self._session = ExecutorSession(self._handle, environment)
         self._runs: dict[int, _Run] = {}
-        self._writer: asyncio.StreamWriter | None = None
         self._is_ending = False
-        self._stopped = asyncio.Event()
         executor.link = self
 
     async def serve(self) -> None:
@@ -104,22 +105,7 @@ class AgentConnection:
         On shutdown it cancels all tasks, and returns when the agent has acknowledged their terminal
         statuses.
         """
-        stopped = asyncio.ensure_future(self._stopped.wait())
-        pause_s = RETRY_S_MIN
-        while not self._stopped.is_set():
-            session = asyncio.ensure_future(self._serve_connection())
-            await asyncio.wait((session, stopped), return_when=asyncio.FIRST_COMPLETED)
-            session.cancel()
-            pause_s = min(2 * pause_s, RETRY_S_MAX)
-            with contextlib.suppress(asyncio.CancelledError, OSError, EOFError, Malformed):
-                if await session:
-                    pause_s = RETRY_S_MIN
-            with contextlib.suppress(TimeoutError):
-                await asyncio.wait_for(asyncio.shield(stopped), pause_s)
-        if self._writer is not None:
-            self._writer.close()
-            with contextlib.suppress(OSError):
-                await self._writer.wait_closed()
+        await self._session.serve()
 
     def tell(self, content: bytes) -> None:
         """Deprecated alias of `send_message`."""
@@ -130,114 +116,74 @@ class AgentConnection:
 
         The message is dropped if the agent is disconnected, and it is never retried.
         """
-        self._send(ExecutorNote(content))
+        self._session.send(ExecutorNote(content))
 
-    def progress(self, task: TaskDescription, message: str) -> None:
-        """Send a RUNNING status update with this message, truncated to 500 characters.
+    def progress(
+        self,
+        task: TaskDescription,
+        message: str = "",
+        *,
+        data: bytes = b"",
+        labels: Sequence[Label] = (),
+    ) -> None:
+        """Send a RUNNING status update. The arguments are those of `TaskResult`.
 
+        Updates wait in this process while the scheduler is behind, so await `drain` between many.
         The call has no effect if the task has ended.
+
+        Raises: ValueError if the data or the labels are too large.
         """
-        for launch, run in self._runs.items():
-            if run.description.task_id == task.task_id and run.work is not None:
-                self._report(launch, TaskState.RUNNING, message)
+        for launch in self._launches_of(task):
+            state = TaskState.RUNNING
+            self._session.report(ExecutorStatus(launch, 0, state, message, data, tuple(labels)))
 
-    async def _serve_connection(self) -> bool:
-        """Serve one connection until it closes. Return whether the subscription succeeded."""
-        reader, writer = await asyncio.open_unix_connection(sock=self._connect())
-        writer.write(encode_executor_message(SubscribeExecutor(self._token, tuple(self._runs))))
-        try:
-            while content := await read_content(reader):
-                message = decode_executor_message(content)
-                if isinstance(message, ExecutorSubscribed):
-                    self._writer = writer
-                    for run in self._runs.values():
-                        for status in run.pending:
-                            self._send(status)
-                else:
-                    self._handle(message)
-            return self._writer is writer
-        finally:
-            if not self._stopped.is_set():
-                self._writer = None
-                writer.close()
+    async def drain(self, task: TaskDescription) -> None:
+        """Wait until only a few of the task's status updates are still waiting in this process."""
+        for launch in self._launches_of(task):
+            await self._session.drain(launch)
 
-    def _connect(self) -> socket.socket:
-        """Connect through a directory descriptor, which avoids the length limit of socket paths."""
-        client = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
-        directory = os.open(self._sandbox, os.O_RDONLY | os.O_DIRECTORY)
-        try:
-            client.connect(f"/proc/self/fd/{directory}/{SOCKET}")
-        except OSError:
-            client.close()
-            raise
-        finally:
-            os.close(directory)
-        client.setblocking(False)
-        return client
+    def _launches_of(self, task: TaskDescription) -> list[int]:
+        return [launch for launch, run in self._runs.items() if run.task_id == task.task_id]
 
     def _handle(self, message: ExecutorMessage) -> None:
         match message:
             case LaunchInExecutor(launch, description):
-                if launch not in self._runs:
-                    self._start(launch, description)
-            case KillInExecutor(launch):
-                self._cancel(launch)
-            case ExecutorAcknowledge(launch, sequence):
-                self._acknowledged(launch, sequence)
+                work = asyncio.ensure_future(self._executor.run(description))
+                self._runs[launch] = _Run(description.task_id, work)
+                self._session.report(ExecutorStatus(launch, 0, TaskState.RUNNING))
+                work.add_done_callback(lambda work: self._end(launch))
+            case KillInExecutor(launch) if launch in self._runs:
+                self._runs[launch].work.cancel()
             case ExecutorNote(content):
                 self._executor.framework_message(content)
             case ShutdownExecutor():
                 self._is_ending = True
-                for launch in self._runs:
-                    self._cancel(launch)
-                self._stop_if_idle()
+                for run in self._runs.values():
+                    run.work.cancel()
+        if self._is_ending and self._session.is_idle:
+            self._session.stop()
 
-    def _cancel(self, launch: int) -> None:
-        run = self._runs.get(launch)
-        if run is not None and run.work is not None:
-            run.work.cancel()
-
-    def _start(self, launch: int, description: TaskDescription) -> None:
-        work = asyncio.ensure_future(self._executor.run(description))
-        run = self._runs[launch] = _Run(description, work)
-        self._report(launch, TaskState.RUNNING, "")
-
-        def end(work: asyncio.Future[str | None]) -> None:
-            run.work = None
-            if work.cancelled():  # The coroutine may never have started.
-                self._report(launch, TaskState.KILLED, "")
-            elif error := work.exception():
-                self._report(launch, TaskState.FAILED, f"{type(error).__name__}: {error}")
-            else:
-                self._report(launch, TaskState.FINISHED, work.result() or "")
-
-        work.add_done_callback(end)
-
-    def _report(self, launch: int, state: TaskState, message: str) -> None:
-        run = self._runs[launch]
-        run.sequence += 1
-        status = ExecutorStatus(launch, run.sequence, state, message[:MESSAGE_CHARACTERS_MAX])
-        if len(run.pending) >= PENDING_MAX:
-            del run.pending[0]  # Keep the newest statuses while the agent is unreachable.
-        run.pending.append(status)
-        self._send(status)
-
-    def _acknowledged(self, launch: int, sequence: int) -> None:
-        run = self._runs.get(launch)
-        if run is None:
+    def _end(self, launch: int) -> None:
+        work = self._runs.pop(launch).work
+        if work.cancelled():  # The coroutine may never have started.
+            self._session.report(ExecutorStatus(launch, 0, TaskState.KILLED))
             return
-        run.pending = [status for status in run.pending if status.sequence > sequence]
-        if run.work is None and not run.pending:
-            del self._runs[launch]
-        self._stop_if_idle()
+        error = work.exception()
+        if error is None:
+            try:
+                self._session.report(_status_of(launch, work.result()))
+            except (TypeError, ValueError) as invalid:
+                error = invalid
+        if error is not None:
+            message = f"{type(error).__name__}: {error}"
+            self._session.report(ExecutorStatus(launch, 0, TaskState.FAILED, message))
 
-    def _stop_if_idle(self) -> None:
-        if self._is_ending and not self._runs:
-            self._stopped.set()
 
-    def _send(self, message: ExecutorMessage) -> None:
-        if self._writer is not None:
-            self._writer.write(encode_executor_message(message))
+def _status_of(launch: int, result: TaskResult | str | None) -> ExecutorStatus:
+    if not isinstance(result, TaskResult):
+        result = TaskResult(str(result or ""))
+    state = TaskState.FAILED if result.is_failed else TaskState.FINISHED
+    return ExecutorStatus(launch, 0, state, result.message, result.data, tuple(result.labels))
 
 
 Link = AgentConnection  # Deprecated alias.

@@ -1,5 +1,6 @@
 """Decisions about custom executors: subscription, status updates and timeouts."""
 
+from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
 from agent.core.effects import Effect, KillContainer, ResizeExecutor, SendStatuses, SendToExecutor
@@ -10,15 +11,22 @@ from agent.core.state import Reason, State, TaskRecord
 from agent.core.status_updates import Outcome, next_status, plan_retry
 from agent.core.tasks import end_task
 from protocol.messages.executor import ExecutorAcknowledge, ExecutorStatus, LaunchInExecutor
-from protocol.messages.values import TaskReason, TaskState, TaskStatus
+from protocol.messages.values import TaskDescription, TaskReason, TaskState, TaskStatus
 from protocol.support.decision import Decision, Refused
 
 SUBSCRIBE_TIMEOUT_NS = 60_000_000_000  # An executor that stays unsubscribed this long is killed.
-# If a killed task outlives its grace period by this much, its executor is killed immediately.
+# A killed task that outlives its grace period by this much is overdue (see `_overdue`).
 OVERDUE_NS = 500_000_000
 NO_GRACE_NS = 1  # The shortest grace period. A value of 0 would select the default.
-# With this many unacknowledged updates of a task, further non-terminal updates are dropped.
+# With this many unacknowledged updates of a task, its executor's next status has to wait. The
+# master's limit on pending updates depends on this number.
 PENDING_MAX = 8
+# These kills concern only the framework itself, so they do not justify killing its other tasks.
+IGNORABLE_REASONS = (
+    TaskReason.KILLED_BY_FRAMEWORK,
+    TaskReason.UNHEALTHY,
+    TaskReason.COMPLETION_TIME,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,7 +101,10 @@ def decide_connected(state: State, command: ExecutorConnected, now_ns: int) -> O
 
 
 def decide_reported(state: State, command: ExecutorReported, now_ns: int) -> Outcome:
-    """Checkpoint a new status update from an executor and acknowledge it."""
+    """Checkpoint a new status update from an executor and acknowledge it.
+
+    Refuses: UNKNOWN_LAUNCH; BACKLOGGED if the update must be submitted again later.
+    """
     update = command.status
     acknowledgement = SendToExecutor(
         command.executor, ExecutorAcknowledge(update.launch, update.sequence)
@@ -104,22 +115,28 @@ def decide_reported(state: State, command: ExecutorReported, now_ns: int) -> Out
     executor = executor_of(state, record.launch_message)
     if executor is None or executor.launch != command.executor:
         return Refused(Reason.UNKNOWN_LAUNCH, f"launch {update.launch} belongs to another executor")
+    if is_backlogged(record, update):
+        return Refused(Reason.BACKLOGGED, f"launch {update.launch}")
     if update.state not in (TaskState.RUNNING, TaskState.STARTING):
         status = _last_status(record, executor, update.state, update.message, now_ns)
-        ended = end_task(state, record, status, now_ns)
+        ended = end_task(state, record, _with_details(status, update), now_ns)
         fitted = ResizeExecutor(executor.launch)
         return replace(ended, effects=(*ended.effects, acknowledgement, fitted))
-    if len(record.pending) >= PENDING_MAX:
-        return Decision(effects=(acknowledgement,))
     kind = TaskState.KILLING if record.kill else TaskState.RUNNING
     reason = record.kill.reason if record.kill else TaskReason.NONE
     status = next_status(record, kind, reason, update.message, now_ns)
-    status = replace(status, pid=executor.newest.pid)
+    status = _with_details(replace(status, pid=executor.newest.pid), update)
     return Decision(
         events=(StateChanged(status, executor.start_ticks, update.sequence),),
         effects=(SendStatuses((status,)), acknowledgement),
         soft=plan_retry(state, now_ns),
     )
+
+
+def is_backlogged(record: TaskRecord, update: ExecutorStatus) -> bool:
+    """Return whether a new update must wait until the master has acknowledged earlier ones."""
+    is_new = update.sequence > record.told and not record.is_ended
+    return is_new and len(record.pending) >= PENDING_MAX
 
 
 def decide_propagate_exits(state: State, now_ns: int) -> Outcome:
@@ -141,9 +158,8 @@ def find_failing(state: State, now_ns: int) -> dict[int, AcceptKill]:
         if 0 < until_ns <= now_ns:
             text = f"the executor did not subscribe within {SUBSCRIBE_TIMEOUT_NS // 10**9} s"
             found[launch] = kill_of(state.tasks[launch], TaskReason.EXECUTOR_SILENT, text)
-    for record, overdue_ns in _overdue(state):
-        executor = executor_of(state, record.launch_message)
-        if overdue_ns <= now_ns and executor is not None and not executor.kill:
+    for executor, record, overdue_ns in _overdue(state):
+        if overdue_ns <= now_ns:
             text = f"did not kill task {record.description.task_id} within the grace period"
             found[executor.launch] = kill_of(
                 executor, TaskReason.EXECUTOR_SILENT, text, NO_GRACE_NS
@@ -159,12 +175,7 @@ def start_subscription_timers(state: State, now_ns: int) -> list[SubscriptionDea
 
 def due(state: State) -> list[int]:
     """Return the executors' subscription deadlines and task kill deadlines."""
-    overdue = [
-        overdue_ns
-        for record, overdue_ns in _overdue(state)
-        if (executor := executor_of(state, record.launch_message)) is not None and not executor.kill
-    ]
-    return [*state.awaited.values(), *overdue]
+    return [*state.awaited.values(), *(overdue_ns for _, _, overdue_ns in _overdue(state))]
 
 
 def send_task(executor: TaskRecord, record: TaskRecord) -> SendToExecutor:
@@ -194,14 +205,42 @@ def _kills_again(record: TaskRecord, now_ns: int) -> list[Effect]:
     return [KillContainer(record.launch, max(0, record.kill.deadline_ns - now_ns))]
 
 
-def _overdue(state: State) -> list[tuple[TaskRecord, int]]:
-    """Return the executor tasks being killed, each with the time to kill its executor instead."""
-    dying = (state.tasks[launch] for launch in state.dying)
-    return [
-        (record, record.kill.deadline_ns + OVERDUE_NS)
-        for record in dying
-        if record.kill and record.is_started and record.description.execution.executor
-    ]
+def _overdue(state: State) -> Iterator[tuple[TaskRecord, TaskRecord, int]]:
+    """Yield an executor, a task of it that is being killed, and the time to kill the executor.
+
+    An ignorable kill is enforced only when the executor has no other task to lose.
+    """
+    last_deadlines: dict[int, int | None] = {}
+    for launch in state.dying:
+        record = state.tasks[launch]
+        if not (record.kill and record.is_started and record.description.execution.executor):
+            continue
+        executor = executor_of(state, record.launch_message)
+        if executor is None or executor.kill:
+            continue
+        deadline_ns: int | None = record.kill.deadline_ns
+        if _is_ignorable(record.description, record.kill.reason):
+            if executor.launch not in last_deadlines:
+                last_deadlines[executor.launch] = _last_deadline(state, executor)
+            deadline_ns = last_deadlines[executor.launch]
+        if deadline_ns is not None:
+            yield executor, record, deadline_ns + OVERDUE_NS
+
+
+def _is_ignorable(description: TaskDescription, reason: TaskReason) -> bool:
+    """A kill keeps its first reason, so it must not hide a later preemption or cut-off."""
+    must_stop = description.cut_off_ns or description.is_preemptible or description.is_revocable
+    return reason in IGNORABLE_REASONS and not must_stop
+
+
+def _last_deadline(state: State, executor: TaskRecord) -> int | None:
+    """Return the latest kill deadline of an executor's tasks, or None if one is not killed."""
+    kills = [record.kill for record in tasks_of(state, executor)]
+    return max(kill.deadline_ns for kill in kills if kill) if all(kills) else None
+
+
+def _with_details(status: TaskStatus, update: ExecutorStatus) -> TaskStatus:
+    return replace(status, data=update.data, labels=update.labels, opaque=update.opaque)
 
 
 def _last_status(

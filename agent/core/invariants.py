@@ -1,6 +1,6 @@
 """Invariants of the agent's state, checked by the tests and the simulation."""
 
-from agent.core import resizes
+from agent.core import executors, resizes
 from agent.core.state import FORGOTTEN_MAX, TASKS_MAX, VOLUMES_MAX, State
 from protocol.messages.values import TaskState, VolumeState
 
@@ -26,7 +26,8 @@ def check(state: State) -> None:
             record.framework_id,
             record.description.task_id,
         )
-        assert len(pending) <= PENDING_MAX
+        reported_max = executors.PENDING_MAX if record.description.execution.executor else 0
+        assert len(pending) <= PENDING_MAX + reported_max
         first = newest.sequence - len(pending) + 1
         assert [status.sequence for status in pending] == list(range(first, newest.sequence + 1))
         assert (newest.sequence == 0) == (newest.state is TaskState.STAGING)

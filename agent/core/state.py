@@ -178,3 +178,4 @@ class Reason(IntEnum):
     UNKNOWN_VOLUME = 7
     VOLUME_IN_USE = 8
     BAD_RESIZE = 9
+    BACKLOGGED = 10

@@ -7,6 +7,7 @@ from agent.core.events import CheckpointEvent, StateChanged, StatusAcknowledged,
 from agent.core.state import FORGOTTEN_MAX, Reason, State, TaskRecord, initial_check_states
 from protocol.messages.agent import StatusAcknowledgement
 from protocol.messages.values import TaskReason, TaskState, TaskStatus, Volume
+from protocol.model.status_details import without_details
 from protocol.support.decision import Decision, Refused
 from protocol.support.text import escape
 
@@ -81,7 +82,7 @@ def next_status(
     remote server and is shown in logs and terminals.
     """
     return replace(
-        record.newest,
+        without_details(record.newest),
         sequence=record.newest.sequence + 1,
         state=state,
         reason=reason,

@@ -81,9 +81,11 @@ class GarbageCollector:
         layers = images.collect(live, min(now_ns - image_age_ns, young_ns), young_ns)
         cache = self._provisioner.cache
         cached_bytes = cache.shrink(cache.bytes_max, now_ns - image_age_ns)
+        archives = self._provisioner.archives
+        cached_bytes += archives.shrink(archives.bytes_max, now_ns - image_age_ns)
         if not self._is_short():
             return Removed(sandboxes, layers, cached_bytes)
-        cached_bytes += cache.shrink(0)  # Cache entries are the cheapest to restore.
+        cached_bytes += cache.shrink(0) + archives.shrink(0)  # These are the cheapest to restore.
         if self._is_short():
             layers += images.collect(live, young_ns, young_ns)
         sandboxes += len(free_sandboxes(self._paths, live, young_ns, self._is_short))

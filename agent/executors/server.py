@@ -10,9 +10,10 @@ from dataclasses import dataclass, field
 import structlog
 
 from agent.checkpoint import CheckpointLoop, submit
-from agent.core.executors import ExecutorConnected, ExecutorDisconnected, ExecutorReported
+from agent.core.executors import ExecutorConnected, ExecutorDisconnected
 from agent.core.state import State
 from agent.executors.socket_auth import listen, make_key, token_of
+from agent.executors.status_queue import StatusQueue
 from agent.paths import Paths
 from protocol.codecs.executor import decode_executor_message, encode_executor_message
 from protocol.errors import Malformed, QuorateError, UnknownMessage
@@ -24,6 +25,7 @@ from protocol.messages.executor import (
     ExecutorSubscribed,
     SubscribeExecutor,
 )
+from protocol.model.status_details import validate_details
 from protocol.support.decision import Refused
 from protocol.transport.streams import read_content
 
@@ -35,7 +37,6 @@ HANDSHAKE_BYTES_MAX = 32 << 10  # The subscription lists all of the executor's t
 REJECTION_DELAY_S = (
     0.25  # A rejected connection holds its slot this long, which limits the retry rate.
 )
-UNDECIDED_MAX = 64  # Uncommitted status updates per executor. Reading pauses at this limit.
 # Rate limits for framework messages, so that one executor cannot saturate the agent or its
 # connection to the master.
 MESSAGE_INTERVAL_S, MESSAGE_BYTES_PER_S = 0.002, 16 << 20
@@ -84,6 +85,7 @@ class ExecutorServer:
         self._paths = paths
         self._key = b""
         self._endpoints: dict[int, _Endpoint] = {}
+        self._statuses: dict[int, StatusQueue] = {}  # A queue outlives its connections.
 
     def open(self, launch: int, sandbox: str) -> str:
         """Listen on the socket of an executor, and return the executor's token.
@@ -142,10 +144,14 @@ class ExecutorServer:
         if endpoint is not None:
             for work in endpoint.tasks:
                 work.cancel()
+        if statuses := self._statuses.pop(launch, None):
+            for work in statuses.workers:
+                work.cancel()
 
     async def stop(self) -> None:
         """Close all sockets. The executors reconnect after the agent restarts."""
         tasks = [work for endpoint in self._endpoints.values() for work in endpoint.tasks]
+        tasks += (work for statuses in self._statuses.values() for work in statuses.workers)
         for launch in tuple(self._endpoints):
             self.close(launch)
         if tasks:
@@ -212,27 +218,21 @@ class ExecutorServer:
             endpoint.writer.close()
         endpoint.writer = client.writer
         names = (self.loop.state.agent_id, record.framework_id, record.description.task_id)
-        self.send(launch, ExecutorSubscribed(*names))
+        self.send(launch, ExecutorSubscribed(*names, record.description.execution.data))
         log.info("executor subscribed", launch=launch, tasks=len(message.launches))
         reply = await submit(self.loop, ExecutorConnected(launch, message.launches))
         return not isinstance(reply, Refused)
 
     async def _listen(self, launch: int, reader: asyncio.StreamReader) -> None:
-        room = asyncio.Semaphore(UNDECIDED_MAX)
-        failed: list[QuorateError] = []
-
-        def decided(reply: object) -> None:
-            room.release()
-            if isinstance(reply, QuorateError):
-                failed.append(reply)  # The executor resends the update after it resubscribes.
-
+        if launch not in self._statuses:
+            self._statuses[launch] = StatusQueue(self.loop, launch)
+        statuses = self._statuses[launch]
         while content := await read_content(reader):
             message = decode_executor_message(content)
-            if failed:
-                raise failed[0]
             if isinstance(message, ExecutorStatus):
-                await room.acquire()
-                self.loop.submit(ExecutorReported(launch, message), decided, len(content))
+                if error := validate_details(message):
+                    raise Malformed(error)
+                await statuses.put(message)
             elif isinstance(message, ExecutorNote):
                 if record := self.loop.state.tasks.get(launch):
                     names = (record.framework_id, record.description.task_id)

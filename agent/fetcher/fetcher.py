@@ -1,14 +1,17 @@
 """Fetches a task's URIs into its sandbox before its command starts."""
 
+import hashlib
 import os
 import urllib.parse
+from collections.abc import Callable
 from contextlib import ExitStack
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import IO
 
 from agent.fetcher.cache import Cache, CachedFile, CacheEntry, CorruptCacheEntry
 from agent.fetcher.cancellation import FetchCancelled
 from agent.fetcher.connections import HttpContext
+from agent.fetcher.disk_budget import DiskBudget
 from agent.fetcher.extract.archive import Owner, is_archive, is_zip
 from agent.fetcher.extract.client import Kind, unpack_in_worker
 from agent.fetcher.extract.tar import BadArchive
@@ -49,6 +52,11 @@ class FetchRules:
     hidden: str = ""
 
 
+# Gives the task the shared copy of an archive. It takes a key that identifies the content, and a
+# function that unpacks the archive into a directory and returns its size in bytes.
+Share = Callable[[str, Callable[[str], int]], None]
+
+
 class Fetcher:
     """Fetches the files of one launch. It blocks, so it runs in a worker thread."""
 
@@ -67,15 +75,17 @@ class Fetcher:
         self._rules = rules
         self._transfer = transfer
 
-    def fetch(self, uris: tuple[Uri, ...]) -> None:
+    def fetch(self, uris: tuple[Uri, ...], share: Share | None = None) -> None:
         """Fetch all URIs in order. The call may be repeated after a failure.
+
+        Without `share`, the task gets its own copy of a shared archive.
 
         Raises: FetchFailed, DiskFull.
         """
         self._transfer.budget.taken_bytes = 0
         for uri in uris:
             try:
-                self._fetch_one(uri)
+                self._fetch_one(uri, share)
             except (BadArchive, FetchCancelled) as error:
                 raise FetchFailed(f"{uri.value}: {error}") from error
             except (OSError, ValueError) as error:
@@ -83,11 +93,17 @@ class Fetcher:
             finally:
                 self._transfer.cancellation.release()
 
-    def _fetch_one(self, uri: Uri) -> None:
+    def _fetch_one(self, uri: Uri, share: Share | None) -> None:
         name = file_name(uri)
         self._transfer.progress.begin(f"fetching {name}")
         if uri.extract and is_archive(name):
-            self._fetch_archive(uri, name)
+            if uri.is_shared and share is not None:
+                # The shared copy does not count against the task's disk limit.
+                transfer = replace(self._transfer, budget=DiskBudget())
+                fetcher = Fetcher(self._sandbox, None, self._rules, transfer, self._reader)
+                fetcher._fetch_shared(uri, name, share)
+            else:
+                self._fetch_archive(uri, name)
             return
         path = os.path.join(self._sandbox, name)
         mode = 0o755 if uri.executable else 0o644
@@ -101,16 +117,47 @@ class Fetcher:
 
     def _fetch_archive(self, uri: Uri, name: str) -> None:
         """Extract an archive into the sandbox. The archive itself is stored outside it."""
-        cache, transfer = self._rules.cache, self._transfer
-        archive = cache.receive()
+        archive = self._rules.cache.receive()
         try:
             self._write(uri, archive)
-            archive.flush()
-            transfer.progress.begin(f"unpacking {name}")
-            kind = Kind.ZIP if is_zip(name) else Kind.TAR
-            unpack_in_worker(kind, archive.name, self._sandbox, transfer, self._owner)
+            self._unpack(archive, name, self._sandbox)
         finally:
-            cache.drop(archive)
+            self._rules.cache.drop(archive)
+
+    def _fetch_shared(self, uri: Uri, name: str, share: Share) -> None:
+        """Share an archive. Its content is copied only if the agent has not unpacked it yet.
+
+        The task still proves its access: it opens a local file, or revalidates a remote one.
+        """
+        cache = self._rules.cache
+        wanted = parse_digest(uri.checksum) if uri.checksum else ""
+        with ExitStack() as held:
+            archive = cache.receive()
+            held.callback(cache.drop, archive)
+            source = None
+            if local := local_path(uri.value):
+                source = held.enter_context(open_file(local, self._reader, self._rules.hidden))
+                key = _identify_file(source, wanted)
+            else:
+                with cache.locks.take(uri.value, self._transfer):
+                    cached = self._download(uri.value, wanted, archive, held)
+                key = cached.entry.digest if cached else _digest_of(archive)
+
+            def unpack(directory: str) -> int:
+                if source is not None:
+                    check_digest(self._transfer.copy(source, archive), wanted)
+                elif cached is not None:
+                    self._write_remote(uri.value, key, archive)
+                self._unpack(archive, name, directory)
+                return self._transfer.budget.taken_bytes
+
+            share(key, unpack)
+
+    def _unpack(self, archive: IO[bytes], name: str, directory: str) -> None:
+        archive.flush()
+        self._transfer.progress.begin(f"unpacking {name}")
+        kind = Kind.ZIP if is_zip(name) else Kind.TAR
+        unpack_in_worker(kind, archive.name, directory, self._transfer, self._owner)
 
     def _write(self, uri: Uri, out: IO[bytes]) -> None:
         """Write the content of a URI to `out` and verify its checksum."""
@@ -206,6 +253,19 @@ def file_name(uri: Uri) -> str:
     if len(parts) != 1 or parts[0] in ("stdout", "stderr"):
         raise ValueError(f"{name!r} cannot be a file name in the sandbox")
     return parts[0]
+
+
+def _identify_file(file: IO[bytes], checksum: str) -> str:
+    """Return a key that changes whenever a local file does, without reading the file."""
+    found = os.fstat(file.fileno())
+    facts = (found.st_dev, found.st_ino, found.st_size, found.st_mtime_ns, found.st_ctime_ns)
+    return f"file-{hashlib.sha256(f'{facts} {checksum}'.encode()).hexdigest()}"
+
+
+def _digest_of(file: IO[bytes]) -> str:
+    file.flush()
+    with open(file.name, "rb") as content:
+        return hashlib.file_digest(content, "sha256").hexdigest()
 
 
 def _entry_of(source: IO[bytes], digest: str) -> CacheEntry:

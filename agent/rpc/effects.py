@@ -37,15 +37,16 @@ from agent.disk.walk import remove_tree
 from agent.metrics_hooks import AgentHooks
 from agent.paths import Paths, Sandbox
 from agent.rpc.master_session import Session
+from agent.tasks.amounts import amounts_for
 from agent.tasks.health_checks import CheckRunner
-from agent.tasks.launch import TaskStarter, amounts_of, outcome_of
+from agent.tasks.launch import TaskStarter, outcome_of
 from agent.tasks.provisioner import PendingLaunch
 from agent.tasks.sandbox import mark_ended
 from protocol.errors import Overloaded, Unavailable
 from protocol.messages.agent import Launch
 from protocol.messages.executor import KillInExecutor, ShutdownExecutor
-from protocol.messages.values import Execution, TaskStatus, Volume
-from protocol.resources import EMPTY, format_resources
+from protocol.messages.values import Execution, TaskDescription, TaskStatus, Volume
+from protocol.resources import format_resources
 from protocol.support.decision import Refused
 
 log = structlog.get_logger()
@@ -214,7 +215,7 @@ class EffectRunner:
         if record is None or record.is_ended or not record.is_started:
             return
         needs = total_resources(self.loop.state, record)
-        amounts = amounts_of(needs, record.description.limits)
+        amounts = amounts_for(record.description, needs)
         if error_text := await self._containerizer.resize(str(launch), amounts):
             log.info("cannot resize the executor", launch=launch, reason=error_text)
         try:
@@ -230,8 +231,7 @@ class EffectRunner:
         self._resizes[launch] = None
         try:
             record = self.loop.state.tasks.get(launch)
-            limits = record.description.limits if record else EMPTY
-            amounts = amounts_of(resources, limits)
+            amounts = amounts_for(record.description if record else TaskDescription(), resources)
             if record and record.description.execution != Execution():
                 error_text = "executors and their tasks cannot be resized; launch another task"
             else:
@@ -261,6 +261,7 @@ class EffectRunner:
             partial(self._network.leave, str(effect.launch)),
             partial(self._clear, images.remove_root, effect.launch),
             partial(self._clear, mounts.clear, effect.launch),
+            partial(self._clear, self._starter.provisioner.archives.release, effect.launch),
         ]
         if effect.group and not any(map(self._is_live, effect.group)):
             steps.append(partial(self._clear, remove_tree, self._paths.group(effect.group[0])))

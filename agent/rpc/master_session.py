@@ -2,7 +2,7 @@
 
 import asyncio
 import random
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 
@@ -24,6 +24,7 @@ from protocol.messages.agent import (
     VolumeReports,
 )
 from protocol.messages.values import TaskStatus
+from protocol.model.status_details import measure_details, without_details
 from protocol.resources import EMPTY, Resources
 from protocol.security.handshake import LinkIdentity
 from protocol.transport.connection import Peer
@@ -34,6 +35,7 @@ log = structlog.get_logger()
 
 REGISTRATION_RETRY_S = 10.0  # An unanswered or refused registration is retried after this time.
 STATUSES_PER_MESSAGE = 256  # Well below the frame size limit.
+DETAILS_BYTES_PER_MESSAGE = 128 << 10  # A master records this much in one decision.
 GONE = "AGENT_GONE"  # The only refusal reason that is permanent.
 # After a restart or reboot, this refusal lasts only until the old connection times out.
 ID_IN_USE, ID_IN_USE_RETRY_S = "AGENT_ID_IN_USE", 2.0
@@ -141,10 +143,13 @@ class Session:
         """Send status updates if registered and not backlogged. The core retries dropped ones."""
         if not self.is_registered or self._peer is None or not self._peer.is_writable:
             return
-        for first in range(0, len(statuses), STATUSES_PER_MESSAGE):
-            part = tuple(statuses[first : first + STATUSES_PER_MESSAGE])
+        sent = details_bytes = 0
+        for part, size_bytes in _split(statuses):
+            if details_bytes > DETAILS_BYTES_PER_MESSAGE and not self._peer.is_writable:
+                break  # Executors' data could overflow the send buffer.
             self._peer.send(encode_agent_message(StatusUpdates(part)), self._epoch)
-        self._hooks.statuses_sent(len(statuses))
+            sent, details_bytes = sent + len(part), details_bytes + size_bytes
+        self._hooks.statuses_sent(sent)
 
     def send_reports(self, reports: Sequence[VolumeReport]) -> None:
         """Send volume reports. If they are dropped, the master repeats its request."""
@@ -235,6 +240,30 @@ class Session:
 
 
 def without_texts(registration: RegisterAgent) -> RegisterAgent:
-    """Remove the tasks' status messages, so that the registration fits into one frame."""
-    tasks = tuple(replace(task, message="") for task in registration.tasks)
+    """Remove the tasks' messages and details, so that the registration fits into one frame.
+
+    A status that had details loses its number, so the master waits for the complete one.
+    """
+    tasks = tuple(
+        replace(
+            without_details(task),
+            message="",
+            sequence=0 if measure_details(task) else task.sequence,
+        )
+        for task in registration.tasks
+    )
     return replace(registration, tasks=tasks)
+
+
+def _split(statuses: Sequence[TaskStatus]) -> Iterator[tuple[tuple[TaskStatus, ...], int]]:
+    """Yield the statuses of each message, and the size of their details in bytes."""
+    part: list[TaskStatus] = []
+    size_bytes = 0
+    for status in statuses:
+        part.append(status)
+        size_bytes += measure_details(status)
+        if len(part) == STATUSES_PER_MESSAGE or size_bytes > DETAILS_BYTES_PER_MESSAGE:
+            yield tuple(part), size_bytes
+            part, size_bytes = [], 0
+    if part:
+        yield tuple(part), size_bytes

@@ -12,12 +12,13 @@ import structlog
 from agent.cgroups.stats import number_after
 from agent.config import AgentConfig
 from agent.containerizer.container import EXITS_OF_STEPS, describe_unrunnable
-from agent.containerizer.interface import Amounts, Containerizer, ContainerSpec, Exited, Started
+from agent.containerizer.interface import Containerizer, ContainerSpec, Exited, Started
 from agent.containerizer.interface import LaunchFailed as NotLaunched
 from agent.containerizer.network.endpoints import PortMapping
 from agent.containerizer.network.network import Network, NetworkConfig
 from agent.containerizer.supervisor.console import INPUT, TERMINAL
 from agent.containerizer.supervisor.log_trim import HOLE_BYTES
+from agent.core.executor_tasks import total_resources
 from agent.core.state import State, TaskRecord
 from agent.core.tasks import ContainerEnded, ContainerStarted, LaunchFailed
 from agent.disk.enforcer import DiskEnforcer
@@ -26,12 +27,14 @@ from agent.fetcher.fetcher import FetchFailed
 from agent.images.runtime_config import apply_image
 from agent.metrics_hooks import AgentHooks
 from agent.paths import Paths, Sandbox
+from agent.tasks.amounts import amounts_for
 from agent.tasks.busy_ports import BusyPorts, PortInUse
 from agent.tasks.environment import TOKEN, environment_of
 from agent.tasks.group_barrier import GroupBarrier
 from agent.tasks.mounts import Mounts
 from agent.tasks.provisioner import PendingLaunch, Provisioner
 from agent.tasks.refused_bind import explain_refused_bind
+from agent.tasks.runtime import PythonRuntime, with_host_paths
 from agent.tasks.sandbox import (
     Account,
     NoSuchUser,
@@ -75,6 +78,7 @@ class TaskStarter:
         self._config = config
         self._allowed = list_permissions(config.allow, config.user)
         self._network = network
+        self._runtime = PythonRuntime(paths.runtime)
         self._barrier = GroupBarrier()
         self.executor_server = ExecutorServer(paths)
         self._paths = paths
@@ -179,7 +183,7 @@ class TaskStarter:
                 make_changes_dir(changes, launch.launch, self.disk, disk_bytes)
 
         await loop.run_in_executor(None, make_directories)
-        spec = self._spec_of(start, state.agent_id, sandbox, account, str(changes or ""))
+        spec = self._spec_of(start, state, sandbox, account, str(changes or ""))
         if is_in_image:
             if not has_mounts:
                 raise ValueError("images need an agent that runs as root and has mount namespaces")
@@ -188,7 +192,11 @@ class TaskStarter:
             owner = (image.account.uid, image.account.gid)
             os.chown(sandbox.path, *owner)
         mounted = await loop.run_in_executor(None, self.mounts.prepare, launch, state, owner)
-        await self.provisioner.fetch(start, sandbox, owner, account.reader)
+        fetch = self.provisioner.fetch
+        if archives := await fetch(start, sandbox, owner, account.reader, has_mounts=has_mounts):
+            spec = with_host_paths(spec, archives)
+        if description.container.has_runtime:
+            spec = self._runtime.add_to(spec, has_mounts=has_mounts)
         if description.execution.is_executor:
             token = self.executor_server.open(launch.launch, str(sandbox.path))
             spec = replace(spec, environment=(*spec.environment, (TOKEN, token)))
@@ -238,14 +246,19 @@ class TaskStarter:
                 await asyncio.sleep(LAUNCHER_RETRY_S)
 
     def _spec_of(
-        self, start: PendingLaunch, agent_id: str, sandbox: Sandbox, account: Account, changes: str
+        self, start: PendingLaunch, state: State, sandbox: Sandbox, account: Account, changes: str
     ) -> ContainerSpec:
         launch, host = start.launch, self.find_host()
-        amounts = amounts_of(launch.description.resources, launch.description.limits)
+        resources = launch.description.resources
+        if launch.description.execution.is_executor and launch.launch in state.tasks:
+            resources = total_resources(state, state.tasks[launch.launch])
+        amounts = amounts_for(launch.description, resources)
         return ContainerSpec(
             container=str(launch.launch),
             argv=launch.description.command,
-            environment=environment_of(launch, agent_id, str(sandbox.path), account.name, host),
+            environment=environment_of(
+                launch, state.agent_id, str(sandbox.path), account.name, host
+            ),
             sandbox=str(sandbox.path),
             directory=str(self._paths.container(launch.launch)),
             cpus_milli=amounts.cpus_milli,
@@ -335,16 +348,6 @@ def console_of(description: TaskDescription) -> str:
     """Return the containerizer's console mode for `attach`."""
     console = description.container.console
     return TERMINAL if console.has_terminal else INPUT if console.has_input else ""
-
-
-def amounts_of(resources: Resources, limits: Resources) -> Amounts:
-    """Convert a task's resources and limits to the containerizer's type."""
-    return Amounts(
-        cpus_milli=resources.scalars.get("cpus", 0),
-        memory_bytes=resources.scalars.get("mem", 0),
-        cpus_limit_milli=limits.scalars.get("cpus", 0),
-        memory_limit_bytes=limits.scalars.get("mem", 0),
-    )
 
 
 def limit_outputs(description: TaskDescription, bytes_max: int) -> int:

@@ -22,6 +22,7 @@ from agent.fetcher.extract.tar import BadArchive
 from agent.fetcher.fair_semaphore import ThreadFairSemaphore
 from agent.fetcher.fetcher import Fetcher, FetchFailed, FetchRules
 from agent.fetcher.http_policy import HttpPolicy
+from agent.fetcher.shared_archives import INSIDE, SharedArchives, link_entries
 from agent.fetcher.sources import local_path
 from agent.fetcher.transfer import DiskFull, Transfer, text_of
 from agent.fetcher.workers import TransferPool
@@ -34,6 +35,7 @@ from agent.paths import Paths, Sandbox
 from agent.tasks.fetch_progress import Progress
 from agent.tasks.sandbox import Account
 from protocol.messages.agent import Launch
+from protocol.messages.values import HostPath
 from protocol.parsing.signals import parse_signal
 
 # Separate thread pools, so that a slow server delays neither the checkpoint nor local copies.
@@ -67,6 +69,8 @@ class Provisioner:
     ) -> None:
         self.on_progress: Callable[[int, str], None] = lambda launch, text: None
         self.cache = Cache(paths.cache, config.fetch_cache_bytes)
+        self.archives = SharedArchives(paths.archives, config.fetch_cache_bytes)
+        self._paths = paths
         self.images = ImageStore(paths.images, paths.roots)
         self._check_headroom = partial(check_headroom, paths.work_dir, config.fetch_free_bytes_min)
         self._timeout_s = config.fetch_timeout_s
@@ -88,11 +92,12 @@ class Provisioner:
         self._unpacking = ThreadFairSemaphore(UNPACKING_MAX)
 
     def open(self) -> None:
-        """Open the fetcher cache and the image store.
+        """Open the fetcher cache, the shared archives and the image store.
 
         Raises: OSError.
         """
         self.cache.open()
+        self.archives.open(lambda launch: self._paths.container(launch).exists())
         self.images.open()
 
     def stop(self) -> None:
@@ -101,27 +106,44 @@ class Provisioner:
         self._copying.stop()
 
     async def fetch(
-        self, start: PendingLaunch, sandbox: Sandbox, owner: Owner, reader: Owner
-    ) -> None:
+        self,
+        start: PendingLaunch,
+        sandbox: Sandbox,
+        owner: Owner,
+        reader: Owner,
+        *,
+        has_mounts: bool = False,
+    ) -> list[HostPath]:
         """Fetch the task's URIs into its sandbox as `owner`. Local files are read as `reader`.
+
+        Return the mounts of the shared archives, if the container can have mounts.
 
         Raises: FetchFailed.
         """
         uris = start.launch.description.uris
         if not uris:
-            return
+            return []
+        mounts: dict[str, HostPath] = {}
         started_s = asyncio.get_running_loop().time()
         disk_bytes = start.launch.description.resources.scalars.get("disk", 0)
 
         def work(transfer: Transfer) -> None:
+            def share(key: str, unpack: Callable[[str], int]) -> None:
+                tree = self.archives.use(key, start.launch.launch, unpack, transfer)
+                if has_mounts:
+                    mounts[key] = HostPath(str(tree), f"{INSIDE}/{key}", is_read_only=True)
+                seen_at = mounts[key].path if has_mounts else str(tree)
+                link_entries(tree, seen_at, str(sandbox.path), owner)
+
             fetcher = Fetcher(str(sandbox.path), owner, self._rules, transfer, reader)
-            self._retry_with_eviction(lambda: fetcher.fetch(uris))
+            self._retry_with_eviction(lambda: fetcher.fetch(uris, share))
 
         try:
             await self._wait(start, [uri.value for uri in uris], work, DiskBudget(disk_bytes))
         except DiskFull as error:
             raise FetchFailed(str(error)) from error
         self._hooks.fetched(len(uris), asyncio.get_running_loop().time() - started_s)
+        return list(mounts.values())
 
     async def pull(self, start: PendingLaunch, account: Account) -> PreparedImage:
         """Pull the task's image and prepare its root file system. `account` is the default user.
@@ -159,7 +181,7 @@ class Provisioner:
 
     def free(self) -> int:
         """Delete all unused cache entries and image layers, and return a nonzero amount if any."""
-        return self.cache.shrink(0) + self.images.free()
+        return self.cache.shrink(0) + self.archives.shrink(0) + self.images.free()
 
     def _retry_with_eviction(self, download: Callable[[], T]) -> T:
         """Call `download`. If the disk is full, delete unused cached data and retry once.
@@ -170,6 +192,7 @@ class Provisioner:
             return download()
         except DiskFull:
             self.cache.shrink(0)
+            self.archives.shrink(0)
             if not self._repulling:
                 self.images.free()
             return download()

@@ -39,7 +39,7 @@ INSTANCES_MAX = 10_000  # Larger jobs need a long-running framework.
 # The maximum length of a job name leaves room for the instance number in task IDs.
 ID_CHARS_MAX = 100
 AMOUNTS = ("cpus", "mem", "disk", "gpus")
-URI_OPTIONS = ("name", "sha256", "executable", "packed")
+URI_OPTIONS = ("name", "sha256", "executable", "packed", "shared")
 BOOLEANS = dict.fromkeys(("", "true", "yes", "1"), True) | dict.fromkeys(
     ("false", "no", "0"), False
 )
@@ -272,7 +272,7 @@ def _parse_mount(text: str) -> Mount:
 
 
 def _make_uri(text: str) -> Uri:
-    """Parse a URI whose fragment holds the fetch options: name=…&sha256=…&executable&packed."""
+    """Parse a URI whose fragment holds the fetch options: name=…&sha256=…&executable&shared."""
     value, _, fragment = text.partition("#")
     chosen = dict(option.partition("=")[::2] for option in fragment.split("&") if option)
     if unknown := next((key for key in chosen if key not in URI_OPTIONS), ""):
@@ -282,7 +282,7 @@ def _make_uri(text: str) -> Uri:
     for key, given in chosen.items():
         if key in ("name", "sha256") and not given:
             raise JobError(f"--uri {text!r}: the option {key} needs a value")
-        if key in ("executable", "packed") and given.lower() not in BOOLEANS:
+        if key in ("executable", "packed", "shared") and given.lower() not in BOOLEANS:
             raise JobError(f"--uri {text!r}: the option {key} must be true or false")
     enabled = {key for key, given in chosen.items() if BOOLEANS.get(given.lower())}
     digits = chosen.get("sha256", "").lower()
@@ -293,5 +293,6 @@ def _make_uri(text: str) -> Uri:
         and (filename or value.split("?", maxsplit=1)[0]).lower().endswith(ARCHIVES),
         executable="executable" in enabled,
         filename=filename,
+        is_shared="shared" in enabled,
         checksum=f"sha256:{digits}" if digits else "",
     )

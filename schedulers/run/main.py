@@ -85,8 +85,8 @@ def run(
             "--uri",
             metavar="URI",
             help="Fetch a file into the sandbox and extract it if it is an archive. Append # and "
-            "any of name=NAME, sha256=DIGEST, executable and packed (do not extract), joined by "
-            "&. Repeatable.",
+            "any of name=NAME, sha256=DIGEST, executable, packed (do not extract) and shared "
+            "(extract once per agent, read-only), joined by &. Repeatable.",
         ),
     ] = None,
     image: Annotated[

@@ -3,32 +3,26 @@
 import asyncio
 import io
 import re
-import shutil
-import sys
 import tarfile
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from pathlib import Path
 
-import capnp
 import pytest
-import structlog
 
-import protocol
-import quorate
-import schedulers
 from protocol.messages.values import (
+    Container,
     Execution,
+    Label,
     TaskDescription,
     TaskReason,
     TaskState,
     TaskStatus,
     Uri,
-    Variable,
 )
-from protocol.resources import parse_resources
+from protocol.resources import EMPTY, parse_resources
 from tests.support.clusters import Cluster, is_alive, running_cluster
-from tests.support.one_shot_scheduler import launched
+from tests.support.one_shot_scheduler import launched, shell
 
 DOCUMENT = Path(__file__).parents[3] / "docs" / "frameworks" / "writing.md"
 NEED = parse_resources("cpus:0.1;mem:64MiB")
@@ -44,6 +38,16 @@ class Deaf(Executor):
             except asyncio.CancelledError:
                 pass
 serve(Deaf())
+"""
+BURST = """
+from quorate import Executor, Label, TaskResult, serve
+class Burst(Executor):
+    async def run(self, task):
+        for number in range(100):
+            self.link.progress(task, data=b"%d" % number, labels=[Label("step", str(number))])
+        await self.link.drain(task)
+        return TaskResult("done", data=bytes(384 << 10))
+serve(Burst())
 """
 
 
@@ -62,36 +66,21 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 
 @pytest.fixture(scope="module")
 def executor(program: str, shelf: Path) -> TaskDescription:
-    """The program as a task that brings along all that it imports: a container has a /tmp of its
-    own, where a checkout may be.
-    """
+    """The programs as an executor that uses the agent's Python and a shared archive."""
     kit = shelf / "kit.tar"
     with tarfile.open(kit, "w") as archive:
-        for package in (quorate, protocol, schedulers, capnp, structlog):
-            folder = Path(str(package.__file__)).parent
-            archive.add(folder, folder.name, filter=without_caches)
-        for name, text in (("counter.py", program), ("deaf.py", DEAF)):
+        for name, text in (("counter.py", program), ("deaf.py", DEAF), ("burst.py", BURST)):
             member = tarfile.TarInfo(name)
             member.size = len(text.encode())
             archive.addfile(member, io.BytesIO(text.encode()))
     return TaskDescription(
         "counter",
-        command=(find_python(), "counter.py"),
-        environment=(Variable("PYTHONPATH", "."),),
-        uris=(Uri(str(kit), extract=True),),
-        resources=NEED,
+        command=("$QUORATE_PYTHON", "counter.py"),
+        uris=(Uri(str(kit), extract=True, is_shared=True),),
+        resources=parse_resources("cpus:1"),
+        container=Container(has_runtime=True),
         execution=Execution(is_executor=True),
     )
-
-
-def find_python() -> str:
-    """Return an interpreter of our version that a task may run, if there is one."""
-    version = f"python{sys.version_info.major}.{sys.version_info.minor}"
-    return shutil.which(version, path="/usr/bin:/usr/local/bin") or sys.executable
-
-
-def without_caches(member: tarfile.TarInfo) -> tarfile.TarInfo | None:
-    return None if "__pycache__" in member.name else member
 
 
 def text(task_id: str, content: str) -> TaskDescription:
@@ -151,7 +140,7 @@ def test_executor_runs_tasks_and_outlives_its_agent(
     asyncio.run(run())
 
 
-def test_executor_that_keeps_a_killed_task_is_ended_with_all(
+def test_executor_that_ignores_a_kill_is_killed_only_with_its_last_task(
     cluster: Cluster, executor: TaskDescription
 ) -> None:
     deaf = replace(executor, command=(executor.command[0], "deaf.py"))
@@ -163,11 +152,44 @@ def test_executor_that_keeps_a_killed_task_is_ended_with_all(
                 lambda now: [each.state for each in now.values()] == [TaskState.RUNNING] * 3
             )
             driver.kill(["kept"], grace_s=0.1)
+            await scheduler.until(lambda now: now["kept"].state is TaskState.KILLING)
+            await asyncio.sleep(0.8)  # The task is overdue after 0.6 s.
+            assert scheduler.newest["counter"].state is TaskState.RUNNING
+            driver.kill(["other"], grace_s=0.1)
             last = await scheduler.all_ended()
             assert {name: status.reason for name, status in last.items()} == {
                 "counter": TaskReason.EXECUTOR_SILENT,
                 "kept": TaskReason.KILLED_BY_FRAMEWORK,
-                "other": TaskReason.EXECUTOR_SILENT,
+                "other": TaskReason.KILLED_BY_FRAMEWORK,
             }
 
     asyncio.run(run())
+
+
+def test_burst_of_statuses_arrives_complete_and_in_order(cluster, executor):
+    burst = replace(executor, command=(executor.command[0], "burst.py"), resources=EMPTY)
+    task = replace(text("task", ""), resources=parse_resources("cpus:1"))
+
+    async def run():
+        async with launched(cluster, "burst", [burst, task]) as (scheduler, _):
+            await scheduler.until(lambda now: "task" in now and now["task"].message == "done")
+            return [each for each in scheduler.told if each.task_id == "task"]
+
+    _, *steps, last = asyncio.run(run())
+    assert [each.data for each in steps] == [b"%d" % number for number in range(100)]
+    assert steps[7].labels == (Label("step", "7"),)
+    assert (last.state, len(last.data), last.labels) == (TaskState.FINISHED, 384 << 10, ())
+
+
+def test_tasks_share_one_read_only_copy_of_an_archive(cluster, executor):
+    script = "! (echo >> counter.py) && touch own && exit $(($(stat -Lc %i counter.py) % 250 + 1))"
+    needs = parse_resources("mem:32MiB")
+    tasks = [replace(shell(name, script), uris=executor.uris, resources=needs) for name in "ab"]
+
+    async def run():
+        async with launched(cluster, "sharing", tasks) as (scheduler, _):
+            return await scheduler.all_ended()
+
+    last = asyncio.run(run())
+    [file] = cluster.embedded.directory.glob("**/archives/trees/*/counter.py")
+    assert [each.exit_code for each in last.values()] == [file.stat().st_ino % 250 + 1] * 2
