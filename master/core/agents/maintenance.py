@@ -19,6 +19,7 @@ from protocol.support.decision import Decision, Refused
 
 AGENTS_MAX = 2000  # Per window, which must fit in one log entry.
 WINDOWS_MAX = 1000
+OPAQUE_BYTES_MAX = 128 << 10
 AHEAD_MAX_NS = 365 * DAY_NS
 
 

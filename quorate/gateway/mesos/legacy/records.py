@@ -1,0 +1,234 @@
+"""The legacy JSON of agents, frameworks, executors and tasks, which says `slave` for an agent."""
+
+from functools import cache
+from typing import Any
+
+from master.core.records import Agent, Framework, Task
+from master.core.state import charge
+from protocol.messages.operator import OfferView
+from protocol.messages.values import TaskState, Verdict
+from protocol.model.ids import AgentId
+from protocol.resources import DISKS, EMPTY, Resources, sum_resources
+from quorate.gateway.call import Json
+from quorate.gateway.mesos.operator.listing import Listing, http_address_of, pid_of
+from quorate.gateway.mesos.operator.messages import (
+    AGENT_CAPABILITIES,
+    Messages,
+    drain_info_of,
+    unreserved_of,
+)
+from quorate.gateway.mesos.operator.originals import (
+    checked_status,
+    executor_info_of,
+    framework_info_of,
+)
+from quorate.gateway.mesos.translation.agents import split_address, write_attributes
+from quorate.gateway.mesos.translation.resources import write_amount
+from quorate.gateway.mesos.translation.statuses import container_id_of, write_state
+from quorate.gateway.mesos.translation.tasks import executor_id_of, task_id_of
+from quorate.gateway.mesos.translation.values import SECOND_NS
+from quorate.gateway.mesos.version import MESOS_VERSION
+
+ALWAYS_LISTED = {"disk": 0.0, "mem": 0.0, "gpus": 0.0, "cpus": 0.0}
+
+
+def flatten(resources: Resources) -> Json:
+    """Return resources as a map from their names. Ranges and sets are text."""
+    flat: Json = dict(ALWAYS_LISTED)
+    for name, amount in resources.scalars.items():
+        listed = "disk" if name.startswith(DISKS) else name
+        flat[listed] = flat.get(listed, 0) + write_amount(name, amount)
+    for name, spans in resources.ranges.items():
+        flat[name] = "[" + ", ".join(f"{first}-{last}" for first, last in spans) + "]"
+    for name, items in resources.sets.items():
+        flat[name] = "{" + ", ".join(items) + "}"
+    return flat
+
+
+class Records:
+    """Builds the records of one listing. They share parts, so a caller must not change those."""
+
+    def __init__(self, listing: Listing) -> None:
+        self._listing, self._messages = listing, Messages(listing)
+        self._flatten = cache(flatten)
+        self._networks_of = cache(self._networks)
+
+    def agent(self, agent: Agent) -> Json:
+        listing = self._listing
+        offers = listing.offers_by_agent.get(agent.id)
+        reserved: dict[str, Resources] = {}
+        for each in listing.reservations_of(agent):
+            reserved[each.role] = reserved.get(each.role, EMPTY) + each.resources
+        record = {
+            "id": agent.id,
+            "hostname": agent.hostname,
+            "port": http_address_of(agent)[1],
+            "attributes": {
+                each["name"]: each[each["type"].lower()]["value"]
+                for each in write_attributes(agent.attributes)
+            },
+            "pid": pid_of(agent),
+            "registered_time": agent.registered_ns / SECOND_NS,
+            "resources": self._flatten(agent.total),
+            "used_resources": self._flatten(agent.allocated),
+            "offered_resources": self._flatten(_offered(offers) if offers else EMPTY),
+            "reserved_resources": {role: flatten(each) for role, each in reserved.items()},
+            "unreserved_resources": self._flatten(unreserved_of(agent)),
+            "active": agent.is_active and listing.is_connected(agent),
+            "deactivated": not agent.is_active,
+            "version": MESOS_VERSION,
+            "capabilities": AGENT_CAPABILITIES,
+        }
+        if agent.drain:
+            record["drain_info"] = drain_info_of(agent)
+            record["estimated_drain_start_time_seconds"] = agent.drain.began_ns / SECOND_NS
+        return record
+
+    def full_agent(self, agent: Agent) -> Json:
+        """Return an agent as `/slaves` lists it, with its resources also as Resource messages."""
+        by_role: dict[str, list[Json]] = {}
+        for resource in self._messages.total_resources(agent):
+            by_role.setdefault(resource["role"], []).append(resource)
+        return self.agent(agent) | {
+            "unreserved_resources_full": by_role.pop("*", []),
+            "reserved_resources_full": by_role,
+            "used_resources_full": self._messages.allocated_resources(agent),
+            "offered_resources_full": self._messages.offered_resources(agent),
+        }
+
+    def framework_summary(self, framework: Framework) -> Json:
+        info = framework_info_of(self._listing, framework)
+        offered = _offered(self._listing.offers_by_framework.get(framework.id, []))
+        return {
+            "id": framework.id,
+            "name": info["name"],
+            "used_resources": flatten(self._used(framework)),
+            "offered_resources": flatten(offered),
+            "capabilities": [each["type"] for each in info.get("capabilities", ()) if each],
+            "hostname": info.get("hostname", ""),
+            "webui_url": info.get("webui_url", ""),
+            "active": framework.is_connected,
+            "connected": framework.is_connected,
+            "recovered": False,
+        }
+
+    def framework(self, framework: Framework) -> Json:
+        listing = self._listing
+        info, tasks = framework_info_of(listing, framework), listing.tasks_of(framework)
+        offers = listing.offers_by_framework.get(framework.id, [])
+        record = self.framework_summary(framework) | {
+            "user": info["user"],
+            "failover_timeout": framework.failover_timeout_ns / SECOND_NS,
+            "checkpoint": info.get("checkpoint", False),
+            "registered_time": framework.subscribed_ns / SECOND_NS,
+            "unregistered_time": framework.removed_ns / SECOND_NS,
+            "resources": flatten(_sum_scalars(self._used(framework), _offered(offers))),
+            "tasks": list(map(self.task, tasks.active)),
+            "unreachable_tasks": list(map(self.task, tasks.unreachable)),
+            "completed_tasks": list(map(self.task, tasks.completed)),
+            "offers": list(map(_offer, offers)),
+            "executors": list(map(self._executor, tasks.executors)),
+        }
+        if "MULTI_ROLE" in record["capabilities"]:
+            record["roles"] = info.get("roles", [])
+        else:
+            record["role"] = info.get("role", "*")
+        if "principal" in info:
+            record["principal"] = info["principal"]
+        return record | _unwrap_labels(info)
+
+    def task(self, task: Task) -> Json:
+        description = task.description
+        status = checked_status(task.status)
+        state = write_state(status)
+        statuses = []
+        if status.state is not TaskState.STAGING:
+            container = {
+                "container_id": {"value": container_id_of(self._messages.container_launch(task))},
+                "network_infos": self._networks_of(task.agent_id),
+            }
+            stamp_s = status.stamp_ns / SECOND_NS
+            latest: Json = {"state": state, "timestamp": stamp_s, "container_status": container}
+            if status.health is not Verdict.UNKNOWN or status.opaque or status.labels:
+                full = self._messages.status(task)
+                latest |= _unwrap_labels(full)
+                if "healthy" in full:
+                    latest["healthy"] = full["healthy"]
+            statuses.append(latest)
+        record = {
+            "id": task_id_of(description),
+            "name": description.name,
+            "framework_id": task.framework_id,
+            "executor_id": executor_id_of(description) if description.execution.executor else "",
+            "slave_id": task.agent_id,
+            "state": state,
+            "resources": self._flatten(description.resources),
+            "role": task.role,
+            "statuses": statuses,
+        }
+        if user := description.user or self._listing.state.frameworks[task.framework_id].user:
+            record["user"] = user
+        if details := self._messages.details(task):
+            record |= details | _unwrap_labels(details)
+        return record
+
+    def _executor(self, executor: Task) -> Json:
+        info = executor_info_of(self._listing, executor)
+        return {
+            "executor_id": info["executor_id"]["value"],
+            "name": info.get("name", ""),
+            "framework_id": executor.framework_id,
+            "command": {"argv": [], "uris": []} | _rename_arguments(info.get("command", {})),
+            "resources": self._flatten(executor.resources),
+            "role": executor.role,
+            "type": info.get("type", "CUSTOM"),
+            "slave_id": executor.agent_id,
+        } | _unwrap_labels(info)
+
+    def _used(self, framework: Framework) -> Resources:
+        used: dict[str, int] = {}
+        for role, amounts in framework.allocated.items():
+            if self._listing.sees(role):
+                charge(used, amounts)
+        return Resources(used)
+
+    def _networks(self, agent_id: str) -> list[Json]:
+        agent = self._listing.state.agents.get(AgentId(agent_id))
+        if agent is None:
+            return []
+        host = split_address(agent.address)[0]
+        address = {"protocol": "IPv6" if ":" in host else "IPv4", "ip_address": host}
+        return [{"ip_addresses": [address]}]
+
+
+def _offered(offers: list[OfferView]) -> Resources:
+    """Return the sum of offers. That of several agents has no ports, which would overlap."""
+    if len({offer.agent_id for offer in offers}) > 1:
+        return _sum_scalars(*(offer.resources for offer in offers))
+    return sum_resources(offer.resources for offer in offers)
+
+
+def _sum_scalars(*parts: Resources) -> Resources:
+    total: dict[str, int] = {}
+    for part in parts:
+        charge(total, part.scalars)
+    return Resources(total)
+
+
+def _offer(offer: OfferView) -> Json:
+    return {
+        "id": offer.offer_id,
+        "framework_id": offer.framework_id,
+        "allocation_info": {"role": offer.role},
+        "slave_id": offer.agent_id,
+        "resources": flatten(offer.resources),
+    }
+
+
+def _unwrap_labels(message: Json) -> dict[str, Any]:
+    """The legacy endpoints give labels as a bare list."""
+    return {"labels": message["labels"].get("labels", [])} if "labels" in message else {}
+
+
+def _rename_arguments(command: Json) -> Json:
+    return {"argv" if name == "arguments" else name: value for name, value in command.items()}
