@@ -4,6 +4,7 @@ import random
 
 from protocol.codecs.framework import decode_framework_message, encode_framework_message
 from protocol.messages.framework import Keep, Kept
+from protocol.security.handshake import LinkIdentity
 from protocol.transport.reconnecting_client import ConnectionTimeouts
 from rlog.client import keeper
 from rlog.client.keeper import HeldLease
@@ -59,7 +60,12 @@ def endpoint_of(framework: Framework) -> Endpoint:
 
     Raises: ValueError if the credentials hold no secret for a framework.
     """
-    return Endpoint(framework.addresses, framework.identify(), _wrap, _unwrap)
+    return endpoint_for(framework.addresses, framework.identify())
+
+
+def endpoint_for(masters: tuple[str, ...], identity: LinkIdentity) -> Endpoint:
+    """Return the endpoint for state requests of a connection with the role `framework`."""
+    return Endpoint(masters, identity, _wrap, _unwrap)
 
 
 def _wrap(request: bytes) -> bytes:

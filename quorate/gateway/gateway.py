@@ -13,6 +13,7 @@ from quorate.gateway.analyses import Analyses
 from quorate.gateway.authentication import Authenticator
 from quorate.gateway.connections import Connections
 from quorate.gateway.mesos.scheduler.sessions import Sessions
+from quorate.gateway.mesos.state_clients import StateClients
 from quorate.gateway.mirror import Mirror
 from quorate.gateway.past_states import PastStates
 
@@ -33,6 +34,7 @@ class Gateway:
         self.task_counts = TaskCounts()
         self.analyses = Analyses()
         self.scheduler_sessions = Sessions()
+        self.state_clients = StateClients(config.name, self.connections)
         self.trend = AllocationTrend()
         self.file_principals = file_principals(self.connections.credentials)
 

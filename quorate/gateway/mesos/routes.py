@@ -2,6 +2,7 @@
 
 from protocol.messages.link import LinkRole
 from quorate.gateway.call import Call
+from quorate.gateway.mesos import state_api
 from quorate.gateway.mesos.legacy import changes, daemon, state
 from quorate.gateway.mesos.operator import api as operator_api
 from quorate.gateway.mesos.operator.metrics import take_snapshot
@@ -21,6 +22,7 @@ ROUTES: dict[str, Route[Call]] = {
         realm="mesos-master-scheduler",
         link_role=LinkRole.FRAMEWORK,
     ),
+    "/quorate/state": Route(state_api.handle, state_api.METHODS, link_role=LinkRole.FRAMEWORK),
     "/version": Route(daemon.show_version, is_public=True),
     "/health": Route(daemon.show_health, is_public=True),
     "/redirect": Route(daemon.redirect, is_public=True),
