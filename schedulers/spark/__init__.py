@@ -1,0 +1,1 @@
+"""Run Spark applications, with executors and optionally the driver as tasks."""
