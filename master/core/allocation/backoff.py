@@ -9,10 +9,12 @@ from master.core.records import BackOff, Offer
 from master.core.settings import SECOND_NS
 from master.core.state import State
 from master.core.timers import TimerKind
+from protocol.model.framework_capabilities import POLLS_OFFERS
 from protocol.model.ids import FrameworkId
 
 ROUNDS_FREE = 3  # Unused rounds allowed before the first pause. A few declines are normal.
 PAUSE_NS_MAX = 32 * SECOND_NS
+POLLING_PAUSE_NS_MAX = SECOND_NS  # For a framework with the capability POLLS_OFFERS.
 
 
 def pause_ns(rounds: int) -> int:
@@ -43,6 +45,8 @@ def record_unused(builder: DecisionBuilder, state: State, offers: Iterable[Offer
             continue
         rounds = before.rounds + 1
         after_ns = pause_ns(rounds)
+        if POLLS_OFFERS in state.frameworks[framework_id].capabilities:
+            after_ns = min(after_ns, POLLING_PAUSE_NS_MAX)
         builder.soft.append(
             BackOffSet(
                 framework_id,
@@ -79,6 +83,8 @@ def try_end_pause(
     before = back_off_of(state, framework_id, role)
     if before is None or not before.is_paused:
         return False
+    if POLLS_OFFERS in state.frameworks[framework_id].capabilities:
+        return False  # The filters are cleared, and the short pause runs out by itself.
     if builder.now_ns - before.revived_ns < pause_ns(before.rounds):
         return True
     lifted = BackOff(before.rounds, before.counted_ns, builder.now_ns, builder.now_ns)
