@@ -52,7 +52,7 @@ class StreamRelay:
             if isinstance(message, Failed):
                 raise CommandError(message.text or message.reason)
             assert isinstance(message, StreamOutput), message
-            if not has_begun and _may_read_input():
+            if not has_begun and may_read_input():
                 threading.Thread(target=self._read_input, daemon=True).start()
             if not has_begun and self._has_terminal:
                 self.send_size()
@@ -143,7 +143,7 @@ def raw_terminal() -> Iterator[None]:
         termios.tcsetattr(0, termios.TCSADRAIN, before)
 
 
-def _may_read_input() -> bool:
+def may_read_input() -> bool:
     """Return whether stdin can be read without SIGTTIN stopping a background process."""
     try:
         return not os.isatty(0) or os.tcgetpgrp(0) == os.getpgrp()

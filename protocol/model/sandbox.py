@@ -1,0 +1,3 @@
+"""The path at which every container sees its own sandbox."""
+
+SANDBOX_PATH = "/run/sandbox"

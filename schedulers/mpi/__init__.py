@@ -1,0 +1,1 @@
+"""The framework behind `quorate mpirun`, which runs one MPI job as a gang."""

@@ -1,0 +1,157 @@
+"""The shell scripts that the tasks of an MPI job run. They need only a POSIX shell.
+
+The first node runs the installation's own mpiexec, with a script in place of ssh. That script
+appends each remote command to the events file. The scheduler reads it there and passes it to the
+standard input of the other node, which runs it.
+
+An events file has one event on each line: `launch HOST COMMAND`, `failed RANK STATUS` or
+`error TEXT`.
+"""
+
+import ipaddress
+import shlex
+from collections.abc import Sequence
+
+from protocol.model.sandbox import SANDBOX_PATH
+from schedulers.mpi.job import MpiJob, Node
+
+EVENTS = "mpi-events"
+NOT_FOUND = 127
+
+SET_UP = f"""\
+sandbox={SANDBOX_PATH}
+[ "$sandbox" -ef "$QUORATE_SANDBOX" ] || sandbox=$QUORATE_SANDBOX
+export QUORATE_MPI_EVENTS="$sandbox/{EVENTS}"
+: >> "$QUORATE_MPI_EVENTS"
+fail() {{ printf 'error %s\\n' "$1" >> "$QUORATE_MPI_EVENTS"; exit {NOT_FOUND}; }}
+cd "$sandbox"
+case $home in
+"") command -v mpiexec > /dev/null ||
+    fail "mpiexec is not on the PATH; name an MPI installation with --home, --uri or --image" ;;
+*)  [ "${{home#/}}" != "$home" ] || home=$sandbox/$home
+    [ -x "$home/bin/mpiexec" ] || fail "$home/bin/mpiexec is missing, or user $USER cannot run \\
+it; --home must name an MPI installation that every agent has outside /tmp"
+    export PATH="$home/bin:$PATH" ;;
+esac
+cd "$directory" 2> /dev/null || [ -z "$needs_directory" ] ||
+    fail "the working directory $directory is missing, or user $USER cannot enter it"
+export QUORATE_MPI_DIRECTORY="$PWD"
+"""
+
+# MPICH does not end a job whose rank fails before MPI_Init, so each rank reports its own failure.
+RANK = """\
+trap : INT TERM USR1 USR2
+cd "$QUORATE_MPI_DIRECTORY" || exit
+if command -v "$1" > /dev/null; then "$@"; else
+    printf 'error the program %s is not on the PATH or in %s\\n' "$1" "$PWD" \\
+        >> "$QUORATE_MPI_EVENTS"
+    exit 127
+fi
+status=$?
+[ $status = 0 ] || echo "failed ${PMI_RANK:-$OMPI_COMM_WORLD_RANK} $status" >> "$QUORATE_MPI_EVENTS"
+exit $status
+"""
+
+REMOTE_SHELL = """\
+#!/bin/sh
+while [ "${1#-}" != "$1" ]; do shift; done
+if [ "$1" = "$QUORATE_MPI_FIRST_HOST" ]; then shift; exec /bin/sh -c "$*"; fi
+printf 'launch %s\\n' "$*" >> "$QUORATE_MPI_EVENTS"
+"""
+
+OTHER_NODE = """\
+IFS= read -r command || exit
+eval "$command"
+"""
+
+OPEN_MPI_VARIABLES = {
+    # The task's user and its CPUs have been decided by the cluster.
+    "OMPI_ALLOW_RUN_AS_ROOT": "1",
+    "OMPI_ALLOW_RUN_AS_ROOT_CONFIRM": "1",
+    "OMPI_MCA_hwloc_base_binding_policy": "none",
+    "PRTE_MCA_hwloc_default_binding_policy": "none",
+    "OMPI_MCA_rmaps_base_mapping_policy": "slot",
+    "PRTE_MCA_rmaps_default_mapping_policy": "slot",
+    # Only the first node can start daemons. Version 4 reads the OMPI names.
+    "OMPI_MCA_plm_rsh_no_tree_spawn": "1",
+    "PRTE_MCA_plm_ssh_no_tree_spawn": "1",
+}
+# These libraries skip the loopback device unless they are told to use it.
+LOOPBACK_VARIABLES = {
+    "FI_TCP_IFACE": "lo",
+    "UCX_NET_DEVICES": "lo",
+    "OMPI_MCA_btl_tcp_if_include": "lo",
+    "OMPI_MCA_oob_tcp_if_include": "lo",
+    "PRTE_MCA_oob_tcp_if_include": "lo",
+    "PRTE_MCA_prte_if_include": "lo",
+}
+
+
+def host_names(nodes: Sequence[Node]) -> list[str]:
+    """Return a distinct name for each node in mpiexec's host list.
+
+    mpiexec would merge agents that share a host, so these get further loopback addresses.
+    """
+    names: list[str] = []
+    for number, node in enumerate(nodes):
+        is_shared = node.host in names or _is_loopback(node.host)
+        names.append(str(ipaddress.IPv4Address("127.1.0.1") + number) if is_shared else node.host)
+    return names
+
+
+def default_variables(nodes: Sequence[Node]) -> dict[str, str]:
+    """Return the variables of every node, which the job's own variables override."""
+    is_local = all(_is_loopback(each.host) for each in nodes)
+    return OPEN_MPI_VARIABLES | (LOOPBACK_VARIABLES if is_local else {})
+
+
+def other_node_script(job: MpiJob) -> str:
+    """Return the script of a node that waits for its command from mpiexec."""
+    return _set_up(job) + OTHER_NODE
+
+
+def first_node_script(job: MpiJob, nodes: Sequence[Node]) -> str:
+    """Return the script that recognizes the MPI implementation and runs its mpiexec."""
+    names = host_names(nodes)
+    hosts = ",".join(f"{name}:{node.ranks}" for name, node in zip(names, nodes, strict=True))
+    hydra = ["-hosts", hosts, "-localhost", nodes[0].host, "-genvnone", "-wdir", "/"]
+    hydra += ["-prepend-rank"] if job.is_tagged else []
+    hydra += ["-disable-hostname-propagation"] if names != [each.host for each in nodes] else []
+    open_mpi = ["--host", hosts, "--leave-session-attached"]
+    open_mpi += ["--tag-output"] if job.is_tagged else []
+    programs = " : ".join(
+        f'-n {each.ranks} /bin/sh -c "$rank" rank {shlex.join(each.command)}'
+        for each in job.programs
+    )
+    rest = f"{shlex.join(job.options)} {programs}"
+    return f"""{_set_up(job)}\
+export QUORATE_MPI_FIRST_HOST={shlex.quote(names[0])}
+rank={shlex.quote(RANK)}
+shell=$sandbox/mpi-shell
+printf %s {shlex.quote(REMOTE_SHELL)} > "$shell" && chmod +x "$shell"
+version=$(mpiexec --version 2>&1 < /dev/null)
+case $version in
+*HYDRA*) exec mpiexec -launcher rsh -launcher-exec "$shell" {shlex.join(hydra)} {rest} ;;
+*"Open MPI"* | *OpenRTE*)
+    export OMPI_MCA_plm_rsh_agent="$shell" PRTE_MCA_plm_ssh_agent="$shell"
+    exec mpiexec {shlex.join(open_mpi)} {rest} ;;
+*) fail "$(command -v mpiexec) belongs to neither MPICH nor Open MPI; --version prints: \\
+$(printf %s "$version" | tr '\\n' ' ')" ;;
+esac
+"""
+
+
+def _set_up(job: MpiJob) -> str:
+    values = {
+        "home": job.home,
+        "directory": job.directory,
+        "needs_directory": "yes" if job.needs_directory else "",
+    }
+    return "".join(f"{name}={shlex.quote(value)}\n" for name, value in values.items()) + SET_UP
+
+
+def _is_loopback(host: str) -> bool:
+    try:
+        return ipaddress.ip_address(host).is_loopback
+    except ValueError:
+        return host == "localhost"
