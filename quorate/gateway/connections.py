@@ -1,8 +1,6 @@
 """The gateway's connections to masters and agents, each on behalf of one principal."""
 
-import asyncio
-from collections.abc import Awaitable, Callable, Hashable
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import partial
 
 from master.config import MasterConfig
@@ -12,18 +10,9 @@ from protocol.messages.operator import TaskView
 from protocol.security.handshake import LinkIdentity
 from protocol.transport.agent_client import connect_with_grant, request_for
 from protocol.transport.operator_client import OperatorClient
+from quorate.gateway.client_pool import IDLE_S, ClientPool
 
-CLIENTS_MAX = 512
-IDLE_S = 60.0
 DEADLINE_S = 6.0  # Longer than a leader election.
-
-Connect = Callable[[], Awaitable[OperatorClient]]
-
-
-@dataclass(slots=True)
-class _Pooled:
-    connecting: "asyncio.Future[OperatorClient]"
-    used_s: float = 0.0
 
 
 class Connections:
@@ -45,7 +34,7 @@ class Connections:
         self._identity = LinkIdentity(
             LinkRole.OPERATOR, name, principal, self.credentials, config.cluster
         )
-        self._pool: dict[Hashable, _Pooled] = {}  # The most recently used is last.
+        self._pool = ClientPool()
 
     async def local(self, principal: str = "") -> OperatorClient:
         """Return a client for the gateway's own master."""
@@ -54,12 +43,12 @@ class Connections:
     async def master(self, address: str, principal: str) -> OperatorClient:
         """Return a client for one master, whether it leads or not."""
         connect = partial(OperatorClient.connect_agent, address, self._as(principal), DEADLINE_S)
-        return await self._get((principal, address), connect)
+        return await self._pool.get((principal, address), connect)
 
     async def leader(self, principal: str = "") -> OperatorClient:
         """Return a client that follows the leader."""
         connect = partial(OperatorClient.connect, (self._address,), self._as(principal), DEADLINE_S)
-        return await self._get(principal, connect)
+        return await self._pool.get(principal, connect)
 
     async def agent(self, principal: str, task: TaskView, action: str) -> OperatorClient:
         """Return a client for a task's agent, with the principal's grant for `action`."""
@@ -68,7 +57,7 @@ class Connections:
         connect = partial(
             connect_with_grant, leader, identity, request, task.agent_address, DEADLINE_S
         )
-        return await self._get((leader, task.status.launch, action), connect)
+        return await self._pool.get((leader, task.status.launch, action), connect)
 
     async def verify(self, principal: str, secret: str) -> None:
         """Check a secret through a handshake with the gateway's own master."""
@@ -78,9 +67,7 @@ class Connections:
         await client.close()
 
     async def close_idle(self, idle_s: float = IDLE_S) -> None:
-        now_s = asyncio.get_running_loop().time()
-        for key in [key for key, each in self._pool.items() if now_s - each.used_s >= idle_s]:
-            await self._close(key)
+        await self._pool.close_idle(idle_s)
 
     def identity_for(self, principal: str, role: LinkRole) -> LinkIdentity:
         """Return the identity for a connection that the caller manages itself."""
@@ -88,24 +75,3 @@ class Connections:
 
     def _as(self, principal: str) -> LinkIdentity:
         return replace(self._identity, act_as=principal or self._identity.principal)
-
-    async def _get(self, key: Hashable, connect: Connect) -> OperatorClient:
-        pooled = self._pool.pop(key, None)
-        if pooled is None or _has_failed(pooled.connecting):
-            pooled = _Pooled(asyncio.ensure_future(connect()))
-            pooled.connecting.add_done_callback(_has_failed)  # Its callers may have timed out.
-        pooled.used_s = asyncio.get_running_loop().time()
-        self._pool[key] = pooled
-        if len(self._pool) > CLIENTS_MAX:
-            await self._close(next(iter(self._pool)))
-        return await asyncio.shield(pooled.connecting)
-
-    async def _close(self, key: Hashable) -> None:
-        if (pooled := self._pool.pop(key, None)) is not None:
-            await asyncio.wait([pooled.connecting])
-            if not _has_failed(pooled.connecting):
-                await pooled.connecting.result().close()
-
-
-def _has_failed(connecting: "asyncio.Future[OperatorClient]") -> bool:
-    return connecting.done() and (connecting.cancelled() or connecting.exception() is not None)

@@ -34,5 +34,5 @@ class OwnHosts:
             ipaddress.ip_address(host)
         except ValueError:
             if host not in self._names:
-                text = "without authentication, use the master's IP address or its own host name"
+                text = "without authentication, use the daemon's IP address or its own host name"
                 raise HttpError(403, text) from None

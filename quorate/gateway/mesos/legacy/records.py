@@ -1,15 +1,14 @@
-"""The legacy JSON of agents, frameworks, executors and tasks, which says `slave` for an agent."""
+"""The legacy JSON of agents, frameworks and executors, which says `slave` for an agent."""
 
-from functools import cache
 from typing import Any
 
 from master.core.records import Agent, Framework, Task
 from master.core.state import charge
 from protocol.messages.operator import OfferView
-from protocol.messages.values import TaskState, Verdict
-from protocol.model.ids import AgentId
-from protocol.resources import DISKS, EMPTY, Resources, sum_resources
+from protocol.resources import EMPTY, Resources, sum_resources
 from quorate.gateway.call import Json
+from quorate.gateway.mesos.legacy.resources import EncodedResources, flatten
+from quorate.gateway.mesos.legacy.tasks import TaskRecords
 from quorate.gateway.mesos.operator.listing import Listing, http_address_of, pid_of
 from quorate.gateway.mesos.operator.messages import (
     AGENT_CAPABILITIES,
@@ -18,31 +17,12 @@ from quorate.gateway.mesos.operator.messages import (
     unreserved_of,
 )
 from quorate.gateway.mesos.operator.originals import (
-    checked_status,
     executor_info_of,
     framework_info_of,
 )
-from quorate.gateway.mesos.translation.agents import split_address, write_attributes
-from quorate.gateway.mesos.translation.resources import write_amount
-from quorate.gateway.mesos.translation.statuses import container_id_of, write_state
-from quorate.gateway.mesos.translation.tasks import executor_id_of, task_id_of
+from quorate.gateway.mesos.translation.agents import write_attributes
 from quorate.gateway.mesos.translation.values import SECOND_NS
 from quorate.gateway.mesos.version import MESOS_VERSION
-
-ALWAYS_LISTED = {"disk": 0.0, "mem": 0.0, "gpus": 0.0, "cpus": 0.0}
-
-
-def flatten(resources: Resources) -> Json:
-    """Return resources as a map from their names. Ranges and sets are text."""
-    flat: Json = dict(ALWAYS_LISTED)
-    for name, amount in resources.scalars.items():
-        listed = "disk" if name.startswith(DISKS) else name
-        flat[listed] = flat.get(listed, 0) + write_amount(name, amount)
-    for name, spans in resources.ranges.items():
-        flat[name] = "[" + ", ".join(f"{first}-{last}" for first, last in spans) + "]"
-    for name, items in resources.sets.items():
-        flat[name] = "{" + ", ".join(items) + "}"
-    return flat
 
 
 class Records:
@@ -50,8 +30,8 @@ class Records:
 
     def __init__(self, listing: Listing) -> None:
         self._listing, self._messages = listing, Messages(listing)
-        self._flatten = cache(flatten)
-        self._networks_of = cache(self._networks)
+        self._flatten = EncodedResources().of
+        self._tasks = TaskRecords(listing)
 
     def agent(self, agent: Agent) -> Json:
         listing = self._listing
@@ -123,9 +103,9 @@ class Records:
             "registered_time": framework.subscribed_ns / SECOND_NS,
             "unregistered_time": framework.removed_ns / SECOND_NS,
             "resources": flatten(_sum_scalars(self._used(framework), _offered(offers))),
-            "tasks": list(map(self.task, tasks.active)),
-            "unreachable_tasks": list(map(self.task, tasks.unreachable)),
-            "completed_tasks": list(map(self.task, tasks.completed)),
+            "tasks": list(map(self._tasks.of, tasks.active)),
+            "unreachable_tasks": list(map(self._tasks.of, tasks.unreachable)),
+            "completed_tasks": list(map(self._tasks.of, tasks.completed)),
             "offers": list(map(_offer, offers)),
             "executors": list(map(self._executor, tasks.executors)),
         }
@@ -136,41 +116,6 @@ class Records:
         if "principal" in info:
             record["principal"] = info["principal"]
         return record | _unwrap_labels(info)
-
-    def task(self, task: Task) -> Json:
-        description = task.description
-        status = checked_status(task.status)
-        state = write_state(status)
-        statuses = []
-        if status.state is not TaskState.STAGING:
-            container = {
-                "container_id": {"value": container_id_of(self._messages.container_launch(task))},
-                "network_infos": self._networks_of(task.agent_id),
-            }
-            stamp_s = status.stamp_ns / SECOND_NS
-            latest: Json = {"state": state, "timestamp": stamp_s, "container_status": container}
-            if status.health is not Verdict.UNKNOWN or status.opaque or status.labels:
-                full = self._messages.status(task)
-                latest |= _unwrap_labels(full)
-                if "healthy" in full:
-                    latest["healthy"] = full["healthy"]
-            statuses.append(latest)
-        record = {
-            "id": task_id_of(description),
-            "name": description.name,
-            "framework_id": task.framework_id,
-            "executor_id": executor_id_of(description) if description.execution.executor else "",
-            "slave_id": task.agent_id,
-            "state": state,
-            "resources": self._flatten(description.resources),
-            "role": task.role,
-            "statuses": statuses,
-        }
-        if user := description.user or self._listing.state.frameworks[task.framework_id].user:
-            record["user"] = user
-        if details := self._messages.details(task):
-            record |= details | _unwrap_labels(details)
-        return record
 
     def _executor(self, executor: Task) -> Json:
         info = executor_info_of(self._listing, executor)
@@ -191,14 +136,6 @@ class Records:
             if self._listing.sees(role):
                 charge(used, amounts)
         return Resources(used)
-
-    def _networks(self, agent_id: str) -> list[Json]:
-        agent = self._listing.state.agents.get(AgentId(agent_id))
-        if agent is None:
-            return []
-        host = split_address(agent.address)[0]
-        address = {"protocol": "IPv6" if ":" in host else "IPv4", "ip_address": host}
-        return [{"ip_addresses": [address]}]
 
 
 def _offered(offers: list[OfferView]) -> Resources:

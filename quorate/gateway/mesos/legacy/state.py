@@ -8,13 +8,14 @@ from master.core.state import charge_role, charged_by_role
 from master.core.views.listings import view_roles
 from protocol.resources import Resources
 from quorate.gateway.call import Call, Json
-from quorate.gateway.mesos.legacy.records import Records, flatten
+from quorate.gateway.mesos.legacy.records import Records
+from quorate.gateway.mesos.legacy.resources import flatten
+from quorate.gateway.mesos.legacy.tasks import TaskRecords
 from quorate.gateway.mesos.operator import process
 from quorate.gateway.mesos.operator.listing import Listing, without_collections
-from quorate.gateway.mesos.operator.originals import checked_status
+from quorate.gateway.mesos.operator.originals import state_of
 from quorate.gateway.mesos.operator.roles import frameworks_by_role
 from quorate.gateway.mesos.translation.resources import write_amount
-from quorate.gateway.mesos.translation.statuses import write_state
 from quorate.gateway.mesos.translation.tasks import task_id_of
 from quorate.gateway.mesos.version import VERSION_INFO
 
@@ -66,7 +67,7 @@ async def show_summary(call: Call) -> Json:
         own: Counter[str] = Counter()
         tasks = _all_tasks(listing, framework.id)
         for task in tasks:
-            state = write_state(checked_status(task.status))
+            state = state_of(task.status)
             own[state] += 1
             counts[task.agent_id][state] += 1
             owners[task.agent_id][framework.id] = None
@@ -110,7 +111,7 @@ async def list_tasks(call: Call) -> Json:
         tasks = [task for task in tasks if task_id_of(task.description) == task_id]
     tasks.sort(key=lambda task: task.launch, reverse=is_descending)
     with without_collections():
-        return {"tasks": list(map(Records(listing).task, tasks[offset:][:limit]))}
+        return {"tasks": list(map(TaskRecords(listing).of, tasks[offset:][:limit]))}
 
 
 async def list_roles(call: Call) -> Json:

@@ -19,7 +19,10 @@ from quorate.gateway.call import Call, unless_slow
 from quorate.gateway.mesos.translation.agents import AGENT_PROCESS, split_address
 from quorate.gateway.mesos.translation.ids import is_executor_id
 
-OFFERS_WAIT_S = 0.5  # Offers are not in the log. A listing omits them if the leader is slower.
+# Offers are not in the log. A listing omits them if the leader takes longer to list them. The wait
+# is shorter in a large cluster, where the listing itself is slow.
+OFFERS_WAIT_S, LARGE_OFFERS_WAIT_S = 3.0, 0.3
+LARGE_AGENTS = 2000
 
 
 @dataclass(slots=True)
@@ -59,7 +62,9 @@ class Listing:
         if not has_offers:
             return cls(call)
         leader = await call.gateway.connections.leader(call.principal)
-        offers = await unless_slow(list_all(leader, ListOffers()), OFFERS_WAIT_S)
+        is_large = len(call.gateway.mirror.state.agents) >= LARGE_AGENTS
+        wait_s = LARGE_OFFERS_WAIT_S if is_large else OFFERS_WAIT_S
+        offers = await unless_slow(list_all(leader, ListOffers()), wait_s)
         return cls(call, offers or (), await call.gateway.agent_reports.current())
 
     def frameworks(self, only: str = "") -> list[Framework]:

@@ -11,10 +11,11 @@ import msgspec
 
 from master.core.acl.visibility import show_description
 from master.core.records import Framework, Task
-from protocol.messages.values import TaskDescription, TaskStatus
+from protocol.messages.values import TaskDescription, TaskState, TaskStatus
 from quorate.gateway.call import Json
 from quorate.gateway.mesos.operator.listing import Listing
 from quorate.gateway.mesos.translation.frameworks import write_framework_info
+from quorate.gateway.mesos.translation.statuses import PARTITION_STATES, write_state
 from quorate.gateway.mesos.translation.tasks import write_executor_info, write_task_info
 from quorate.gateway.mesos.translation.values import unpack, write_labels
 from quorate.gateway.mesos.wire import codec
@@ -29,6 +30,7 @@ DETAILS = {
     "kill_policy": "KillPolicy",
 }
 PUBLIC_DETAILS = ("labels", "discovery")  # The others can hold credentials.
+STATES = {*(f"TASK_{each.name}" for each in TaskState), *PARTITION_STATES, "TASK_LOST"}
 CACHED_BYTES_MAX = 2048
 
 _raw_fields = msgspec.json.Decoder(dict[str, msgspec.Raw])
@@ -68,6 +70,13 @@ def checked_status(status: TaskStatus) -> TaskStatus:
         return status
     fields = {"state": "TASK_RUNNING"} | unpack(status.opaque) | {"task_id": {"value": ""}}
     return status if _check(fields, "TaskStatus") == fields else replace(status, opaque=b"")
+
+
+def state_of(status: TaskStatus) -> str:
+    """Return the Mesos state, which is cheaper than checking the whole status."""
+    state = write_state(status)
+    is_valid = isinstance(state, str) and state in STATES
+    return state if is_valid else write_state(replace(status, opaque=b""))
 
 
 def _read_details(opaque: bytes) -> Json | None:

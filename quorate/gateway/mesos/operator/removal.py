@@ -43,7 +43,7 @@ async def deactivate_agent(call: Call, arguments: Json) -> None:
     try:
         await call.ask_leader(request, Done)
     except RefusedError as error:
-        if error.reason != Reason.AGENT_DRAINING:
+        if error.reason != Reason.AGENT_DRAINING.name:
             raise
 
 
@@ -57,8 +57,8 @@ async def mark_agent_gone(call: Call, arguments: Json) -> None:
     try:
         await call.ask_leader(DeclareGone(agent_id=agent_id, force=True), Done)
     except RefusedError as error:
-        if error.reason == Reason.UNKNOWN_AGENT:
+        if error.reason == Reason.UNKNOWN_AGENT.name:
             raise HttpError(404, str(error)) from None
-        if error.reason != Reason.AGENT_CONNECTED:
+        if error.reason != Reason.AGENT_CONNECTED.name:
             raise
         await call.ask_leader(DrainAgent(agent_id=agent_id, marks_gone=True, force=True), Done)
