@@ -1287,6 +1287,8 @@ _WINDOW_SCHEDULED__END_NS = _WINDOW_SCHEDULED["endNs"]
 _WINDOW_SCHEDULED__GRACE_NS = _WINDOW_SCHEDULED["graceNs"]
 _WINDOW_SCHEDULED__BY = _WINDOW_SCHEDULED["by"]
 _WINDOW_SCHEDULED__IS_FORCED = _WINDOW_SCHEDULED["isForced"]
+_WINDOW_SCHEDULED__IS_ADVISORY = _WINDOW_SCHEDULED["isAdvisory"]
+_WINDOW_SCHEDULED__OPAQUE = _WINDOW_SCHEDULED["opaque"]
 
 
 def read_window_scheduled(reader: Any) -> WindowScheduled:
@@ -1299,6 +1301,8 @@ def read_window_scheduled(reader: Any) -> WindowScheduled:
         get(_WINDOW_SCHEDULED__GRACE_NS),
         get(_WINDOW_SCHEDULED__BY),
         get(_WINDOW_SCHEDULED__IS_FORCED),
+        get(_WINDOW_SCHEDULED__IS_ADVISORY),
+        get(_WINDOW_SCHEDULED__OPAQUE),
     )
 
 
@@ -1318,6 +1322,10 @@ def write_window_scheduled(message: WindowScheduled, builder: Any) -> None:
         put(_WINDOW_SCHEDULED__BY, message.by)
     if message.is_forced:
         put(_WINDOW_SCHEDULED__IS_FORCED, message.is_forced)
+    if message.is_advisory:
+        put(_WINDOW_SCHEDULED__IS_ADVISORY, message.is_advisory)
+    if message.opaque:
+        put(_WINDOW_SCHEDULED__OPAQUE, message.opaque)
 
 
 _WINDOW_BEGUN = _EVENTS.WindowBegun.schema.fields
@@ -1852,7 +1860,7 @@ _EVENT_READERS: dict[str, loader.Arm[Event]] = {
     "volumeGone": (_EVENT__VOLUME_GONE, read_volume_gone, 2),
     "operationUpdated": (_EVENT__OPERATION_UPDATED, read_operation_updated, 7),
     "operationAcknowledged": (_EVENT__OPERATION_ACKNOWLEDGED, read_operation_acknowledged, 2),
-    "windowScheduled": (_EVENT__WINDOW_SCHEDULED, read_window_scheduled, 7),
+    "windowScheduled": (_EVENT__WINDOW_SCHEDULED, read_window_scheduled, 8),
     "windowBegun": (_EVENT__WINDOW_BEGUN, read_window_begun, 1),
     "windowEnded": (_EVENT__WINDOW_ENDED, read_window_ended, 2),
     "resizeOrdered": (_EVENT__RESIZE_ORDERED, read_resize_ordered, 7),

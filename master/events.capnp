@@ -66,7 +66,7 @@ struct AgentDeclaredGone { agentId @0 :Text; by @1 :Text; }
 # Suspends the mass-failure guard until `untilNs`.
 struct GuardLifted { by @0 :Text; untilNs @1 :Int64; }
 # If `endNs` is 0, the window lasts until an operator ends it.
-struct WindowScheduled { name @0 :Text; agents @1 :List(Text); startNs @2 :Int64; endNs @3 :Int64; graceNs @4 :Int64; by @5 :Text; isForced @6 :Bool; }
+struct WindowScheduled { name @0 :Text; agents @1 :List(Text); startNs @2 :Int64; endNs @3 :Int64; graceNs @4 :Int64; by @5 :Text; isForced @6 :Bool; isAdvisory @7 :Bool; opaque @8 :Data; }
 # The window's agents start to drain.
 struct WindowBegun { name @0 :Text; }
 # The agents that were drained for the window become active. `by` is set if an operator ended it

@@ -58,8 +58,9 @@ struct DrainAgent { call @0 :UInt64; agentId @1 :Text; graceNs @2 :Int64; deadli
 # Declare that an absent agent will never return and that its tasks have ended. `force` is required
 # if it has volumes.
 struct DeclareGone { call @0 :UInt64; agentId @1 :Text; force @2 :Bool; }
-# Schedule a maintenance window. If `endNs` is 0, it lasts until `EndWindow`.
-struct ScheduleWindow { call @0 :UInt64; name @1 :Text; agents @2 :List(Text); startNs @3 :Int64; endNs @4 :Int64; graceNs @5 :Int64; force @6 :Bool; }
+# Schedule a maintenance window. If `endNs` is 0, it lasts until `EndWindow`. An advisory window is
+# only announced: it drains no agent and always lasts until `EndWindow`. It can carry `opaque` bytes.
+struct ScheduleWindow { call @0 :UInt64; name @1 :Text; agents @2 :List(Text); startNs @3 :Int64; endNs @4 :Int64; graceNs @5 :Int64; force @6 :Bool; isAdvisory @7 :Bool; opaque @8 :Data; }
 struct EndWindow { call @0 :UInt64; name @1 :Text; }
 struct ListWindows { call @0 :UInt64; after @1 :Text; }
 struct ShowGuard { call @0 :UInt64; }

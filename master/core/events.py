@@ -301,6 +301,8 @@ class WindowScheduled:
     grace_ns: int = 0
     by: str = ""
     is_forced: bool = False
+    is_advisory: bool = False
+    opaque: bytes = b""
 
 
 @record

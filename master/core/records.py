@@ -156,6 +156,8 @@ class Window:
     grace_ns: int
     by: str
     is_begun: bool = False
+    is_advisory: bool = False  # It is only announced, and lasts until an operator ends it.
+    opaque: bytes = b""  # The gateway keeps a window of a Mesos schedule here.
 
 
 @dataclass(frozen=True, slots=True)

@@ -1007,6 +1007,8 @@ _SCHEDULE_WINDOW__START_NS = _SCHEDULE_WINDOW["startNs"]
 _SCHEDULE_WINDOW__END_NS = _SCHEDULE_WINDOW["endNs"]
 _SCHEDULE_WINDOW__GRACE_NS = _SCHEDULE_WINDOW["graceNs"]
 _SCHEDULE_WINDOW__FORCE = _SCHEDULE_WINDOW["force"]
+_SCHEDULE_WINDOW__IS_ADVISORY = _SCHEDULE_WINDOW["isAdvisory"]
+_SCHEDULE_WINDOW__OPAQUE = _SCHEDULE_WINDOW["opaque"]
 
 
 def read_schedule_window(reader: Any) -> ScheduleWindow:
@@ -1019,6 +1021,8 @@ def read_schedule_window(reader: Any) -> ScheduleWindow:
         get(_SCHEDULE_WINDOW__END_NS),
         get(_SCHEDULE_WINDOW__GRACE_NS),
         get(_SCHEDULE_WINDOW__FORCE),
+        get(_SCHEDULE_WINDOW__IS_ADVISORY),
+        get(_SCHEDULE_WINDOW__OPAQUE),
     )
 
 
@@ -1038,6 +1042,10 @@ def write_schedule_window(message: ScheduleWindow, builder: Any) -> None:
         put(_SCHEDULE_WINDOW__GRACE_NS, message.grace_ns)
     if message.force:
         put(_SCHEDULE_WINDOW__FORCE, message.force)
+    if message.is_advisory:
+        put(_SCHEDULE_WINDOW__IS_ADVISORY, message.is_advisory)
+    if message.opaque:
+        put(_SCHEDULE_WINDOW__OPAQUE, message.opaque)
 
 
 _END_WINDOW = _OPERATOR.EndWindow.schema.fields
@@ -4371,7 +4379,7 @@ _OPERATOR_MESSAGE_READERS: dict[str, loader.Arm[OperatorMessage]] = {
     "listVolumes": (_OPERATOR_MESSAGE__LIST_VOLUMES, read_list_volumes, 2),
     "volumes": (_OPERATOR_MESSAGE__VOLUMES, read_volumes, 3),
     "changeVolume": (_OPERATOR_MESSAGE__CHANGE_VOLUME, read_change_volume, 8),
-    "scheduleWindow": (_OPERATOR_MESSAGE__SCHEDULE_WINDOW, read_schedule_window, 7),
+    "scheduleWindow": (_OPERATOR_MESSAGE__SCHEDULE_WINDOW, read_schedule_window, 8),
     "endWindow": (_OPERATOR_MESSAGE__END_WINDOW, read_end_window, 2),
     "listWindows": (_OPERATOR_MESSAGE__LIST_WINDOWS, read_list_windows, 2),
     "windows": (_OPERATOR_MESSAGE__WINDOWS, read_windows, 3),

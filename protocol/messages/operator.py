@@ -301,7 +301,10 @@ class DeclareGone:
 
 @record
 class ScheduleWindow:
-    """Schedule a maintenance window. If `end_ns` is 0, it lasts until `EndWindow`."""
+    """Schedule a maintenance window. If `end_ns` is 0, it lasts until `EndWindow`. An advisory
+    window is only announced: it drains no agent and always lasts until `EndWindow`. It can carry
+    `opaque` bytes.
+    """
 
     call: int = 0
     name: str = ""
@@ -310,6 +313,8 @@ class ScheduleWindow:
     end_ns: int = 0
     grace_ns: int = 0
     force: bool = False
+    is_advisory: bool = False
+    opaque: bytes = b""
 
 
 @record
