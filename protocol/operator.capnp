@@ -7,7 +7,7 @@ struct ListMasters { call @0 :UInt64; }
 # Lists are paginated. If a response has `isMore`, repeat the request with `after` set to the last
 # item's id (for tasks, its launch number).
 struct ListAgents { call @0 :UInt64; after @1 :Text; }
-struct ListFrameworks { call @0 :UInt64; all @1 :Bool; after @2 :Text; }
+struct ListFrameworks { call @0 :UInt64; all @1 :Bool; after @2 :Text; withWants @3 :Bool; }
 # List tasks. `task` is a task id or framework/id. `all` includes terminal tasks.
 struct ListTasks { call @0 :UInt64; all @1 :Bool; frameworkId @2 :Text; task @3 :Text; after @4 :Text; agentId @5 :Text; }
 struct ListOffers { call @0 :UInt64; after @1 :Text; }
@@ -153,12 +153,15 @@ struct WindowView {
   name @0 :Text; startNs @1 :Int64; endNs @2 :Int64; isBegun @3 :Bool; by @4 :Text; graceNs @5 :Int64;
   agents @6 :UInt32; drained @7 :UInt32; tasks @8 :UInt32; asked @9 :UInt32; accepted @10 :UInt32; declined @11 :UInt32; members @12 :List(Text);
 }
+# A framework's request for `count` more tasks of the size `amounts`.
+struct WantView { role @0 :Text; amounts @1 :List(V.Quantity); count @2 :UInt32; constraints @3 :List(V.Constraint); }
 struct FrameworkView {
   frameworkId @0 :Text; name @1 :Text; principal @2 :Text; user @3 :Text; roles @4 :List(Text); state @5 :Text;
   # `borrowed` is the resources used by revocable tasks.
   tasks @6 :UInt32; offers @7 :UInt32; allocated @8 :V.Resources; subscribedNs @9 :Int64; failoverTimeoutNs @10 :Int64; hostname @11 :Text; borrowed @12 :V.Resources;
   labels @13 :List(V.Label);
   capabilities @14 :List(Text); webUrl @15 :Text; opaque @16 :Data;
+  wants @17 :List(WantView);   # The requested tasks that are not launched. Only with `withWants`.
 }
 struct TaskView {
   status @0 :V.TaskStatus; description @1 :V.TaskDescription; role @2 :Text;

@@ -10,6 +10,7 @@ from protocol.codecs.values import (
     read_access_rule,
     read_attribute,
     read_booking,
+    read_constraint,
     read_container_usage,
     read_label,
     read_operation_status,
@@ -22,6 +23,7 @@ from protocol.codecs.values import (
     write_access_rule,
     write_attribute,
     write_booking,
+    write_constraint,
     write_container_usage,
     write_label,
     write_operation_status,
@@ -163,6 +165,7 @@ from protocol.messages.operator import (
     Verdicts,
     Volumes,
     VolumeView,
+    WantView,
     Windows,
     WindowView,
     ZoneView,
@@ -223,6 +226,7 @@ _LIST_FRAMEWORKS = _OPERATOR.ListFrameworks.schema.fields
 _LIST_FRAMEWORKS__CALL = _LIST_FRAMEWORKS["call"]
 _LIST_FRAMEWORKS__ALL = _LIST_FRAMEWORKS["all"]
 _LIST_FRAMEWORKS__AFTER = _LIST_FRAMEWORKS["after"]
+_LIST_FRAMEWORKS__WITH_WANTS = _LIST_FRAMEWORKS["withWants"]
 
 
 def read_list_frameworks(reader: Any) -> ListFrameworks:
@@ -231,6 +235,7 @@ def read_list_frameworks(reader: Any) -> ListFrameworks:
         get(_LIST_FRAMEWORKS__CALL),
         get(_LIST_FRAMEWORKS__ALL),
         get(_LIST_FRAMEWORKS__AFTER),
+        get(_LIST_FRAMEWORKS__WITH_WANTS),
     )
 
 
@@ -242,6 +247,8 @@ def write_list_frameworks(message: ListFrameworks, builder: Any) -> None:
         put(_LIST_FRAMEWORKS__ALL, message.all)
     if message.after:
         put(_LIST_FRAMEWORKS__AFTER, message.after)
+    if message.with_wants:
+        put(_LIST_FRAMEWORKS__WITH_WANTS, message.with_wants)
 
 
 _LIST_TASKS = _OPERATOR.ListTasks.schema.fields
@@ -1887,6 +1894,37 @@ def write_window_view(message: WindowView, builder: Any) -> None:
         loader.write_values(builder, _WINDOW_VIEW__MEMBERS, message.members)
 
 
+_WANT_VIEW = _OPERATOR.WantView.schema.fields
+_WANT_VIEW__ROLE = _WANT_VIEW["role"]
+_WANT_VIEW__AMOUNTS = _WANT_VIEW["amounts"]
+_WANT_VIEW__COUNT = _WANT_VIEW["count"]
+_WANT_VIEW__CONSTRAINTS = _WANT_VIEW["constraints"]
+
+
+def read_want_view(reader: Any) -> WantView:
+    get = reader._get_by_field
+    return WantView(
+        get(_WANT_VIEW__ROLE),
+        loader.read_structs(get(_WANT_VIEW__AMOUNTS), read_quantity, 2),
+        get(_WANT_VIEW__COUNT),
+        loader.read_structs(get(_WANT_VIEW__CONSTRAINTS), read_constraint, 6),
+    )
+
+
+def write_want_view(message: WantView, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.role:
+        put(_WANT_VIEW__ROLE, message.role)
+    if message.amounts:
+        loader.write_structs(builder, _WANT_VIEW__AMOUNTS, message.amounts, write_quantity)
+    if message.count:
+        put(_WANT_VIEW__COUNT, message.count)
+    if message.constraints:
+        loader.write_structs(
+            builder, _WANT_VIEW__CONSTRAINTS, message.constraints, write_constraint
+        )
+
+
 _FRAMEWORK_VIEW = _OPERATOR.FrameworkView.schema.fields
 _FRAMEWORK_VIEW__FRAMEWORK_ID = _FRAMEWORK_VIEW["frameworkId"]
 _FRAMEWORK_VIEW__NAME = _FRAMEWORK_VIEW["name"]
@@ -1905,6 +1943,7 @@ _FRAMEWORK_VIEW__LABELS = _FRAMEWORK_VIEW["labels"]
 _FRAMEWORK_VIEW__CAPABILITIES = _FRAMEWORK_VIEW["capabilities"]
 _FRAMEWORK_VIEW__WEB_URL = _FRAMEWORK_VIEW["webUrl"]
 _FRAMEWORK_VIEW__OPAQUE = _FRAMEWORK_VIEW["opaque"]
+_FRAMEWORK_VIEW__WANTS = _FRAMEWORK_VIEW["wants"]
 
 
 def read_framework_view(reader: Any) -> FrameworkView:
@@ -1927,6 +1966,7 @@ def read_framework_view(reader: Any) -> FrameworkView:
         tuple(get(_FRAMEWORK_VIEW__CAPABILITIES)),
         get(_FRAMEWORK_VIEW__WEB_URL),
         get(_FRAMEWORK_VIEW__OPAQUE),
+        loader.read_structs(get(_FRAMEWORK_VIEW__WANTS), read_want_view, 4),
     )
 
 
@@ -1966,6 +2006,8 @@ def write_framework_view(message: FrameworkView, builder: Any) -> None:
         put(_FRAMEWORK_VIEW__WEB_URL, message.web_url)
     if message.opaque:
         put(_FRAMEWORK_VIEW__OPAQUE, message.opaque)
+    if message.wants:
+        loader.write_structs(builder, _FRAMEWORK_VIEW__WANTS, message.wants, write_want_view)
 
 
 _TASK_VIEW = _OPERATOR.TaskView.schema.fields
@@ -2386,7 +2428,7 @@ def read_frameworks(reader: Any) -> Frameworks:
     get = reader._get_by_field
     return Frameworks(
         get(_FRAMEWORKS__CALL),
-        loader.read_structs(get(_FRAMEWORKS__FRAMEWORKS), read_framework_view, 22),
+        loader.read_structs(get(_FRAMEWORKS__FRAMEWORKS), read_framework_view, 23),
         get(_FRAMEWORKS__IS_MORE),
     )
 

@@ -16,6 +16,7 @@ from protocol.messages.values import (
     AccessRule,
     Attribute,
     Booking,
+    Constraint,
     ContainerUsage,
     Label,
     OperationStatus,
@@ -50,6 +51,7 @@ class ListFrameworks:
     call: int = 0
     all: bool = False
     after: str = ""
+    with_wants: bool = False
 
 
 @record
@@ -623,10 +625,21 @@ class WindowView:
 
 
 @record
+class WantView:
+    """A framework's request for `count` more tasks of the size `amounts`."""
+
+    role: str = ""
+    amounts: tuple[Quantity, ...] = ()
+    count: int = 0
+    constraints: tuple[Constraint, ...] = ()
+
+
+@record
 class FrameworkView:
     """The FrameworkView message.
 
     - `borrowed` is the resources used by revocable tasks.
+    - `wants`: The requested tasks that are not launched. Only with `with_wants`.
     """
 
     framework_id: str = ""
@@ -646,6 +659,7 @@ class FrameworkView:
     capabilities: tuple[str, ...] = ()
     web_url: str = ""
     opaque: bytes = b""
+    wants: tuple[WantView, ...] = ()
 
 
 @record
