@@ -115,6 +115,8 @@ class Agent:
         self.watches_ports = False  # Whether to look for ports that other programs hold.
         self.stores_usage = False  # Whether usage counting continues across restarts.
         self.metrics_entries: tuple[str, ...] = ()  # Announces the metrics listener, if any.
+        self.gateway_entries: tuple[str, ...] = ()  # Announces the HTTP gateway, if any.
+        self.ended_by_state: dict[str, int] = {}  # Counts since the start, kept by the hooks.
         self.paths = Paths(config.work_dir, config.disk_directories)
         self._config = config
         self._containerizer = containerizer
@@ -282,6 +284,7 @@ class Agent:
                 self._starter.disk.name,
                 *(ALLOWS + each for each in list_permissions(config.allow, config.user)),
                 *self.metrics_entries,
+                *self.gateway_entries,
             ),
             reserved=parse_reserved(config.reserved),
             can_resize=True,
@@ -408,6 +411,8 @@ class Agent:
             files, self._containerizer, lambda: self._loop.state, series, grants
         )
         self._server = Server(server_config, {LinkRole.OPERATOR: self._operators}, directory=grants)
+        self._operators.ended_by_state = self.ended_by_state
+        self._operators.is_registered = lambda: not self.explain_unready()
         self._operators.diagnose = partial(diagnose_agent, config, self._server)
         actual_port = await self._server.start(host, port)
         return join_address(config.advertise or host, actual_port)

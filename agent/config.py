@@ -102,6 +102,15 @@ class AgentConfig(TlsConfig, frozen=True, forbid_unknown_fields=True, kw_only=Tr
     # Address (host:port) that serves Prometheus metrics, `/health` and `/ready`. If empty, they are
     # not served.
     metrics: str = ""
+    # Address (host:port) on which a gateway process serves the Mesos agent API. Port 0 picks a free
+    # port. If empty, there is no gateway.
+    http: str = ""
+    # Principal that Mesos clients without credentials act as. Its secret must be in `credentials`.
+    # If empty, clients must log in.
+    http_anonymous: str = ""
+    # Serve the Mesos agent API over plain HTTP even if the gateway otherwise requires HTTPS. The
+    # secrets of Mesos clients then cross the network unencrypted.
+    http_allow_plaintext: bool = False
     # Format of log lines: "console" for people or "json" for log collectors.
     log_format: Literal["console", "json"] = "console"
     # Lowest severity that is logged: "debug", "info", "warning" or "error".
@@ -283,6 +292,7 @@ def _problems(config: AgentConfig) -> list[str]:
         ("masters", config.masters, 1),
         ("listen", (config.listen,), 0),
         ("metrics", filter(None, (config.metrics,)), 0),
+        ("http", filter(None, (config.http,)), 0),
     ):
         for address in addresses:
             try:

@@ -25,6 +25,7 @@ from agent.config import (
 from agent.containerizer.launcher import protect_from_oom
 from agent.containerizer.native import NativeContainerizer
 from agent.containerizer.oci.containerizer import OciContainerizer, find_runtime
+from agent.gateway_process import GatewayProcess
 from agent.host_resources import (
     add_disks,
     detect_address,
@@ -188,6 +189,24 @@ def run(
             show_default=DEFAULTS.backend,
         ),
     ] = "",
+    http: Annotated[
+        str,
+        typer.Option(
+            metavar="ADDRESS",
+            help="Address (host:port) on which the agent serves the Mesos agent API. "
+            "Mesos tools expect port 5051.",
+            show_default="none",
+        ),
+    ] = "",
+    http_anonymous: Annotated[
+        str,
+        typer.Option(
+            metavar="PRINCIPAL",
+            help="Principal from the credentials file that Mesos clients act as if they do not "
+            "log in.",
+            show_default="none",
+        ),
+    ] = "",
     metrics: flags.Metrics = "",
     log_format: flags.LogFormat = "",
     config: flags.ConfigFile = "",
@@ -313,7 +332,9 @@ async def serve_until_stopped(config: AgentConfig, *, follows_address: bool = Fa
     reasons: asyncio.Queue[str | Broken] = asyncio.Queue()  # Only the first reason counts.
     handle_stop_signals(reasons.put_nowait)
     registry = CollectorRegistry()
-    agent = assemble(config, AgentMetrics(registry))
+    metrics, gateway = AgentMetrics(registry), GatewayProcess(config)
+    agent = assemble(config, metrics)
+    agent.gateway_entries, agent.ended_by_state = gateway.entries, metrics.ended_by_state
     agent.follows_address = follows_address
     agent.watches_ports = agent.stores_usage = True
     agent.on_broken = reasons.put_nowait
@@ -323,6 +344,7 @@ async def serve_until_stopped(config: AgentConfig, *, follows_address: bool = Fa
         await agent.start()
         save_port(Paths(config.work_dir).port, split_address(agent.address)[1])
         log.info("agent started", agent=agent.state.agent_id, address=agent.address)
+        await gateway.start(agent.state.agent_id, agent.address)
         notifier.start()
         reason = await reasons.get()
         if isinstance(reason, Broken):
@@ -330,6 +352,7 @@ async def serve_until_stopped(config: AgentConfig, *, follows_address: bool = Fa
         log.info("agent stopping; tasks keep running", reason=reason, tasks=len(agent.state.live))
     finally:
         notifier.stop()
+        await gateway.stop()
         await agent.stop()
         if exporter is not None:
             await exporter.stop()

@@ -93,10 +93,12 @@ struct ExecInTask {
   call @0 :UInt64; frameworkId @1 :Text; taskId @2 :Text; command @3 :List(Text);
   # `terminal` is the terminal type, as in $TERM.
   hasTerminal @4 :Bool; terminal @5 :Text; rows @6 :UInt16; columns @7 :UInt16;
+  environment @8 :List(V.Variable);  # Variables in addition to those of the task.
 }
 # Attach to a task's own terminal or streams. The responses are those of `ExecInTask`.
 struct AttachToTask { call @0 :UInt64; frameworkId @1 :Text; taskId @2 :Text; }
-struct StreamInput { call @0 :UInt64; content @1 :Data; isEnd @2 :Bool; taken @3 :UInt64; rows @4 :UInt16; columns @5 :UInt16; }
+# `signal`, if not 0, is sent to the process group of an exec command.
+struct StreamInput { call @0 :UInt64; content @1 :Data; isEnd @2 :Bool; taken @3 :UInt64; rows @4 :UInt16; columns @5 :UInt16; signal @6 :UInt8; }
 
 # To copy a master's log, read its snapshot in chunks and then the committed entries after it.
 # Index 0 starts reading the newest snapshot.
@@ -220,7 +222,7 @@ struct Done { call @0 :UInt64; text @1 :Text; }
 # next, past the content and any discarded output; 0 means directly after the content.
 struct FileChunk { call @0 :UInt64; content @1 :Data; sizeBytes @2 :UInt64; isFinal @3 :Bool; next @4 :UInt64; }
 # A directory entry, whose `kind` is file, directory, link or other.
-struct FileView { name @0 :Text; kind @1 :Text; sizeBytes @2 :UInt64; modifiedNs @3 :Int64; mode @4 :UInt32; }
+struct FileView { name @0 :Text; kind @1 :Text; sizeBytes @2 :UInt64; modifiedNs @3 :Int64; mode @4 :UInt32; uid @5 :UInt32; gid @6 :UInt32; links @7 :UInt32; }
 struct FileList { call @0 :UInt64; files @1 :List(FileView); isMore @2 :Bool; }
 # Output of an exec or attach session. `stream` is 1 for stdout or the terminal, and 2 for stderr.
 struct StreamOutput { call @0 :UInt64; stream @1 :UInt8; content @2 :Data; taken @3 :UInt64; }
@@ -332,6 +334,15 @@ struct RecordsPart { call @0 :UInt64; content @1 :Data; next @2 :Text; }
 # the result (see master/rpc/replayed_views.py).
 struct ReplayState { call @0 :UInt64; untilIndex @1 :UInt64; untilNs @2 :Int64; offset @3 :UInt64; }
 
+# Ask an agent for its own totals.
+struct SummarizeAgent { call @0 :UInt64; }
+# The number of tasks in a state. A terminal state counts the tasks since the agent's start.
+struct StateCount { state @0 :V.TaskState; count @1 :UInt64; }
+struct AgentSummary {
+  call @0 :UInt64; isRegistered @1 :Bool; allocated @2 :V.Resources; borrowed @3 :V.Resources;
+  frameworks @4 :UInt32; containers @5 :UInt32; tasks @6 :List(StateCount);
+}
+
 struct OperatorMessage { union {
   unset @0 :Void;
   listMasters @1 :ListMasters; listAgents @2 :ListAgents; listFrameworks @3 :ListFrameworks; listTasks @4 :ListTasks;
@@ -370,5 +381,6 @@ struct OperatorMessage { union {
   upgradeLog @99 :UpgradeLog;
   readHistory @104 :ReadHistory; readPlacement @105 :ReadPlacement; recordsPart @106 :RecordsPart;
   issueSchedulerToken @100 :IssueSchedulerToken; schedulerToken @101 :SchedulerToken;
+  summarizeAgent @108 :SummarizeAgent; agentSummary @109 :AgentSummary;
   diagnose @102 :Diagnose; diagnosis @103 :Diagnosis; replayState @107 :ReplayState;
 } }

@@ -19,6 +19,7 @@ from protocol.codecs.values import (
     read_secret_verifier,
     read_task_description,
     read_task_status,
+    read_variable,
     read_volume,
     write_access_rule,
     write_attribute,
@@ -32,6 +33,7 @@ from protocol.codecs.values import (
     write_secret_verifier,
     write_task_description,
     write_task_status,
+    write_variable,
     write_volume,
 )
 from protocol.messages.operator import (
@@ -39,6 +41,7 @@ from protocol.messages.operator import (
     AddMaster,
     AddUser,
     Agents,
+    AgentSummary,
     AgentView,
     AskMember,
     AttachToTask,
@@ -147,9 +150,11 @@ from protocol.messages.operator import (
     ShowGuard,
     ShowNeed,
     SnapshotPart,
+    StateCount,
     StreamEnded,
     StreamInput,
     StreamOutput,
+    SummarizeAgent,
     TaskGrant,
     Tasks,
     TaskUsage,
@@ -180,9 +185,12 @@ from protocol.messages.values import (
     TASK_DESCRIPTION_UNSET,
     TASK_STATUS_UNSET,
     VOLUME_UNSET,
+    TaskState,
 )
 
 _OPERATOR = loader.load("protocol/operator.capnp")
+
+_TASK_STATE_MEMBERS = loader.Members(TaskState)
 
 _LIST_MASTERS = _OPERATOR.ListMasters.schema.fields
 _LIST_MASTERS__CALL = _LIST_MASTERS["call"]
@@ -1356,6 +1364,7 @@ _EXEC_IN_TASK__HAS_TERMINAL = _EXEC_IN_TASK["hasTerminal"]
 _EXEC_IN_TASK__TERMINAL = _EXEC_IN_TASK["terminal"]
 _EXEC_IN_TASK__ROWS = _EXEC_IN_TASK["rows"]
 _EXEC_IN_TASK__COLUMNS = _EXEC_IN_TASK["columns"]
+_EXEC_IN_TASK__ENVIRONMENT = _EXEC_IN_TASK["environment"]
 
 
 def read_exec_in_task(reader: Any) -> ExecInTask:
@@ -1369,6 +1378,7 @@ def read_exec_in_task(reader: Any) -> ExecInTask:
         get(_EXEC_IN_TASK__TERMINAL),
         get(_EXEC_IN_TASK__ROWS),
         get(_EXEC_IN_TASK__COLUMNS),
+        loader.read_structs(get(_EXEC_IN_TASK__ENVIRONMENT), read_variable, 2),
     )
 
 
@@ -1390,6 +1400,10 @@ def write_exec_in_task(message: ExecInTask, builder: Any) -> None:
         put(_EXEC_IN_TASK__ROWS, message.rows)
     if message.columns:
         put(_EXEC_IN_TASK__COLUMNS, message.columns)
+    if message.environment:
+        loader.write_structs(
+            builder, _EXEC_IN_TASK__ENVIRONMENT, message.environment, write_variable
+        )
 
 
 _ATTACH_TO_TASK = _OPERATOR.AttachToTask.schema.fields
@@ -1424,6 +1438,7 @@ _STREAM_INPUT__IS_END = _STREAM_INPUT["isEnd"]
 _STREAM_INPUT__TAKEN = _STREAM_INPUT["taken"]
 _STREAM_INPUT__ROWS = _STREAM_INPUT["rows"]
 _STREAM_INPUT__COLUMNS = _STREAM_INPUT["columns"]
+_STREAM_INPUT__SIGNAL = _STREAM_INPUT["signal"]
 
 
 def read_stream_input(reader: Any) -> StreamInput:
@@ -1435,6 +1450,7 @@ def read_stream_input(reader: Any) -> StreamInput:
         get(_STREAM_INPUT__TAKEN),
         get(_STREAM_INPUT__ROWS),
         get(_STREAM_INPUT__COLUMNS),
+        get(_STREAM_INPUT__SIGNAL),
     )
 
 
@@ -1452,6 +1468,8 @@ def write_stream_input(message: StreamInput, builder: Any) -> None:
         put(_STREAM_INPUT__ROWS, message.rows)
     if message.columns:
         put(_STREAM_INPUT__COLUMNS, message.columns)
+    if message.signal:
+        put(_STREAM_INPUT__SIGNAL, message.signal)
 
 
 _READ_SNAPSHOT = _OPERATOR.ReadSnapshot.schema.fields
@@ -2875,6 +2893,9 @@ _FILE_VIEW__KIND = _FILE_VIEW["kind"]
 _FILE_VIEW__SIZE_BYTES = _FILE_VIEW["sizeBytes"]
 _FILE_VIEW__MODIFIED_NS = _FILE_VIEW["modifiedNs"]
 _FILE_VIEW__MODE = _FILE_VIEW["mode"]
+_FILE_VIEW__UID = _FILE_VIEW["uid"]
+_FILE_VIEW__GID = _FILE_VIEW["gid"]
+_FILE_VIEW__LINKS = _FILE_VIEW["links"]
 
 
 def read_file_view(reader: Any) -> FileView:
@@ -2885,6 +2906,9 @@ def read_file_view(reader: Any) -> FileView:
         get(_FILE_VIEW__SIZE_BYTES),
         get(_FILE_VIEW__MODIFIED_NS),
         get(_FILE_VIEW__MODE),
+        get(_FILE_VIEW__UID),
+        get(_FILE_VIEW__GID),
+        get(_FILE_VIEW__LINKS),
     )
 
 
@@ -2900,6 +2924,12 @@ def write_file_view(message: FileView, builder: Any) -> None:
         put(_FILE_VIEW__MODIFIED_NS, message.modified_ns)
     if message.mode:
         put(_FILE_VIEW__MODE, message.mode)
+    if message.uid:
+        put(_FILE_VIEW__UID, message.uid)
+    if message.gid:
+        put(_FILE_VIEW__GID, message.gid)
+    if message.links:
+        put(_FILE_VIEW__LINKS, message.links)
 
 
 _FILE_LIST = _OPERATOR.FileList.schema.fields
@@ -2912,7 +2942,7 @@ def read_file_list(reader: Any) -> FileList:
     get = reader._get_by_field
     return FileList(
         get(_FILE_LIST__CALL),
-        loader.read_structs(get(_FILE_LIST__FILES), read_file_view, 5),
+        loader.read_structs(get(_FILE_LIST__FILES), read_file_view, 6),
         get(_FILE_LIST__IS_MORE),
     )
 
@@ -4256,6 +4286,85 @@ def write_replay_state(message: ReplayState, builder: Any) -> None:
         put(_REPLAY_STATE__OFFSET, message.offset)
 
 
+_SUMMARIZE_AGENT = _OPERATOR.SummarizeAgent.schema.fields
+_SUMMARIZE_AGENT__CALL = _SUMMARIZE_AGENT["call"]
+
+
+def read_summarize_agent(reader: Any) -> SummarizeAgent:
+    get = reader._get_by_field
+    return SummarizeAgent(
+        get(_SUMMARIZE_AGENT__CALL),
+    )
+
+
+def write_summarize_agent(message: SummarizeAgent, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.call:
+        put(_SUMMARIZE_AGENT__CALL, message.call)
+
+
+_STATE_COUNT = _OPERATOR.StateCount.schema.fields
+_STATE_COUNT__STATE = _STATE_COUNT["state"]
+_STATE_COUNT__COUNT = _STATE_COUNT["count"]
+
+
+def read_state_count(reader: Any) -> StateCount:
+    get = reader._get_by_field
+    return StateCount(
+        _TASK_STATE_MEMBERS[get(_STATE_COUNT__STATE).raw],
+        get(_STATE_COUNT__COUNT),
+    )
+
+
+def write_state_count(message: StateCount, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.state:
+        put(_STATE_COUNT__STATE, int(message.state))
+    if message.count:
+        put(_STATE_COUNT__COUNT, message.count)
+
+
+_AGENT_SUMMARY = _OPERATOR.AgentSummary.schema.fields
+_AGENT_SUMMARY__CALL = _AGENT_SUMMARY["call"]
+_AGENT_SUMMARY__IS_REGISTERED = _AGENT_SUMMARY["isRegistered"]
+_AGENT_SUMMARY__ALLOCATED = _AGENT_SUMMARY["allocated"]
+_AGENT_SUMMARY__BORROWED = _AGENT_SUMMARY["borrowed"]
+_AGENT_SUMMARY__FRAMEWORKS = _AGENT_SUMMARY["frameworks"]
+_AGENT_SUMMARY__CONTAINERS = _AGENT_SUMMARY["containers"]
+_AGENT_SUMMARY__TASKS = _AGENT_SUMMARY["tasks"]
+
+
+def read_agent_summary(reader: Any) -> AgentSummary:
+    get = reader._get_by_field
+    return AgentSummary(
+        get(_AGENT_SUMMARY__CALL),
+        get(_AGENT_SUMMARY__IS_REGISTERED),
+        read_resources(get(_AGENT_SUMMARY__ALLOCATED)),
+        read_resources(get(_AGENT_SUMMARY__BORROWED)),
+        get(_AGENT_SUMMARY__FRAMEWORKS),
+        get(_AGENT_SUMMARY__CONTAINERS),
+        loader.read_structs(get(_AGENT_SUMMARY__TASKS), read_state_count, 2),
+    )
+
+
+def write_agent_summary(message: AgentSummary, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.call:
+        put(_AGENT_SUMMARY__CALL, message.call)
+    if message.is_registered:
+        put(_AGENT_SUMMARY__IS_REGISTERED, message.is_registered)
+    if message.allocated:
+        write_resources(message.allocated, builder._init_by_field(_AGENT_SUMMARY__ALLOCATED))
+    if message.borrowed:
+        write_resources(message.borrowed, builder._init_by_field(_AGENT_SUMMARY__BORROWED))
+    if message.frameworks:
+        put(_AGENT_SUMMARY__FRAMEWORKS, message.frameworks)
+    if message.containers:
+        put(_AGENT_SUMMARY__CONTAINERS, message.containers)
+    if message.tasks:
+        loader.write_structs(builder, _AGENT_SUMMARY__TASKS, message.tasks, write_state_count)
+
+
 _OPERATOR_MESSAGE = _OPERATOR.OperatorMessage.schema.fields
 _OPERATOR_MESSAGE__LIST_MASTERS = _OPERATOR_MESSAGE["listMasters"]
 _OPERATOR_MESSAGE__LIST_AGENTS = _OPERATOR_MESSAGE["listAgents"]
@@ -4364,6 +4473,8 @@ _OPERATOR_MESSAGE__READ_HISTORY = _OPERATOR_MESSAGE["readHistory"]
 _OPERATOR_MESSAGE__READ_PLACEMENT = _OPERATOR_MESSAGE["readPlacement"]
 _OPERATOR_MESSAGE__RECORDS_PART = _OPERATOR_MESSAGE["recordsPart"]
 _OPERATOR_MESSAGE__REPLAY_STATE = _OPERATOR_MESSAGE["replayState"]
+_OPERATOR_MESSAGE__SUMMARIZE_AGENT = _OPERATOR_MESSAGE["summarizeAgent"]
+_OPERATOR_MESSAGE__AGENT_SUMMARY = _OPERATOR_MESSAGE["agentSummary"]
 
 _OPERATOR_MESSAGE_READERS: dict[str, loader.Arm[OperatorMessage]] = {
     "listMasters": (_OPERATOR_MESSAGE__LIST_MASTERS, read_list_masters, 1),
@@ -4434,7 +4545,7 @@ _OPERATOR_MESSAGE_READERS: dict[str, loader.Arm[OperatorMessage]] = {
     "bookings": (_OPERATOR_MESSAGE__BOOKINGS, read_bookings, 3),
     "setBooking": (_OPERATOR_MESSAGE__SET_BOOKING, read_set_booking, 18),
     "removeBooking": (_OPERATOR_MESSAGE__REMOVE_BOOKING, read_remove_booking, 3),
-    "execInTask": (_OPERATOR_MESSAGE__EXEC_IN_TASK, read_exec_in_task, 6),
+    "execInTask": (_OPERATOR_MESSAGE__EXEC_IN_TASK, read_exec_in_task, 7),
     "streamInput": (_OPERATOR_MESSAGE__STREAM_INPUT, read_stream_input, 4),
     "streamOutput": (_OPERATOR_MESSAGE__STREAM_OUTPUT, read_stream_output, 4),
     "streamEnded": (_OPERATOR_MESSAGE__STREAM_ENDED, read_stream_ended, 3),
@@ -4485,6 +4596,8 @@ _OPERATOR_MESSAGE_READERS: dict[str, loader.Arm[OperatorMessage]] = {
     "readPlacement": (_OPERATOR_MESSAGE__READ_PLACEMENT, read_read_placement, 2),
     "recordsPart": (_OPERATOR_MESSAGE__RECORDS_PART, read_records_part, 3),
     "replayState": (_OPERATOR_MESSAGE__REPLAY_STATE, read_replay_state, 4),
+    "summarizeAgent": (_OPERATOR_MESSAGE__SUMMARIZE_AGENT, read_summarize_agent, 1),
+    "agentSummary": (_OPERATOR_MESSAGE__AGENT_SUMMARY, read_agent_summary, 12),
 }
 _OPERATOR_MESSAGE_WRITERS: dict[type, tuple[Any, Callable[[Any, Any], None]]] = {
     ListMasters: (_OPERATOR_MESSAGE__LIST_MASTERS, write_list_masters),
@@ -4597,6 +4710,8 @@ _OPERATOR_MESSAGE_WRITERS: dict[type, tuple[Any, Callable[[Any, Any], None]]] = 
     ReadPlacement: (_OPERATOR_MESSAGE__READ_PLACEMENT, write_read_placement),
     RecordsPart: (_OPERATOR_MESSAGE__RECORDS_PART, write_records_part),
     ReplayState: (_OPERATOR_MESSAGE__REPLAY_STATE, write_replay_state),
+    SummarizeAgent: (_OPERATOR_MESSAGE__SUMMARIZE_AGENT, write_summarize_agent),
+    AgentSummary: (_OPERATOR_MESSAGE__AGENT_SUMMARY, write_agent_summary),
 }
 
 

@@ -24,7 +24,9 @@ from protocol.messages.values import (
     Reservation,
     SecretVerifier,
     TaskDescription,
+    TaskState,
     TaskStatus,
+    Variable,
     Volume,
 )
 from protocol.resources import EMPTY, Resources
@@ -431,6 +433,7 @@ class ExecInTask:
     256 KiB beyond the other side's count.
 
     - `terminal` is the terminal type, as in $TERM.
+    - `environment`: Variables in addition to those of the task.
     """
 
     call: int = 0
@@ -441,6 +444,7 @@ class ExecInTask:
     terminal: str = ""
     rows: int = 0
     columns: int = 0
+    environment: tuple[Variable, ...] = ()
 
 
 @record
@@ -454,12 +458,15 @@ class AttachToTask:
 
 @record
 class StreamInput:
+    """`signal`, if not 0, is sent to the process group of an exec command."""
+
     call: int = 0
     content: bytes = b""
     is_end: bool = False
     taken: int = 0
     rows: int = 0
     columns: int = 0
+    signal: int = 0
 
 
 @record
@@ -951,6 +958,9 @@ class FileView:
     size_bytes: int = 0
     modified_ns: int = 0
     mode: int = 0
+    uid: int = 0
+    gid: int = 0
+    links: int = 0
 
 
 @record
@@ -1443,6 +1453,32 @@ class ReplayState:
     offset: int = 0
 
 
+@record
+class SummarizeAgent:
+    """Ask an agent for its own totals."""
+
+    call: int = 0
+
+
+@record
+class StateCount:
+    """The number of tasks in a state. A terminal state counts the tasks since the agent's start."""
+
+    state: TaskState = TaskState.UNKNOWN
+    count: int = 0
+
+
+@record
+class AgentSummary:
+    call: int = 0
+    is_registered: bool = False
+    allocated: Resources = EMPTY
+    borrowed: Resources = EMPTY
+    frameworks: int = 0
+    containers: int = 0
+    tasks: tuple[StateCount, ...] = ()
+
+
 OperatorMessage: TypeAlias = (
     ListMasters
     | ListAgents
@@ -1551,4 +1587,6 @@ OperatorMessage: TypeAlias = (
     | ReadPlacement
     | RecordsPart
     | ReplayState
+    | SummarizeAgent
+    | AgentSummary
 )
