@@ -24,6 +24,7 @@ COMMANDS = {
     "run": Entry("schedulers.run.main:app", WORK, "Run a command in the cluster and wait for it."),
     "service": _entry("service.commands:app", WORK, "Run and update services."),
     "cron": _entry("cron.commands:app", WORK, "Run jobs on a schedule or after other jobs."),
+    "elastic": _entry("elastic.commands:app", WORK, "Run YARN, Dask and build agents on demand."),
     "task": _entry("task.commands:app", WORK, "List, inspect, enter and kill tasks."),
     "framework": _entry("scheduling.framework:app", WORK, "List, inspect and remove frameworks."),
     "explain": _entry("scheduling.explain:app", WORK, "Explain why a workload is waiting."),
