@@ -16,7 +16,7 @@ EXPORTS = {
     "quorate.events.changes": "AgentChanged ClusterSnapshot FrameworkChanged TaskAdded TaskChanged",
     "schedulers.driver": "Driver Scheduler",
     "schedulers.identity": "Framework",
-    "schedulers.executor": "Executor serve",
+    "schedulers.executor": "Executor TaskResult serve",
     "schedulers.groups": "make_group",
     "schedulers.matching": "Demand Matching match_offers want_all",
     "schedulers.keeper": "StateClient",

@@ -61,14 +61,6 @@ from protocol.messages.values import (
 from protocol.model.task import is_ended
 from protocol.resources import Resources, format_resources, parse_resources
 from protocol.transport.reconnecting_client import ConnectionTimeouts
-from quorate.events.changes import (
-    AgentChanged,
-    ClusterSnapshot,
-    FrameworkChanged,
-    TaskAdded,
-    TaskChanged,
-)
-from quorate.events.stream import EventStream
 from quorate.testing import (
     SimulatedAgent,
     SimulatedCluster,
@@ -91,11 +83,15 @@ from rlog.client import (
 )
 from rlog.objects import ObjectReplica, ReplicationError
 from schedulers.driver import Driver, Scheduler
-from schedulers.executor import Executor, serve
+from schedulers.executor import Executor, TaskResult, serve
+from schedulers.gangs import match_gang
 from schedulers.groups import make_group
 from schedulers.identity import Framework
+from schedulers.input import TaskInput
 from schedulers.keeper import StateClient
+from schedulers.locality import Locality, LocalityQueue
 from schedulers.matching import Demand, Matching, match_offers, want_all
+from schedulers.output import TaskOutput
 from schedulers.sdk import (
     Backoff,
     DeclarativeScheduler,
@@ -169,6 +165,8 @@ __all__ = [
     "LaunchTask",
     "Leadership",
     "LeadershipLostError",
+    "Locality",
+    "LocalityQueue",
     "Matching",
     "Mirror",
     "Mount",
@@ -209,7 +207,10 @@ __all__ = [
     "Store",
     "Table",
     "TaskDescription",
+    "TaskInput",
+    "TaskOutput",
     "TaskReason",
+    "TaskResult",
     "TaskState",
     "TaskStatus",
     "Term",
@@ -233,6 +234,7 @@ __all__ = [
     "is_failure",
     "load_credentials",
     "make_group",
+    "match_gang",
     "match_offers",
     "parse_constraint",
     "parse_resources",
