@@ -25,6 +25,7 @@ COMMANDS = {
     "service": _entry("service.commands:app", WORK, "Run and update services."),
     "cron": _entry("cron.commands:app", WORK, "Run jobs on a schedule or after other jobs."),
     "elastic": _entry("elastic.commands:app", WORK, "Run YARN, Dask and build agents on demand."),
+    "spark-submit": _entry("spark:app", WORK, "Run a Spark application and wait for it."),
     "task": _entry("task.commands:app", WORK, "List, inspect, enter and kill tasks."),
     "framework": _entry("scheduling.framework:app", WORK, "List, inspect and remove frameworks."),
     "explain": _entry("scheduling.explain:app", WORK, "Explain why a workload is waiting."),
@@ -59,6 +60,7 @@ COMMANDS = {
     "rlog": Entry("rlog.standalone.main:app", STORAGE, "Start a member of a standalone log."),
     "dev": _entry("local:dev_app", LOCAL, "Run a development cluster on this host."),
     "demo": _entry("local:demo_app", LOCAL, "Watch a cluster survive the loss of its leader."),
+    "jvm-driver": _entry("jvm_driver:app", LOCAL, "Print the path of the Java Mesos driver."),
     "completion": _entry("shell:completion_app", LOCAL, "Print a shell completion script."),
     "version": _entry("shell:version_app", LOCAL, "Print the version."),
 }
