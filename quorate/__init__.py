@@ -19,6 +19,10 @@ EXPORTS = {
     "schedulers.executor": "Executor TaskResult serve",
     "schedulers.groups": "make_group",
     "schedulers.matching": "Demand Matching match_offers want_all",
+    "schedulers.gangs": "match_gang",
+    "schedulers.locality": "Locality LocalityQueue",
+    "schedulers.output": "TaskOutput",
+    "schedulers.input": "TaskInput",
     "schedulers.keeper": "StateClient",
     "rlog.client": (
         "Change Condition Connection Election HeldLease Journal Leadership Mirror Refusal "
