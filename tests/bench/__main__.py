@@ -23,6 +23,7 @@ QUICK = {
     "launch": ("20", "20"),
     "link": ("--count", "5000"),
     "log": ("--quick",),
+    "mesos_state": ("--quick",),
     "restart": ("--quick",),
     "scrape": ("--quick",),
     "services": ("--quick",),
