@@ -3,6 +3,7 @@
 import asyncio
 import fcntl
 import os
+import signal
 import struct
 import termios
 from collections import deque
@@ -41,12 +42,14 @@ class ExecStream:
         self._listen()
 
     def take(self, message: StreamInput) -> None:
-        """Forward the client's input, and apply its acknowledgement and terminal size."""
+        """Forward the client's input, and apply its acknowledgement, terminal size and signal."""
         self._taken_bytes = max(self._taken_bytes, min(message.taken, self._sent_bytes))
         terminal = self._handle.terminal
         if terminal is not None and message.rows and message.columns:
             size = WINDOW_SIZE.pack(message.rows, message.columns, 0, 0)
             fcntl.ioctl(terminal, termios.TIOCSWINSZ, size)
+        if 0 < message.signal < signal.NSIG:
+            self._handle.signal(message.signal)
         self._is_input_over = self._is_input_over or message.is_end
         self._input_bytes += len(message.content)
         if self._input_bytes > CREDIT_BYTES:

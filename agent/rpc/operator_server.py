@@ -1,7 +1,7 @@
 """The agent's operator API: sandbox files, usage, `exec` and `attach`."""
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 
 import structlog
@@ -15,6 +15,7 @@ from agent.rpc.grant_verifier import BAD_GRANT, BAD_GRANT_TEXT, GrantVerifier
 from agent.rpc.sandbox_files import SandboxFiles
 from agent.usage.series import Series
 from agent.usage.statistics import answer_usage
+from agent.usage.summary import summarize
 from protocol.codecs.operator import decode_operator_message, encode_operator_message
 from protocol.errors import Unavailable
 from protocol.messages.link import Leader
@@ -30,6 +31,7 @@ from protocol.messages.operator import (
     ReadFile,
     StreamEnded,
     StreamInput,
+    SummarizeAgent,
     TaskGrant,
     Usages,
 )
@@ -61,6 +63,8 @@ class OperatorServer:
         self.diagnose: Callable[[int], OperatorMessage] = lambda call: Failed(
             call, "UNSUPPORTED", "this agent does not check itself"
         )
+        self.ended_by_state: Mapping[str, int] = {}
+        self.is_registered: Callable[[], bool] = lambda: False
         self._grants = grants or GrantVerifier("")
         self._files = files
         self._containerizer = containerizer
@@ -106,7 +110,11 @@ class OperatorServer:
                 refusal = Failed(request.call, BAD_GRANT, BAD_GRANT_TEXT)
                 _respond(peer, Done(request.call) if self._grants.add(peer, request) else refusal)
             case Diagnose():
-                _respond(peer, self._diagnose(peer, request.call))
+                refused = self._require_full_view(peer, request.call)
+                _respond(peer, refused or self.diagnose(request.call))
+            case SummarizeAgent():
+                refused = self._require_full_view(peer, request.call)
+                _respond(peer, refused or self._summarize(request.call))
             case StreamInput():
                 stream = self._streams.get((peer, request.call))
                 if stream is not None:  # Input for an ended session is dropped.
@@ -150,7 +158,11 @@ class OperatorServer:
                 return replace(page, usages=visible)
             request = replace(request, after=page.usages[-1].launch)
 
-    def _diagnose(self, peer: Peer, call: int) -> OperatorMessage:
+    def _summarize(self, call: int) -> OperatorMessage:
+        is_registered = self.is_registered()
+        return summarize(call, self._state(), self.ended_by_state, is_registered=is_registered)
+
+    def _require_full_view(self, peer: Peer, call: int) -> Failed | None:
         if self._grants.is_restricted(peer):
             claims = self._grants.claims_for(peer, "view")
             if claims is None:
@@ -158,7 +170,7 @@ class OperatorServer:
             if "" not in claims.roles:
                 text = f"{peer.principal} lacks the permission `view` in the whole cluster"
                 return Failed(call, DENIED, text)
-        return self.diagnose(call)
+        return None
 
     def _join(self, peer: Peer, request: ExecInTask | AttachToTask) -> None:
         launch = self._state().live.get(task_key(request.framework_id, request.task_id), 0)
@@ -188,6 +200,7 @@ class OperatorServer:
         if isinstance(request, AttachToTask):
             return await self._containerizer.attach(str(launch))
         environment = {"TERM": request.terminal} if request.terminal else {}
+        environment |= {each.name: each.value for each in request.environment}
         entry = ExecRequest(
             argv=list(request.command),
             environment=environment,

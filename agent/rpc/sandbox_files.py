@@ -232,6 +232,9 @@ def _view(directory: int, name: str) -> FileView:
         size_bytes=found.st_size,
         modified_ns=found.st_mtime_ns,
         mode=stat.S_IMODE(found.st_mode),
+        uid=found.st_uid,
+        gid=found.st_gid,
+        links=found.st_nlink,
     )
 
 

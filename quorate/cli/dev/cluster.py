@@ -17,6 +17,7 @@ from protocol.messages.operator import (
     RemoveFramework,
     TaskView,
 )
+from protocol.parsing.addresses import parse_address
 from quorate.cli.client import ask, fetch_list, query_all_masters
 from quorate.cli.dev.processes import (
     Child,
@@ -37,6 +38,7 @@ FOR_AGENTS = "agents."  # The prefix of a setting that applies to agents.
 TASK_PORTS_FROM, TASK_PORTS = 31_000, 200  # Agents on one host must offer disjoint port ranges.
 SCHEDULERS = {"service": ("services", 8080), "cron": ("cron", 4400)}  # framework name, usual port
 CONSOLE_PORT = 5050
+AGENT_HTTP_PORT = 5051
 
 
 class EmbeddedCluster:
@@ -59,7 +61,8 @@ class EmbeddedCluster:
 
         `settings` are `--set` values for the masters, or for the agents if prefixed with `agents.`.
         With `is_secure`, the cluster requires TLS and enforces access rules. With `has_console`,
-        the first master serves the web console at the address `console`.
+        the first master serves the web console at the address `console`, and the agents serve the
+        Mesos agent API at `agent_gateways`.
         """
         self.directory = directory
         self.schedulers: dict[str, Child] = {}  # By HTTP address.
@@ -69,6 +72,7 @@ class EmbeddedCluster:
         self._security = (EnforcedRules if is_secure else SharedCredentials)(directory)
         self.target = Target(self.addresses, str(self._security.path))
         self.console = self._choose_address(CONSOLE_PORT) if has_console else ""
+        self.agent_gateways = self._choose_agent_gateways(agents) if has_console else []
         # True selects the agents' settings.
         self._settings: dict[bool, list[str]] = {True: [], False: []}
         for each in settings:
@@ -188,6 +192,11 @@ class EmbeddedCluster:
     def _choose_address(self, usual_port: int) -> str:
         return f"127.0.0.1:{free_ports(1, usual_port if self._has_usual_ports else 0)[0]}"
 
+    def _choose_agent_gateways(self, agents: int) -> list[str]:
+        taken = parse_address(self.console)[1]
+        ports = free_ports(agents + 1, AGENT_HTTP_PORT if self._has_usual_ports else 0)
+        return [f"127.0.0.1:{each}" for each in ports if each != taken][:agents]
+
     def _master(self, index: int) -> Child:
         name = f"m{index + 1}"
         arguments = [
@@ -208,6 +217,7 @@ class EmbeddedCluster:
             *("--work-dir", str(self.directory / name)),
             *self._security.agent_flags,
             *("--hostname", name),
+            *(("--http", self.agent_gateways[index]) if self.agent_gateways else ()),
             # Allow tasks to fetch from local addresses in a development cluster.
             *("--set", "fetch_blocked="),
             *("--set", "allow=user:*"),  # Allow tasks to run as any user.

@@ -139,11 +139,12 @@ OPERATOR_TABLE = [
     (wire.AttachToTask(0, "fw-1", "web-0"), AGENTS_ONLY),
     (wire.StreamInput(), AGENTS_ONLY),
     (wire.ListUsage(), AGENTS_ONLY),
+    (wire.SummarizeAgent(), AGENTS_ONLY),
 ]
 OPERATOR_RESPONSES = """Masters Agents Frameworks Tasks OfferList Roles Quotas Reservations Policies
     GuardView Volumes Windows Bookings Operations Explanation Done FileChunk FileList StreamOutput
     StreamEnded SnapshotPart EntriesPart LogCompacted ToldByMember Failed Usages Users Rules
-    Verdicts JoinTokens TaskGrant AuditRecords SchedulerToken Diagnosis RecordsPart"""
+    Verdicts JoinTokens TaskGrant AuditRecords SchedulerToken Diagnosis RecordsPart AgentSummary"""
 
 # The own team calls as fw-1. The others first subscribe a framework of their own, if they may.
 NOT_IN = "NOT_SUBSCRIBED"

@@ -1,0 +1,1 @@
+"""The gateway behind `quorate agent --http`, which serves the Mesos agent API."""
