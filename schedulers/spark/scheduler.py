@@ -67,9 +67,7 @@ class SparkScheduler(Scheduler):
         self._start: Start | None = None
         self._target = 0
         self._executors: dict[str, _Executor] = {}  # By task ID, without the released ones.
-        self._released: dict[
-            str, str
-        ] = {}  # The executor number of each task that is being killed.
+        self._released: dict[str, str] = {}  # The executor numbers of tasks being killed.
         self._launches: dict[int, list[str]] = {}  # The tasks of each unconfirmed call.
         self._last_number = 0
         self._start_failures = 0

@@ -1,6 +1,7 @@
 package quorate.mesos;
 
 import java.io.IOException;
+import java.io.UncheckedIOException;
 import java.nio.BufferUnderflowException;
 import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
@@ -24,6 +25,15 @@ final class Fields {
       }
     } catch (BufferUnderflowException error) {
       throw new IOException("a protobuf message is truncated");
+    }
+  }
+
+  /** Decodes a message that this process has encoded. */
+  static Fields ofValid(byte[] message) {
+    try {
+      return new Fields(message);
+    } catch (IOException error) {
+      throw new UncheckedIOException(error);
     }
   }
 

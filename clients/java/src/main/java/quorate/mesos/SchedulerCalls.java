@@ -1,7 +1,5 @@
 package quorate.mesos;
 
-import java.io.IOException;
-import java.io.UncheckedIOException;
 import java.util.Collection;
 import org.apache.mesos.Protos.ExecutorID;
 import org.apache.mesos.Protos.Filters;
@@ -92,11 +90,7 @@ public final class SchedulerCalls {
   static Call acknowledge(TaskStatus status) {
     Encoder acknowledge = new Encoder().bytes(1, status.getSlaveId().toByteArray());
     acknowledge.bytes(2, status.getTaskId().toByteArray());
-    try {
-      acknowledge.bytes(3, new Fields(status.toByteArray()).bytes(STATUS_UUID));
-    } catch (IOException error) {
-      throw new UncheckedIOException(error);
-    }
+    acknowledge.bytes(3, Fields.ofValid(status.toByteArray()).bytes(STATUS_UUID));
     return new Call(Type.ACKNOWLEDGE, acknowledge);
   }
 

@@ -3,6 +3,7 @@ package quorate.mesos;
 import java.io.IOException;
 import java.net.InetAddress;
 import java.net.UnknownHostException;
+import java.nio.charset.StandardCharsets;
 import java.util.ArrayList;
 import java.util.Collection;
 import java.util.Collections;
@@ -39,6 +40,7 @@ public final class SchedulerSession extends Session {
   private static final int MESSAGE = 5;
   private static final int FAILURE = 6;
   private static final int ERROR = 7;
+  private static final int FRAMEWORK_ROLES = 12; // The field of FrameworkInfo.
   private static final int MISSED_HEARTBEATS_MAX = 3;
 
   private final SchedulerDriver driver;
@@ -149,15 +151,13 @@ public final class SchedulerSession extends Session {
     return send(SchedulerCalls.describe(Type.UPDATE_FRAMEWORK, framework, suppressed, constraints));
   }
 
+  /** Reads the encoded field, because Mesos jars before 1.2 have no accessor for it. */
   private Collection<String> rolesOfFramework() {
-    try {
-      if (framework.getRolesCount() > 0) {
-        return framework.getRolesList();
-      }
-    } catch (NoSuchMethodError error) {
-      // Before Mesos 1.2, a framework has one role.
+    List<String> roles = new ArrayList<>();
+    for (byte[] role : Fields.ofValid(framework.toByteArray()).repeated(FRAMEWORK_ROLES)) {
+      roles.add(new String(role, StandardCharsets.UTF_8));
     }
-    return Collections.singleton(framework.getRole());
+    return roles.isEmpty() ? Collections.singleton(framework.getRole()) : roles;
   }
 
   /** {@code onDropped} gets the reason if the call certainly had no effect. */

@@ -1,0 +1,1 @@
+"""The JVM driver with real Mesos jars on a real cluster."""

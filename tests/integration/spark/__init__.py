@@ -1,0 +1,1 @@
+"""Real Spark releases on a real cluster."""

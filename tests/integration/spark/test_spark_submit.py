@@ -1,0 +1,122 @@
+"""`quorate spark-submit` runs Spark 4."""
+
+import sys
+import tarfile
+
+import pytest
+
+from schedulers.spark.installation import find_installation
+from schedulers.spark.plugin import find_or_build_plugin
+from tests.support.clusters import wait_for
+from tests.support.jvm import compile_java
+from tests.support.spark import (
+    JOBS,
+    SPARK_4,
+    kill_an_executor,
+    running_application,
+    running_tasks,
+    small_application,
+    spark_home,
+    wait_until_no_task_runs,
+)
+from tests.support.third_party import CACHE, cached
+
+
+@pytest.fixture(scope="module")
+def home():
+    home = spark_home(SPARK_4)
+    find_or_build_plugin(find_installation(str(home)), "java", CACHE / "quorate")
+    return home
+
+
+@pytest.fixture
+def submit(cluster, home, tmp_path):
+    def start(*arguments, settings=()):
+        command = (sys.executable, "-m", "quorate.cli", "spark-submit", "--home", home)
+        environment = cluster.environment() | {"XDG_CACHE_HOME": str(CACHE)}
+        options = small_application(*settings)
+        return running_application(tmp_path, (*command, *options, *arguments), environment)
+
+    yield start
+    wait_until_no_task_runs(cluster)
+
+
+@pytest.fixture
+def sum_job(home):
+    return "--class", "SumJob", compile_java(f"{home}/jars/*", JOBS / "SumJob.java")
+
+
+def test_iterative_job_on_cached_data_survives_a_killed_executor(cluster, submit, tmp_path):
+    with submit("--num-executors", "1", JOBS / "iterate.py", tmp_path / "resume") as application:
+        application.expect("halfway")
+        kill_an_executor(cluster)
+        (tmp_path / "resume").touch()
+        assert "slope 3.000" in application.finish()
+    assert cluster.task("executor-1")["state"] == "FAILED"
+    assert cluster.task("executor-2") is not None
+
+
+@pytest.mark.long
+def test_executors_are_added_for_pending_work_and_released_when_idle(
+    cluster, submit, sum_job, tmp_path
+):
+    settings = (
+        "dynamicAllocation.executorIdleTimeout=2s",
+        "dynamicAllocation.cachedExecutorIdleTimeout=2s",
+        "cores.max=2",
+    )
+    with submit(*sum_job, tmp_path / "resume", settings=settings) as application:
+        wait_for(lambda: len(running_tasks(cluster)) == 2, "two executors")
+        application.expect("first sum 500500")
+        wait_until_no_task_runs(cluster)
+        (tmp_path / "resume").touch()
+        assert "second sum 1001000" in application.finish()
+
+
+@pytest.mark.long
+def test_driver_runs_in_the_cluster_with_uploaded_files(cluster, submit, tmp_path):
+    (tmp_path / "words.txt").write_text("a b\nb\n")
+    (tmp_path / "splitter.py").write_text("split = lambda line: [(w, 1) for w in line.split()]\n")
+    files = ("--files", "words.txt", "--py-files=splitter.py", "--num-executors", "1")
+    arguments = (JOBS / "word_count.py", "--role", "two words")
+    with submit("--deploy-mode", "cluster", *files, *arguments) as application:
+        assert "[('a', 1), ('b', 2)] ['--role', 'two words']" in application.finish(3)
+    assert cluster.task("driver")["exit_code"] == 3
+
+
+@pytest.mark.long
+def test_agents_get_spark_from_an_archive(submit, home, sum_job):
+    def pack(directory):
+        directory.mkdir()
+        with tarfile.open(directory / "spark.tar", "w") as archive:
+            for name in ("bin", "jars"):
+                archive.add(home / name, f"spark-{SPARK_4}/{name}")
+
+    archive = cached("spark-archive", SPARK_4, pack) / "spark.tar"
+    settings = ("authenticate=true", "authenticate.secret=test-secret")
+    with submit("--uri", archive, "--num-executors", "1", *sum_job, settings=settings) as running:
+        assert "second sum 1001000" in running.finish()
+
+
+@pytest.mark.long
+def test_signal_ends_the_application_and_its_tasks(cluster, submit, tmp_path):
+    with submit("--num-executors", "1", JOBS / "iterate.py", tmp_path / "never") as application:
+        application.expect("halfway")
+        application.process.terminate()
+        application.finish(143)
+
+
+@pytest.mark.long
+def test_executor_that_can_never_fit_is_an_error(submit, sum_job):
+    with submit("--executor-memory", "64g", *sum_job) as application:
+        output = application.finish(1)
+    assert "which no agent has" in output
+    assert "lower --executor-memory or --executor-cores" in output
+
+
+@pytest.mark.long
+def test_missing_installation_on_the_agents_is_an_error(submit, sum_job):
+    with submit("--agent-home", "/no/spark", "--num-executors", "1", *sum_job) as application:
+        output = application.finish(1)
+    assert "3 executors in a row failed to start" in output
+    assert "finds no Spark in /no/spark on this agent" in output

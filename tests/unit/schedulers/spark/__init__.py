@@ -1,0 +1,1 @@
+"""The Spark framework without a JVM."""
