@@ -20,9 +20,9 @@ from protocol.messages.executor import (
     ShutdownExecutor,
 )
 from protocol.messages.values import Label, TaskDescription, TaskState
-from schedulers.executor_session import MESSAGE_CHARACTERS_MAX as MESSAGE_CHARACTERS_MAX
-from schedulers.executor_session import SOCKET as SOCKET
-from schedulers.executor_session import ExecutorSession
+from schedulers.executor_session import SOCKET, ExecutorSession
+
+__all__ = ["SOCKET", "AgentConnection", "Executor", "Link", "TaskResult", "serve"]
 
 
 @dataclass(frozen=True, slots=True)

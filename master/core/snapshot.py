@@ -4,13 +4,14 @@ from dataclasses import replace
 
 import msgspec
 
-from master.core.log_versions import SINCE as SINCE
-from master.core.log_versions import VERSION as VERSION
+from master.core.log_versions import SINCE, VERSION
 from master.core.state import LeaderState, State
 from master.core.validation import estimate_description_bytes
 from rlog.core.digest import digest_of
 from rlog.core.snapshot_keys import check_keys
 from rlog.core.versions import VERSION_MAX, check_version
+
+__all__ = ["SINCE", "VERSION", "digest", "dump", "load"]
 
 _decoder = msgspec.msgpack.Decoder(State)
 

@@ -40,7 +40,8 @@ class Deaf(Executor):
 serve(Deaf())
 """
 BURST = """
-from quorate import Executor, Label, TaskResult, serve
+from quorate import Label
+from schedulers.executor import Executor, TaskResult, serve
 class Burst(Executor):
     async def run(self, task):
         for number in range(100):
@@ -191,5 +192,5 @@ def test_tasks_share_one_read_only_copy_of_an_archive(cluster, executor):
             return await scheduler.all_ended()
 
     last = asyncio.run(run())
-    [file] = cluster.embedded.directory.glob("**/archives/trees/*/counter.py")
+    [file] = cluster.embedded.directory.glob("*/archives/trees/*/counter.py")
     assert [each.exit_code for each in last.values()] == [file.stat().st_ino % 250 + 1] * 2

@@ -5,8 +5,11 @@ from typing import get_args
 import pytest
 
 from master.core import invariants, snapshot
-from master.core.events import Event
+from master.core.events import Event, FrameworkSubscribed, TaskLaunched, TaskUpdated
+from master.core.log_versions import FIELDS
 from master.core.snapshot import digest, load
+from protocol.messages.values import TaskDescription, TaskStatus, TaskTotals, Uri
+from rlog.core.versions import needed_by
 from tests.unit.master.recording import DIRECTORY, RELEASED, fold, made_of, recorded, schema
 
 VERSIONS = sorted(int(path.stem) for path in DIRECTORY.glob("*.json"))
@@ -63,3 +66,32 @@ def test_growth_is_noticed_at_any_depth() -> None:
     del released["master/events.capnp:WeightSet"]
     released["protocol/values.capnp:Quantity"].pop()
     assert {"WeightSet", "QuotaSet"} <= set(unsaid(released))
+
+
+def test_every_field_added_to_an_event_since_version_1_has_its_version():
+    old, now = recorded(1)["schema"], schema()
+    added = {
+        member.split()[0].lower()
+        for noun, members in old.items()
+        if not noun.endswith(":Event")
+        for member in now[noun][len(members) :]
+        if " " in member  # Members of enums have no type.
+    }
+    paths = (path for fields in FIELDS.values() for path in fields)
+    assert added <= {path.rpartition(".")[2].replace("_", "") for path in paths}
+
+
+@pytest.mark.parametrize(
+    ("event", "version"),
+    [
+        (FrameworkSubscribed(name="web"), 1),
+        (FrameworkSubscribed(web_url="http://web"), 2),
+        (TaskLaunched(description=TaskDescription(uris=(Uri("a"),))), 1),
+        (TaskLaunched(description=TaskDescription(uris=(Uri("a"), Uri("b", is_shared=True)))), 2),
+        (TaskLaunched(waited_ns=1), 2),
+        (TaskUpdated(TaskStatus(usage=TaskTotals())), 1),
+        (TaskUpdated(TaskStatus(usage=TaskTotals(cpu_ns=1))), 2),
+    ],
+)
+def test_new_field_needs_its_version_only_while_it_is_set(event, version):
+    assert needed_by([event], snapshot.SINCE) == version

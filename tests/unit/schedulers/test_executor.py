@@ -17,7 +17,8 @@ from protocol.messages.executor import (
 )
 from protocol.messages.values import Execution, TaskDescription, TaskState
 from protocol.transport.streams import read_content
-from schedulers.executor import SOCKET, Executor, Link
+from schedulers.executor import SOCKET, Executor, Link, TaskResult
+from schedulers.executor_session import WINDOW
 
 S_MAX = 30.0
 
@@ -44,12 +45,12 @@ class FakeAgent:
     async def met(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         await self._met.put((reader, writer))
 
-    async def subscribe(self) -> SubscribeExecutor:
+    async def subscribe(self, subscribed=None) -> SubscribeExecutor:
         """Welcome the executor on its next connection; return what it said first."""
         self._reader, self._writer = await self._met.get()
         message = await self.hear()
         assert isinstance(message, SubscribeExecutor)
-        self.say(ExecutorSubscribed("a1", "f1", "e1"))
+        self.say(subscribed or ExecutorSubscribed("a1", "f1", "e1"))
         return message
 
     def say(self, *messages: ExecutorMessage) -> None:
@@ -130,4 +131,31 @@ def test_executor_that_is_shut_down_waits_until_its_last_words_are_heard(tmp_pat
         await agent.told(2)
         agent.say(ExecutorAcknowledge(1, 2))
 
+    serve(tmp_path, scene)
+
+
+def test_statuses_wait_in_the_executor_until_the_agent_acknowledges(tmp_path, monkeypatch):
+    async def run(self, task):
+        for number in range(200):
+            self.link.progress(task, str(number))
+        return TaskResult(data=bytes(1 << 20))
+
+    async def scene(agent):
+        await agent.subscribe()
+        agent.say(launch(1))
+        heard = await agent.told(WINDOW)
+        await agent.leave()
+        await agent.subscribe()
+        assert await agent.told(WINDOW) == heard
+        while len(heard) < 202:
+            agent.say(ExecutorAcknowledge(1, len(heard) - WINDOW + 1))
+            heard += await agent.told(1)
+        assert [each[3] for each in heard[1:-1]] == [str(number) for number in range(200)]
+        assert heard[-1][2:] == (
+            TaskState.FAILED,
+            "ValueError: the status has 1048576 bytes of data, at most 393216 are allowed",
+        )
+        agent.say(ExecutorAcknowledge(1, 202), ShutdownExecutor())
+
+    monkeypatch.setattr(Echo, "run", run)
     serve(tmp_path, scene)

@@ -26,8 +26,7 @@ async def supervise(relay: Relay, command: Sequence[str]) -> int:
     environment = environment_of(os.environ, setup, await api.listen(), api.token)
     adopt_orphans()
     try:
-        ignored = (signal.SIGPIPE, signal.SIGXFSZ)  # Python ignores these.
-        pid = os.posix_spawnp(command[0], list(command), environment, setsigdef=ignored)
+        pid = _spawn(command, environment)
     except (OSError, ValueError) as error:
         sys.stderr.write(f"cannot start the executor {command[0]}: {error}\n")
         return NOT_STARTED
@@ -40,6 +39,11 @@ async def supervise(relay: Relay, command: Sequence[str]) -> int:
     await asyncio.sleep(LAST_CALLS_S)
     await relay.session.flush()
     return status
+
+
+def _spawn(command: Sequence[str], environment: dict[str, str]) -> int:
+    ignored = (signal.SIGPIPE, signal.SIGXFSZ)  # Python ignores these.
+    return os.posix_spawnp(command[0], list(command), environment, setsigdef=ignored)
 
 
 def _reap(executor: int, exited: asyncio.Future[int]) -> None:

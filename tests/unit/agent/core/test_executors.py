@@ -6,16 +6,17 @@ from agent.core.deadlines import due
 from agent.core.effects import Effect, KillContainer, ResizeExecutor, SendToExecutor
 from agent.core.executors import (
     OVERDUE_NS,
+    PENDING_MAX,
     SUBSCRIBE_TIMEOUT_NS,
     ExecutorConnected,
     ExecutorDisconnected,
     ExecutorReported,
 )
-from agent.core.kills import PropagateExits
+from agent.core.kills import AcceptKill, PropagateExits
 from agent.core.recovery import Recover
 from agent.core.status_updates import TakeOver, Tick
 from agent.core.tasks import AcceptLaunch, ContainerEnded, ContainerStarted
-from protocol.messages.agent import Launch
+from protocol.messages.agent import Kill, Launch
 from protocol.messages.executor import (
     ExecutorAcknowledge,
     ExecutorMessage,
@@ -144,3 +145,49 @@ def test_executor_that_stays_away_is_ended_also_by_the_next_agent() -> None:
     life.now_ns += SUBSCRIBE_TIMEOUT_NS
     life.give(Tick())
     assert life.newest(1).reason is TaskReason.EXECUTOR_SILENT
+
+
+def kill_for_framework(life, number):
+    kill = Kill("f1", f"t{number}", number, GRACE_NS, TaskReason.KILLED_BY_FRAMEWORK)
+    life.give(AcceptKill(kill))
+    life.now_ns += GRACE_NS + OVERDUE_NS
+    life.give(Tick())
+
+
+def test_ignored_kill_of_the_framework_is_enforced_once_no_other_task_is_left():
+    life = life_with_executor(tasks=2)
+    say(life, TaskState.RUNNING)
+    kill_for_framework(life, 2)
+    assert [life.newest(n).state for n in (1, 2)] == [TaskState.RUNNING, TaskState.KILLING]
+    assert due(life.state) > life.now_ns
+    say(life, TaskState.FINISHED, number=3)
+    life.give(Tick())
+    assert life.newest(1).reason is TaskReason.EXECUTOR_SILENT
+
+
+def test_ignored_kill_of_a_preemptible_task_is_enforced_at_once():
+    life = life_with_executor()
+    launch = launch_in(3)
+    preemptible = replace(launch.description, is_preemptible=True)
+    life.give(AcceptLaunch(replace(launch, description=preemptible)))
+    say(life, TaskState.RUNNING, number=3)
+    kill_for_framework(life, 3)
+    assert life.newest(1).reason is TaskReason.EXECUTOR_SILENT
+
+
+def test_status_waits_without_an_acknowledgement_while_the_master_is_behind():
+    life = life_with_executor()
+    for sequence in range(1, PENDING_MAX + 1):
+        say(life, TaskState.RUNNING, sequence)
+    assert say(life, TaskState.FINISHED, PENDING_MAX + 1).reason.name == "BACKLOGGED"
+    assert told(say(life, TaskState.RUNNING, PENDING_MAX)) == [ExecutorAcknowledge(2, PENDING_MAX)]
+    life.acknowledge(1, 2, "t2")
+    say(life, TaskState.FINISHED, PENDING_MAX + 1)
+    assert life.newest(2).state is TaskState.FINISHED
+
+
+def test_data_is_not_repeated_in_the_statuses_of_the_agent():
+    life = life_with_executor()
+    life.give(ExecutorReported(1, ExecutorStatus(2, 1, TaskState.RUNNING, data=b"result")))
+    life.kill(2, "t2")
+    assert [each.data for each in life.replayed().tasks[2].pending] == [b"result", b""]
