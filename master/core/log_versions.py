@@ -36,6 +36,7 @@ FIELDS: dict[type, dict[str, int]] = {
         "description.container.has_runtime": 2,
         "description.uris[].is_shared": 2,
     },
+    events.WindowScheduled: {"is_advisory": 2, "opaque": 2},
     events.TaskUpdated: {
         "status.usage": 2,
         "status.data": 2,

@@ -88,6 +88,8 @@ def command_of(request: Change, peer: Connection) -> Command:
                 grace_ns=request.grace_ns,
                 by=peer.principal or peer.name,
                 is_forced=request.force,
+                is_advisory=request.is_advisory,
+                opaque=request.opaque,
             )
         case EndWindowCall():
             return EndWindow(request.name, peer.principal or peer.name)

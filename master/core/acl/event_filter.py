@@ -14,8 +14,8 @@ from master.core.acl.rights import ANY_ROLE, Rights
 from master.core.acl.visibility import sees_framework, sees_whole_framework, show_description
 from master.core.state import State
 from master.core.views.explain_task import find_launch
-from protocol.messages.values import SecretVerifier
-from protocol.model.ids import AgentId, FrameworkId
+from protocol.messages.values import SecretVerifier, TaskStatus
+from protocol.model.ids import AgentId, FrameworkId, TaskId
 from rlog.kv.commands import APPLY as SPACE_EVENTS
 
 _PUBLIC = (
@@ -51,6 +51,8 @@ def show_event(state: State, rights: Rights, event: Any) -> Any | None:
         case of.TaskLaunched():
             shown = show_description(rights, event.role, event.description)
             return replace(event, description=shown) if rights.sees(event.role) else None
+        case of.TaskUpdated() if event.status.data and not _sees_data(state, rights, event.status):
+            event = replace(event, status=replace(event.status, data=b""))
         case of.FrameworkSubscribed() | of.RolesSet() | of.RolesSuppressed() | of.RolesRevived():
             return _show_roles(state, rights, event)
     return event if rights.sees_all or _is_visible(state, rights, event) else None
@@ -109,6 +111,13 @@ def _sees_task_of(state: State, rights: Rights, named: Any) -> bool:
     # The framework may have left the role in which that launch ran, so its roles prove nothing.
     framework = state.frameworks.get(FrameworkId(named.framework_id))
     return framework is not None and framework.principal == rights.principal
+
+
+def _sees_data(state: State, rights: Rights, status: TaskStatus) -> bool:
+    """An executor's data can be the task's result, so it needs more than the action `view`."""
+    task = find_launch(state, FrameworkId(status.framework_id), TaskId(status.task_id))
+    role = task.role if task is not None and task.launch == status.launch else ""
+    return rights.allows("run", role) or rights.allows("exec", role)
 
 
 def _sees_all_of(state: State, rights: Rights, framework_id: str) -> bool:

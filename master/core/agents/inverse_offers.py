@@ -12,7 +12,7 @@ from master.core.agents.inverse_offer_state import (
 )
 from master.core.decision_builder import DecisionBuilder, Outcome, put
 from master.core.reasons import Reason
-from master.core.records import Agent, Framework
+from master.core.records import Agent, Framework, Unavailability
 from master.core.reservations.booking_amounts import ANNOUNCED, bookings_of, phase_of
 from master.core.reservations.booking_victims import conflicting_tasks
 from master.core.settings import SECOND_NS, Settings
@@ -114,7 +114,7 @@ def on_inverse_offer_timer(builder: DecisionBuilder, state: State, key: tuple[st
             put(builder.inverse_offers, framework_id, inverse_offer_of(state, inverse))
     wall_ns = wall_time_of(state, builder.now_ns)
     times = [each.unavailable_ns for each in leaving.values()]
-    if agent and (absence := unavailability_of(state, agent)) and absence.from_ns > wall_ns:
+    if agent and (absence := _announced_absence(state, agent, wall_ns)):
         times.append(absence.from_ns)  # New tasks may be launched until then.
     if times:
         left_ns = min(times) - wall_ns
@@ -183,14 +183,21 @@ def _needed_inverse_offers(state: State, agent: Agent, now_ns: int) -> dict[Fram
                     may_stay=not booking.is_killing,
                 )
                 found.setdefault(framework_id, asked)
-    absence = unavailability_of(state, agent)
-    if absence and absence.from_ns > wall_ns:
+    if absence := _announced_absence(state, agent, wall_ns):
         for framework_id in _tasks_by_framework(state, agent):
             known = found.get(framework_id)
             if known is None or absence.from_ns <= known.unavailable_ns:
                 span = absence.from_ns, absence.until_ns
                 found[framework_id] = Inverse(NO_ID, framework_id, agent.id, *span)
     return found
+
+
+def _announced_absence(state: State, agent: Agent, wall_ns: int) -> Unavailability | None:
+    """Return an unavailability that lies ahead. That of an advisory window does until a drain."""
+    absence = unavailability_of(state, agent)
+    window = state.windows.get(state.window_of.get(agent.id, ""))
+    is_pending = window is not None and window.is_advisory and agent.drain is None
+    return absence if absence and (is_pending or absence.from_ns > wall_ns) else None
 
 
 def _is_still_valid(inverse: Inverse, leave: Inverse, now_ns: int) -> bool:

@@ -34,6 +34,8 @@ class ScheduleWindow:
     grace_ns: int
     by: str
     is_forced: bool = False  # Proceed even if the cluster needs the agents.
+    is_advisory: bool = False  # Only announce it: it never begins, and an operator ends it.
+    opaque: bytes = b""
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,12 +62,14 @@ def decide_schedule(
     agents = tuple(map(AgentId, dict.fromkeys(command.agents)))
     if known is not None:
         scheduled = (known.agents, known.start_ns, known.end_ns, known.grace_ns)
-        if scheduled == (agents, command.start_ns, command.end_ns, command.grace_ns):
+        is_alike = (known.is_advisory, known.opaque) == (command.is_advisory, command.opaque)
+        if is_alike and scheduled == (agents, command.start_ns, command.end_ns, command.grace_ns):
             return Decision()
         text = f"window {command.name} is already scheduled: end it first, or use another name"
         return Refused(Reason.WINDOW_EXISTS, text)
     span = max(wall_ns, command.start_ns), command.end_ns
-    was_needed = check_needed(state, agents, span, is_forced=command.is_forced)
+    leaving = () if command.is_advisory else agents
+    was_needed = check_needed(state, leaving, span, is_forced=command.is_forced)
     if isinstance(was_needed, Refused):
         return was_needed
     builder = DecisionBuilder(now_ns, settings)
@@ -78,9 +82,12 @@ def decide_schedule(
             grace_ns=command.grace_ns,
             by=command.by,
             is_forced=was_needed,
+            is_advisory=command.is_advisory,
+            opaque=command.opaque,
         )
     )
-    builder.set_timer(TimerKind.WINDOW, (command.name,), max(0, command.start_ns - wall_ns))
+    if not command.is_advisory:
+        builder.set_timer(TimerKind.WINDOW, (command.name,), max(0, command.start_ns - wall_ns))
     _announce(builder, state, agents)
     return builder.decision()
 
@@ -99,7 +106,9 @@ def decide_end(state: State, command: EndWindow, now_ns: int, settings: Settings
 
 
 def window_timer_ns(window: Window, wall_ns: int) -> int:
-    """Return the time until the window starts or ends, or -1 if it has begun and is open-ended."""
+    """Return the time until the window starts or ends, or -1 if only an operator ends it."""
+    if window.is_advisory:
+        return -1
     if not window.is_begun:
         return max(0, window.start_ns - wall_ns)
     return max(0, window.end_ns - wall_ns) if window.end_ns else -1
@@ -108,7 +117,7 @@ def window_timer_ns(window: Window, wall_ns: int) -> int:
 def on_window_timer(builder: DecisionBuilder, state: State, key: tuple[str, ...]) -> None:
     """Start or end the window when it is due."""
     window = state.windows.get(key[0])
-    if window is None:
+    if window is None or window.is_advisory:
         return
     wall_ns = wall_time_of(state, builder.now_ns)
     if window.is_begun:
@@ -164,6 +173,8 @@ def apply_window_scheduled(state: State, event: WindowScheduled) -> None:
         end_ns=event.end_ns,
         grace_ns=event.grace_ns,
         by=event.by,
+        is_advisory=event.is_advisory,
+        opaque=event.opaque,
     )
     state.window_of |= dict.fromkeys(agents, event.name)
 
@@ -199,21 +210,18 @@ def _check(
 ) -> Refused | None:
     if error := check_id(command.name):
         return Refused(Reason.BAD_ID, f"window {command.name[:140]!r}: {error}")
-    if not command.agents:
+    if not command.agents and not command.is_advisory:
         return Refused(Reason.UNKNOWN_AGENT, f"window {command.name} has no agents")
     refused = (
         check_texts((("operator", command.by),))
         or check_count("agents in one window", len(command.agents), AGENTS_MAX)
         or check_count("windows", len(state.windows) + 1, WINDOWS_MAX)
         or check_duration("kill grace", command.grace_ns, settings.grace_max_ns)
-        or check_duration("time until the start", max(0, command.start_ns - wall_ns), AHEAD_MAX_NS)
+        or check_count("opaque bytes of a window", len(command.opaque), OPAQUE_BYTES_MAX)
+        or (None if command.is_advisory else _check_times(command, wall_ns))
     )
     if refused:
         return refused
-    if command.end_ns:
-        length_ns = command.end_ns - max(command.start_ns, wall_ns)
-        if refused := check_duration("remaining window length", length_ns, AHEAD_MAX_NS):
-            return refused
     for agent_id in map(AgentId, command.agents):
         if agent_id not in state.agents:
             return Refused(Reason.UNKNOWN_AGENT, f"agent {agent_id[:140]!r} is not known")
@@ -222,6 +230,15 @@ def _check(
             text = f"agent {agent_id} is already in window {window}: end that window first"
             return Refused(Reason.AGENT_IN_WINDOW, text)
     return None
+
+
+def _check_times(command: ScheduleWindow, wall_ns: int) -> Refused | None:
+    until_start_ns = max(0, command.start_ns - wall_ns)
+    refused = check_duration("time until the start", until_start_ns, AHEAD_MAX_NS)
+    if refused or not command.end_ns:
+        return refused
+    length_ns = command.end_ns - max(command.start_ns, wall_ns)
+    return check_duration("remaining window length", length_ns, AHEAD_MAX_NS)
 
 
 def _end_window(builder: DecisionBuilder, state: State, window: Window, by: str) -> None:

@@ -75,4 +75,6 @@ def _framework_json(call: Call, tasks: Counter[str], framework: Framework) -> Js
         "subscribed_ns": framework.subscribed_ns,
         "failover_timeout_ns": framework.failover_timeout_ns,
         "labels": {each.name: each.value for each in framework.labels},
+        "web_url": framework.web_url,
+        "capabilities": framework.capabilities,
     }

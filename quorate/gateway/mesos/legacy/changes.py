@@ -40,7 +40,7 @@ async def weights(call: Call) -> Any:
 
 async def schedule(call: Call) -> Any:
     if call.request.method == "POST":
-        arguments = {"schedule": read_json(call.request)}
+        arguments: Json = {"schedule": read_json(call.request)}
         return await _change(call, "UPDATE_MAINTENANCE_SCHEDULE", arguments)
     return maintenance.show_schedule((await Listing.current(call, has_offers=False)).state)
 
@@ -77,7 +77,7 @@ async def _change(call: Call, kind: str, arguments: Json) -> Response:
 
 def _read_form(call: Call, field: str) -> str:
     try:
-        body = call.request.state.body.decode()
+        body: str = call.request.state.body.decode()
         form = dict(parse_qsl(body.strip(), max_num_fields=FORM_FIELDS_MAX))
     except ValueError as error:
         raise HttpError(400, f"the body is not a valid form: {error}") from None

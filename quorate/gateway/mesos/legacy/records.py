@@ -98,7 +98,10 @@ class Records:
         offers = listing.offers_by_framework.get(framework.id, [])
         record = self.framework_summary(framework) | {
             "user": info["user"],
-            "failover_timeout": framework.failover_timeout_ns / SECOND_NS,
+            # The native timeout has a minimum, and is finite.
+            "failover_timeout": min(
+                info.get("failover_timeout", 0.0), framework.failover_timeout_ns / SECOND_NS
+            ),
             "checkpoint": info.get("checkpoint", False),
             "registered_time": framework.subscribed_ns / SECOND_NS,
             "unregistered_time": framework.removed_ns / SECOND_NS,

@@ -6,7 +6,7 @@ from master.core import events as logged
 from master.core.acl.rights import ANY_RULE
 from master.core.records import Task
 from master.core.views.explain_task import find_launch
-from protocol.model.ids import AgentId, FrameworkId
+from protocol.model.ids import AgentId, FrameworkId, TaskId
 from quorate.gateway.call import Call, Json
 from quorate.gateway.mesos.operator.listing import Listing, is_executor, without_collections
 from quorate.gateway.mesos.operator.messages import Messages
@@ -98,7 +98,7 @@ class Subscription:
         return None
 
     def _find_task(self, framework_id: str, task_id: str) -> Task | None:
-        task = find_launch(self._listing.state, framework_id, task_id)
+        task = find_launch(self._listing.state, FrameworkId(framework_id), TaskId(task_id))
         return task if task and self._listing.sees(task.role) and not is_executor(task) else None
 
     def _on_status(self, task: Task) -> Json:

@@ -43,6 +43,8 @@ export async function frameworkPage({ framework: id, before, state }) {
         "Failover timeout": format.duration(framework.failover_timeout_ns / 1e9),
         Subscribed: time(framework.subscribed_ns),
         "HTTP API": framework.labels["quorate.http"],
+        "Web address": framework.web_url,
+        Capabilities: framework.capabilities.join(", "),
         Labels: labels.length > 0 && format.pairs(Object.fromEntries(labels)),
       })),
       card("Why is it waiting?", findings),

@@ -109,3 +109,13 @@ def test_dry_run_leaves_the_offset_alone():
     cluster.after(10)
     cluster.leader.machine.dry_run(cluster.leader.state, SetBooking(Booking("b")))
     assert cluster.leader.state.soft.clock_offset_ns == 3 * HOUR_NS
+
+
+@OFFSETS
+def test_advisory_window_neither_begins_nor_ends(offset_ns):
+    cluster = Cluster(offset_ns)
+    times_ns = MIDNIGHT_NS + 10 * MINUTE_NS, MIDNIGHT_NS + 20 * MINUTE_NS
+    cluster.leader.submit(ScheduleWindow("w", ("a1",), *times_ns, 0, "ops", is_advisory=True))
+    assert not cluster.after(15).drain
+    assert not cluster.after(15).drain
+    assert list(cluster.leader.state.windows) == ["w"]
