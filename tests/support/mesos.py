@@ -160,7 +160,8 @@ class Scheduler:
         with self._changed:
             while (found := next(filter(matches, self.events), None)) is None:
                 assert not self.has_ended, f"the stream has ended: {self.events}"
-                assert self._changed.wait(deadline_s - time.monotonic()), self.events
+                assert time.monotonic() < deadline_s, self.events
+                self._changed.wait(deadline_s - time.monotonic())
             self.events.remove(found)
         return found
 
@@ -169,8 +170,10 @@ class Scheduler:
 
     def offer(self, matches=lambda offer: True):
         """Return the next offer that matches, and decline all others."""
+        deadline_s = time.monotonic() + WAIT_S_MAX
         while True:
             offers = self.event("OFFERS")["offers"]
+            assert time.monotonic() < deadline_s, offers
             found = next(filter(matches, offers), None)
             if others := [each["id"] for each in offers if each is not found]:
                 self.call("DECLINE", offer_ids=others, filters={"refuse_seconds": 0})

@@ -5,13 +5,24 @@ runs find the steps that the masters accept, and the others are reported to the 
 """
 
 import asyncio
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from functools import partial
 
 import structlog
 
-from master.core.state import State
-from protocol.messages.framework import Accept, CallDone, Decline, KillTask, Offer
+from protocol.messages.framework import (
+    Accept,
+    CallDone,
+    Decline,
+    KillTask,
+    LaunchTask,
+    Offer,
+    Reserve,
+    Unreserve,
+)
+from protocol.messages.operator import Permission
+from protocol.model.access import os_user_of
+from quorate.gateway.mesos.scheduler.backend import Backend
 from quorate.gateway.mesos.scheduler.client import Client
 from quorate.gateway.mesos.scheduler.launch_plan import (
     AcceptFull,
@@ -52,10 +63,10 @@ class Accepts:
         link: Link,
         table: TaskTable,
         updates: Updates,
-        state: Callable[[], State],
+        backend: Backend,
     ) -> None:
         self._client, self._link, self._table = client, link, table
-        self._updates, self._state = updates, state
+        self._updates, self._backend = updates, backend
         self.running: set[asyncio.Task[None]] = set()
         self._by_agent: dict[str, asyncio.Task[None]] = {}  # The latest accept.
         self._by_task: dict[str, asyncio.Task[None]] = {}  # By Mesos task id.
@@ -107,8 +118,8 @@ class Accepts:
         planned = kept = self._plan(offers, steps)
         answer = await self._link.call(Accept(0, offer_ids, native_operations(kept), refuse_ns))
         if answer.refused and not await self._dry_run(offer_ids, []):
-            kept = []
-            await self._select_valid(offer_ids, kept, planned, offers[0].agent_id)
+            kept, permitted = [], self._select_permitted(planned, offers[0])
+            await self._select_valid(offer_ids, kept, permitted, offers[0].agent_id)
             answer = await self._link.call(Accept(0, offer_ids, native_operations(kept), refuse_ns))
         if answer.refused:
             self._give_up(offers, kept, OUTCOMES.get(answer.refused, DROPPED), answer.text)
@@ -119,7 +130,7 @@ class Accepts:
                 self._table.remove(entry)
 
     def _plan(self, offers: list[Offer], steps: list[Step]) -> list[Step]:
-        plan, planned = LaunchPlan(self._client, self._table, offers, self._state()), []
+        plan, planned = LaunchPlan(self._client, self._table, offers, self._backend.state()), []
         for step in steps:
             try:
                 plan.add(step)
@@ -128,6 +139,17 @@ class Accepts:
                 outcome = DROPPED if isinstance(error, AcceptFull) else INVALID
                 self._fail(step, outcome, str(error), offers[0].agent_id)
         return planned
+
+    def _select_permitted(self, steps: list[Step], offer: Offer) -> list[Step]:
+        """Fail the steps that the access rules forbid, which a dry run does not check."""
+        rights, permitted = self._backend.rights(), []
+        for step in steps:
+            needed = _list_permissions(step, offer.role, self._link.subscription.user)
+            if refusal := rights.require_all(needed):
+                self._fail(step, UNAUTHORIZED, refusal.text, offer.agent_id)
+            else:
+                permitted.append(step)
+        return permitted
 
     async def _select_valid(
         self, offer_ids: tuple[str, ...], kept: list[Step], candidates: list[Step], agent_id: str
@@ -181,3 +203,15 @@ class Accepts:
         else:  # Mesos has no event for this case.
             kind, framework = step.operation["type"], self._table.framework_id
             log.warning("dropped an operation", framework=framework, operation=kind, reason=text)
+
+
+def _list_permissions(step: Step, role: str, default_user: str) -> Iterator[Permission]:
+    for operation in native_operations([step]):
+        match operation:
+            case LaunchTask(description=task):
+                user = task.user or default_user
+                yield Permission("run", role, user and os_user_of(task.container, user))
+            case Reserve():
+                yield Permission("reserve", operation.role)
+            case _:
+                yield Permission("reserve" if isinstance(operation, Unreserve) else "volume", role)

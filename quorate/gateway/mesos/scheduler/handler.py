@@ -1,9 +1,12 @@
 """`POST /api/v1/scheduler`: check a call in the order in which Mesos does, and dispatch it."""
 
+from functools import partial
+
 from starlette.responses import Response
 
 from protocol.messages.link import LinkRole
 from quorate.gateway.call import Call
+from quorate.gateway.mesos.scheduler.backend import Backend
 from quorate.gateway.mesos.scheduler.calls import CALLS, OPTIONAL_ARGUMENTS
 from quorate.gateway.mesos.scheduler.session import Session, find_native_id
 from quorate.gateway.mesos.translation.agents import split_address, write_master_info
@@ -44,13 +47,13 @@ async def _subscribe(call: Call, framework_id: str, arguments: Message) -> Respo
     media_type = accepted_type(call.request.headers)
     if STREAM_ID in call.request.headers:
         raise HttpError(400, f"a SUBSCRIBE call must not have the header {STREAM_ID}")
+    await gateway.mirror.catch_up()  # The copy describes the tasks of the earlier sessions.
     stream = RecordStream(media_type, "scheduler.Event")
     identity = gateway.connections.identity_for(call.principal, LinkRole.FRAMEWORK)
-    master = (gateway.config.name, identity)
+    rights = partial(gateway.rights_of, call.principal)
+    backend = Backend(gateway.config.name, identity, lambda: gateway.mirror.state, rights)
     try:
-        session = Session(
-            arguments, stream, master, _master_info(call), lambda: gateway.mirror.state
-        )
+        session = Session(arguments, stream, backend, _master_info(call))
     except ValueError as error:
         stream.send({"type": "ERROR", "error": {"message": f"invalid FrameworkInfo: {error}"}})
         stream.close()

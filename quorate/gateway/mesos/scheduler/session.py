@@ -6,7 +6,6 @@ import re
 import secrets
 import time
 import uuid
-from collections.abc import Callable
 from dataclasses import replace
 
 from master.core.settings import SECOND_NS
@@ -14,8 +13,8 @@ from master.core.state import State
 from master.core.validation import OPERATIONS_MAX
 from protocol.messages import framework as native
 from protocol.model.ids import AgentId, FrameworkId
-from protocol.security.handshake import LinkIdentity
 from quorate.gateway.mesos.scheduler.accepts import Accepts
+from quorate.gateway.mesos.scheduler.backend import Backend
 from quorate.gateway.mesos.scheduler.client import Client
 from quorate.gateway.mesos.scheduler.link import Link
 from quorate.gateway.mesos.scheduler.offers import (
@@ -58,24 +57,21 @@ class Session:
     """`started` is set when the stream has its first event, or when the session has ended."""
 
     def __init__(
-        self,
-        arguments: Message,
-        stream: RecordStream,
-        master: tuple[str, LinkIdentity],
-        master_info: Message,
-        state: Callable[[], State],
+        self, arguments: Message, stream: RecordStream, backend: Backend, master_info: Message
     ) -> None:
-        """`master` is the address of a master and the identity for it. Raises: ValueError."""
+        """`arguments` are those of the SUBSCRIBE call. Raises: ValueError."""
         self.stream, self.stream_id = stream, str(uuid.uuid4())
         self.started = asyncio.Event()
         self.offers: dict[str, native.Offer] = {}
         self.inverse_offers: set[str] = set()
-        self._state, self._master_info = state, master_info
+        self._state, self._master_info = backend.state, master_info
         self.client = Client(arguments, stream.send)
-        self.table = TaskTable(state)
-        self.link = Link(*master, self._first_subscription(arguments), self)
+        self.table = TaskTable(backend.state)
+        self.link = Link(
+            backend.address, backend.identity, self._first_subscription(arguments), self
+        )
         self.updates = Updates(self.client, self.table, self.link.notify, self._agent_ip)
-        self.accepts = Accepts(self.client, self.link, self.table, self.updates, state)
+        self.accepts = Accepts(self.client, self.link, self.table, self.updates, backend)
         self._hosts: dict[str, str] = {}  # By agent id.
         self._deadline: asyncio.TimerHandle | None = None
         self._is_ended_here = False

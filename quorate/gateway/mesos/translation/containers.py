@@ -17,8 +17,8 @@ UNLIMITED = 2**64 - 1
 NO_CONTAINER = Container()
 
 
-def read_container(info: Message, *, is_shell: bool) -> Container:
-    """Return the container. A shell command replaces an image's entry point, as in Mesos."""
+def read_container(info: Message, *, has_program: bool) -> Container:
+    """Return the container. With `has_program`, the command replaces an image's entry point."""
     if not info:
         return NO_CONTAINER
     docker, linux = info.get("docker", {}), info.get("linux_info", {})
@@ -34,10 +34,21 @@ def read_container(info: Message, *, is_shell: bool) -> Container:
     )
     return Container(
         network=_read_network(info),
-        image=Image(image, ignores_entrypoint=bool(image) and is_shell),
+        image=Image(image, ignores_entrypoint=bool(image) and has_program),
         isolation=isolation,
         console=Console(has_terminal="tty_info" in info),
     )
+
+
+def read_entrypoint(info: Message) -> tuple[str, ...]:
+    """Return the entry point among Docker's parameters. Labels are ignored, and others refused."""
+    entrypoint: tuple[str, ...] = ()
+    for parameter in info.get("docker", {}).get("parameters", ()):
+        if parameter["key"] == "entrypoint":
+            entrypoint = (parameter["value"],)
+        elif parameter["key"] != "label":
+            raise ValueError(f"the Docker parameter {parameter['key'][:80]!r} is not supported")
+    return entrypoint
 
 
 def read_port(number: int) -> int:

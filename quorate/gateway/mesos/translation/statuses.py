@@ -18,9 +18,10 @@ _UUID = struct.Struct(">QQ")  # The launch number and the sequence number.
 PARTITION_STATES = frozenset(
     ("TASK_DROPPED", "TASK_UNREACHABLE", "TASK_GONE", "TASK_GONE_BY_OPERATOR", "TASK_UNKNOWN")
 )
-# The fields of a status that an executor may set, besides its message, data and labels.
+# The fields of a status that an executor may set, besides its data and labels.
 EXECUTOR_FIELDS = (
-    *("state", "source", "reason", "healthy", "timestamp", "check_status", "limitation"),
+    *("state", "source", "reason", "message", "healthy", "timestamp"),
+    *("check_status", "limitation"),
 )
 MASTER, AGENT, EXECUTOR = "SOURCE_MASTER", "SOURCE_AGENT", "SOURCE_EXECUTOR"
 # The source and the Mesos reason. Any other native reason is from the executor and has no reason.

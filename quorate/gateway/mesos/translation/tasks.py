@@ -24,7 +24,7 @@ from quorate.gateway.mesos.translation.commands import (
     read_environment,
     read_uris,
 )
-from quorate.gateway.mesos.translation.containers import read_container
+from quorate.gateway.mesos.translation.containers import read_container, read_entrypoint
 from quorate.gateway.mesos.translation.ids import decode_id, is_shortened
 from quorate.gateway.mesos.translation.reservations import find_volume
 from quorate.gateway.mesos.translation.resources import (
@@ -119,11 +119,13 @@ def _read_process(info: Message, native_id: str, volumes: Iterable[str]) -> Task
     """Translate the fields that TaskInfo and ExecutorInfo have in common."""
     command, container = info.get("command", {}), info.get("container", {})
     resources = info.get("resources", ())
-    is_docker = container.get("type") == "DOCKER"
+    is_docker, entrypoint = container.get("type") == "DOCKER", read_entrypoint(container)
+    # Docker passes a command without a shell to the image's entry point.
+    has_program = "value" in command and (command.get("shell", True) or not is_docker)
     return TaskDescription(
         task_id=native_id,
         name=_read_name(info),
-        command=read_arguments(command, is_docker=is_docker),
+        command=(*entrypoint, *read_arguments(command, is_docker=is_docker)),
         resources=read_resources(resources),
         environment=list_variables(read_environment(command)),
         uris=read_uris(command),
@@ -131,7 +133,7 @@ def _read_process(info: Message, native_id: str, volumes: Iterable[str]) -> Task
         labels=read_listed_labels(info),
         volumes=read_mounts(resources, volumes),
         discovery=_read_discovery(info.get("discovery", {})),
-        container=read_container(container, is_shell=bool(command.get("value"))),
+        container=read_container(container, has_program=has_program or bool(entrypoint)),
         opaque=pack(info),
     )
 
