@@ -15,6 +15,7 @@ from master.core.reservations.view import (
 from master.core.state import State
 from master.core.views import listings as view
 from master.core.views.visible import selector_for, show_views
+from master.core.views.wants import add_wants
 from protocol.codecs.operator import encode_operator_message
 from protocol.messages.operator import (
     Agents,
@@ -104,9 +105,12 @@ def list_visible(
         found.is_enforced = state.access.is_enforced
         return found
     is_shown = selector_for(state, request, rights, file)
-    return show_views(
+    views = show_views(
         state, rights, list_views(state, request, excludes, now_ns, is_shown, count_max)
     )
+    if isinstance(request, ListFrameworks) and request.with_wants:
+        return [add_wants(state, each) for each in views]
+    return views
 
 
 def list_views(

@@ -7,7 +7,14 @@ from collections.abc import Callable
 
 from protocol.errors import QuorateError
 from protocol.messages.link import LinkRole
-from protocol.messages.operator import Agents, AgentView, ListAgents
+from protocol.messages.operator import (
+    Agents,
+    AgentView,
+    Frameworks,
+    FrameworkView,
+    ListAgents,
+    ListFrameworks,
+)
 from protocol.security.handshake import LinkIdentity
 from protocol.support.library_logging import log
 from protocol.transport.operator_client import OperatorClient
@@ -63,15 +70,37 @@ class AgentDirectory:
             if self._client is not None:
                 await self._client.close()
 
-    async def _list(self) -> list[AgentView]:
+    async def list_frameworks(self) -> list[FrameworkView]:
+        """Return the visible frameworks with their unmet requests, or none if that fails."""
+        views: list[FrameworkView] = []
+        if not self._is_allowed:
+            return views
+        async with self._lock:
+            with contextlib.suppress(QuorateError):
+                client = await self._connect()
+                while True:
+                    after = views[-1].framework_id if views else ""
+                    page = await client.ask(ListFrameworks(after=after, with_wants=True))
+                    if not isinstance(page, Frameworks):
+                        break
+                    views += page.frameworks
+                    if not page.is_more:
+                        break
+        return views
+
+    async def _connect(self) -> OperatorClient:
         if self._client is None:
             addresses = self._framework.addresses
             self._client = await OperatorClient.connect(
                 addresses, self._identity, DEADLINE_S, self._rng
             )
+        return self._client
+
+    async def _list(self) -> list[AgentView]:
+        client = await self._connect()
         views: list[AgentView] = []
         while True:
-            page = await self._client.ask(ListAgents(after=views[-1].agent_id if views else ""))
+            page = await client.ask(ListAgents(after=views[-1].agent_id if views else ""))
             if not isinstance(page, Agents):
                 raise QuorateError(f"the masters refused to list the agents: {page}")
             views += page.agents
