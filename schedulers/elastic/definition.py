@@ -18,7 +18,7 @@ from schedulers.sdk.http import HttpError, convert
 
 NODES_MAX = 1000  # in one cluster; each is polled every second
 NAME = re.compile(r"[a-z0-9][a-z0-9_-]{0,39}")
-DURATIONS = ("starve_s", "idle_s", "drain_s", "join_s")
+DURATIONS = ("starve_s", "idle_s", "drain_s", "yield_s", "join_s")
 MYRIAD_PROFILES = {
     "zero": Size(),
     "small": Size(2, 2048),
@@ -53,6 +53,7 @@ class Scaling(Section, frozen=True):
     starve_s: Seconds = 3
     idle_s: Seconds = 60
     drain_s: Seconds = 600
+    yield_s: Seconds = 30
     join_s: Annotated[float, msgspec.Meta(ge=1, le=86_400)] = 600
     yield_to: tuple[str, ...] = ("services",)
 

@@ -49,7 +49,7 @@ class Nodes(Mapping[str, NodeRecord]):
     ) -> str:
         """Add a node, and return its name."""
         name = f"{self._cluster}-{self._scheduler.term.rng.getrandbits(32):08x}"
-        self._table[name] = NodeRecord(name, profile, size, is_manual, constraints)
+        self._table[name] = NodeRecord(name, profile, size, is_manual, constraints=constraints)
         return name
 
     def update(self, name: str, **changes: object) -> None:
@@ -58,12 +58,11 @@ class Nodes(Mapping[str, NodeRecord]):
 
     def drain(self, name: str, timeout_s: float) -> None:
         """Let a node finish its work for at most `timeout_s`, and then stop it."""
-        if not self[name].stays:
-            return
+        node, until = self[name], self._scheduler.now() + timeout_s
         if self.launch_of(name) is None:
             self.stop(name)
-        else:
-            self.update(name, phase="draining", drain_until=self._scheduler.now() + timeout_s)
+        elif node.stays or (node.phase == "draining" and until < node.drain_until):
+            self.update(name, phase="draining", drain_until=until)
 
     def stop(self, name: str) -> None:
         """Kill a node's task."""
@@ -75,7 +74,8 @@ class Nodes(Mapping[str, NodeRecord]):
         """Add a node in place of one that a user added. The policy replaces the others."""
         node = self[name]
         if node.is_manual and node.stays:
-            self.add(node.profile, node.size, is_manual=True, constraints=node.constraints)
+            added = self.add(node.profile, node.size, is_manual=True, constraints=node.constraints)
+            self.update(added, is_fixed=node.is_fixed)
 
     def forget(self, name: str) -> None:
         """Delete a node that has left."""

@@ -74,15 +74,15 @@ class Poller:
 
     async def _serve(self, name: str) -> None:
         async with self._slots:
-            await self._scheduler.store.flush()  # The system learns only of stored decisions.
-            await self._guarded(name, lambda: self._advance(self._cluster.nodes[name]))
+            await self._guarded(name, lambda: self._advance(name))
         del self._calls[name]
         if name not in self._cluster.nodes:
             for table in (self._errors, self._told, self._left_at):
                 table.pop(name, None)
 
-    async def _advance(self, node: NodeRecord) -> None:
-        cluster = self._cluster
+    async def _advance(self, name: str) -> None:
+        await self._scheduler.store.flush()  # The system learns only of stored decisions.
+        cluster, node = self._cluster, self._cluster.nodes[name]
         cluster.find_head()
         if node.phase == "leaving":
             await self._unregister(node)

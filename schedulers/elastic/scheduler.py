@@ -108,7 +108,7 @@ class ElasticScheduler(DeclarativeScheduler):
             return
         for name in filter(cluster.nodes.__contains__, room.removed):
             cluster.nodes.add_successor(name)
-            cluster.drain(name)
+            cluster.nodes.drain(name, cluster.record.definition.scaling.yield_s)
         cluster.urgent = room.targets.keys() & set(cluster.nodes)
         cluster.targets = {name: room.targets[name] for name in cluster.urgent}
         if not cluster.observed.is_current:

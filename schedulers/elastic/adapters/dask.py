@@ -2,7 +2,7 @@
 
 import json
 from collections.abc import Mapping, Sequence
-from typing import Annotated, Any
+from typing import Annotated
 
 import msgspec
 
@@ -22,6 +22,24 @@ ROUTES = (
     *(f"distributed.http.scheduler.{each}" for each in ("prometheus", "info", "json", "api")),
     *(f"distributed.http.{each}" for each in ("health", "proxy", "statics")),
 )
+# Dask's own listing of workers, /json/identity.json, fails while they report task metrics. The
+# scheduler therefore loads this script, which adds a route with the few facts that are needed.
+_PRELOAD = """
+from tornado.web import RequestHandler
+
+def dask_setup(scheduler):
+    class State(RequestHandler):
+        def get(self):
+            workers = {
+                str(w.name): dict(
+                    address=w.address, tasks=len(w.processing), results=len(w.has_what)
+                )
+                for w in scheduler.workers.values()
+            }
+            self.write(dict(workers=workers, desired=scheduler.adaptive_target()))
+
+    scheduler.http_application.add_handlers(".*", [("/quorate/state", State)])
+"""
 # `$0` is the interpreter. Only `$HOST` and the ports are expanded, and they come from the SDK.
 _CHECK = """command -v "$0" >/dev/null ||
   { echo "there is no Python at $0; set home to an environment that has Dask" >&2; exit 127; }
@@ -48,24 +66,15 @@ class DaskSettings(Settings, frozen=True):
     worker_arguments: tuple[str, ...] = ()
 
 
-class _Metrics(msgspec.Struct):
-    task_counts: dict[str, int] = {}
-    managed_bytes: int = 0
-
-
 class _Worker(msgspec.Struct):
-    name: Any
-    nthreads: int
-    metrics: _Metrics
+    address: str
+    tasks: int
+    results: int
 
 
-class _Identity(msgspec.Struct):
-    workers: dict[str, _Worker]
-
-
-class _Counts(msgspec.Struct):
-    workers: int
-    desired_workers: int
+class _State(msgspec.Struct):
+    workers: dict[str, _Worker]  # by name
+    desired: int
 
 
 class DaskAdapter(Adapter[DaskSettings]):
@@ -75,8 +84,9 @@ class DaskAdapter(Adapter[DaskSettings]):
 
     def head_program(self) -> Program:
         settings = self.settings
+        arguments = ("--preload", _PRELOAD, *settings.scheduler_arguments)
         return Program(
-            ("/bin/sh", "-c", _SCHEDULER, self._python, *settings.scheduler_arguments),
+            ("/bin/sh", "-c", _SCHEDULER, self._python, *arguments),
             Size(settings.scheduler_cpus, settings.scheduler_mem),
             {"DASK_DISTRIBUTED__SCHEDULER__HTTP__ROUTES": json.dumps(ROUTES)},
             ports=("scheduler", "http"),
@@ -106,44 +116,32 @@ class DaskAdapter(Adapter[DaskSettings]):
         return Program(command, self.node_overhead(), ports=("worker", "http"))
 
     async def observe(self, nodes: Sequence[Node]) -> Observation:
-        workers = {str(each.name): each for each in (await self._workers()).values()}
-        counts = msgspec.json.decode(await self._get("/json/counts.json"), type=_Counts)
+        state = await self._state()
         # Dask's own estimate considers the duration of the queued tasks and the memory in use.
-        missing = counts.desired_workers - counts.workers
+        missing = max(0, state.desired - len(state.workers))
         reports = {
-            node.name: _report(node, workers[node.name], is_short=missing > 0)
+            node.name: NodeReport(
+                used=node.capacity if worker.tasks or missing else Size(),
+                containers=worker.tasks,
+                holds_data=worker.results > 0,
+            )
             for node in nodes
-            if node.name in workers
+            if (worker := state.workers.get(node.name))
         }
-        return Observation(reports, [Pending(self.default_capacity, missing)] * (missing > 0))
+        return Observation(reports, [Pending(self.default_capacity, missing)] if missing else [])
 
     async def drain(self, node: Node) -> bool:
         """Dask copies the worker's results to other workers, and runs its tasks again there."""
-        assert self.head is not None
-        workers = [key for key, each in (await self._workers()).items() if each.name == node.name]
-        if not workers:
+        if (worker := (await self._state()).workers.get(node.name)) is None:
             return True
-        url = f"{self.head.url('http')}/api/v1/retire_workers"
-        response = await self.http.post(url, json={"workers": workers})
-        return bool(response.raise_for_status().json())
+        url = f"{self.addresses()['dashboard']}/api/v1/retire_workers"
+        (await self.http.post(url, json={"workers": [worker.address]})).raise_for_status()
+        return node.name not in (await self._state()).workers
 
     @property
     def _python(self) -> str:
         return f"{self.home}/bin/python" if self.home else "python3"
 
-    async def _workers(self) -> dict[str, _Worker]:
-        return msgspec.json.decode(await self._get("/json/identity.json"), type=_Identity).workers
-
-    async def _get(self, path: str) -> bytes:
-        assert self.head is not None
-        return (await self.http.get(self.head.url("http") + path)).raise_for_status().content
-
-
-def _report(node: Node, worker: _Worker, *, is_short: bool) -> NodeReport:
-    counts = worker.metrics.task_counts
-    tasks = sum(counts.get(state, 0) for state in ("executing", "long-running", "ready"))
-    return NodeReport(
-        used=node.capacity if tasks or is_short else Size(),
-        containers=tasks,
-        holds_data=bool(counts.get("memory") or counts.get("disk") or worker.metrics.managed_bytes),
-    )
+    async def _state(self) -> _State:
+        response = await self.http.get(f"{self.addresses()['dashboard']}/quorate/state")
+        return msgspec.json.decode(response.raise_for_status().content, type=_State)

@@ -92,7 +92,8 @@ def remove_cluster(scheduler: ElasticScheduler, request: Request) -> Response:
 def resize_node(scheduler: ElasticScheduler, request: Request) -> Response:
     """Fix a node at a profile. A node that cannot be resized in place is drained and replaced."""
     cluster, name = access.cluster_to_change(scheduler, request, "run"), request.path_params["node"]
-    profile, definition = read_json(request, ResizeRequest).profile, cluster.record.definition
+    body: ResizeRequest = read_json(request, ResizeRequest)
+    profile, definition = body.profile, cluster.record.definition
     size, node = require_profile(definition, profile), cluster.nodes.get(name)
     if node is None or not node.stays:
         text = f"{cluster.name} has no active node {name!r}; `quorate elastic status` lists them"

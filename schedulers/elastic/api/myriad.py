@@ -44,8 +44,9 @@ class ServiceRequest(Section, frozen=True, rename="camel"):
     service_name: str
 
 
-def flex_up(scheduler: ElasticScheduler, request: Request) -> Response:
+async def flex_up(scheduler: ElasticScheduler, request: Request) -> Response:
     """Add nodes that stay until they are flexed down."""
+    await scheduler.agents.refresh()
     cluster = access.cluster_to_change(scheduler, request, "run")
     body: FlexRequest = convert(_read_body(request), FlexRequest)
     definition, constraints = cluster.record.definition, read_constraints(body.constraints or ())

@@ -36,7 +36,7 @@ class Room:
     """The resources that clusters give up."""
 
     targets: dict[str, Size] = field(default_factory=dict)  # The nodes that shrink at once.
-    removed: list[str] = field(default_factory=list)
+    removed: list[str] = field(default_factory=list)  # The nodes that must leave soon.
     held: set[str] = field(default_factory=set)  # The agents on which no cluster may grow.
 
 
@@ -71,10 +71,7 @@ def make_room(
     donors: dict[str, list[Donor]] = {}
     for cluster in clusters:
         for node in cluster.nodes:
-            if node.agent_id in free and node.stays:
-                donors.setdefault(node.agent_id, []).append((cluster, node))
-            elif node.agent_id in free:
-                free[node.agent_id] += node.capacity + cluster.overhead
+            donors.setdefault(node.agent_id, []).append((cluster, node))
     for claim in claims:
         agents = [
             host.agent_id
@@ -112,10 +109,13 @@ def _best_option(
         ]
         willing.sort(key=lambda donor: removal_order(donor[1]))
         option = _Option(agent, free[agent])
+        # A node that is leaving anyway is taken first, so that no other is removed as well.
+        _remove(option, claim.size, [each for each in willing if not each[1].stays], room)
+        willing = [each for each in willing if each[1].stays]
         _shrink(option, claim.size, willing, room, interrupts=False)
         _remove(option, claim.size, willing, room, interrupts=False)
         _shrink(option, claim.size, willing, room, interrupts=True)
-        _remove(option, claim.size, willing, room, interrupts=True)
+        _remove(option, claim.size, willing, room)
         if option.free.contains(claim.size):
             options.append(option)
     return min(options, key=lambda each: each.cost, default=None)
@@ -140,7 +140,7 @@ def _shrink(
 
 
 def _remove(
-    option: _Option, needed: Size, donors: Sequence[Donor], room: Room, *, interrupts: bool
+    option: _Option, needed: Size, donors: Sequence[Donor], room: Room, *, interrupts: bool = True
 ) -> None:
     for cluster, node in donors:
         is_busy = node.report is not None and (node.report.containers or node.report.holds_data)
@@ -151,4 +151,4 @@ def _remove(
         capacity = _capacity_of(node, option, room)
         option.removed.append(node.name)
         option.free += capacity + cluster.overhead
-        option.lost += capacity + cluster.overhead if is_busy else Size()
+        option.lost += capacity + cluster.overhead if is_busy and node.stays else Size()
