@@ -1,6 +1,6 @@
 """One authenticated request to an agent's gateway, and the native requests that it makes."""
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import partial
 from typing import TypeVar
 
@@ -36,27 +36,23 @@ class AgentCall:
 
     def __init__(self, gateway: AgentGateway, request: Request, login: Login) -> None:
         self.gateway, self.request, self.principal = gateway, request, login.principal
-        self._digest = login.digest
-        self._identity = LinkIdentity(
-            LinkRole.OPERATOR,
-            f"gateway@{gateway.agent_id}",
-            login.principal,
-            login.credentials,
-            gateway.config.cluster,
-        )
+        self._login = login
 
     async def connect_to_masters(self) -> OperatorClient:
         """Return a new client, which the caller must close."""
-        return await OperatorClient.connect(self.gateway.config.masters, self._identity, DEADLINE_S)
+        config = self.gateway.config
+        return await OperatorClient.connect(
+            config.masters, self._identify(config.cluster), DEADLINE_S
+        )
 
     async def connect_to_agent(self, grant: IssueGrant) -> OperatorClient:
         """Return a new client with this grant, which the caller must close."""
-        identity = replace(self._identity, cluster="")  # Agents report no cluster name.
+        identity = self._identify(cluster="")  # Agents report no cluster name.
         address = self.gateway.agent_address
         return await connect_with_grant(await self.leader(), identity, grant, address, DEADLINE_S)
 
     async def leader(self) -> OperatorClient:
-        return await self.gateway.clients.get(self._digest, self.connect_to_masters)
+        return await self.gateway.clients.get(self._login.digest, self.connect_to_masters)
 
     async def list_tasks(
         self, *, is_all: bool = False, framework_id: str = "", task_id: str = ""
@@ -76,6 +72,10 @@ class AgentCall:
         """Send a request that needs the permission `logs` on a task."""
         grant = request_for(task, "logs", GRANT_DETAIL)
         return await send_over(await self._pooled_agent(grant, task.status.launch), request, answer)
+
+    def _identify(self, cluster: str) -> LinkIdentity:
+        name, credentials = f"gateway@{self.gateway.agent_id}", self._login.credentials
+        return LinkIdentity(LinkRole.OPERATOR, name, self.principal, credentials, cluster)
 
     async def _pooled_agent(self, grant: IssueGrant, launch: int = 0) -> OperatorClient:
         key = (await self.leader(), grant.action, launch)

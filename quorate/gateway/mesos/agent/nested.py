@@ -137,7 +137,7 @@ async def _launch(call: AgentCall, message: Message) -> Session:
 
 def _read_command(call_type: str, arguments: Message, task: TaskView) -> ExecInTask:
     command, container = arguments.get("command", {}), arguments.get("container", {})
-    refused = [name for name in ("resources", "limits") if name in arguments]
+    refused: list[str] = [name for name in ("resources", "limits") if name in arguments]
     refused += [name for name in container if container[name] and name not in ("type", "tty_info")]
     refused += ["uris"] * ("uris" in command)
     refused += ["user"] * (command.get("user", "") not in ("", task.description.user))
