@@ -92,6 +92,7 @@ def _print_usage(cluster: EmbeddedCluster) -> None:
 pids: {pids}
 console:                 http://{cluster.console}/
 masters (Mesos API):     http://{cluster.console}/state
+agents (Mesos API):      {"  ".join(f"http://{each}/state" for each in cluster.agent_gateways)}
 services (Marathon API): http://{services}/v2/apps
 cron (Chronos API):      http://{cron}/v1/scheduler/jobs
 

@@ -11,13 +11,16 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from master.config import MasterConfig
+from master.core.events import AgentAdmitted, AgentRemoved, AgentUnreachable
 from protocol.errors import Denied
 from protocol.messages.link import LinkRole
 from protocol.messages.operator import OfferList
 from protocol.messages.values import Execution
 from protocol.support.private_files import replace_private
 from quorate.gateway.app import App
+from quorate.gateway.call import Call
 from quorate.gateway.gateway import Gateway
+from quorate.gateway.mesos.operator.subscription import subscribe
 from quorate.gateway.mesos.wire import codec
 from schedulers.sdk.http import server
 from schedulers.sdk.http.errors import HttpError
@@ -202,3 +205,24 @@ def test_only_a_kept_connection_outlives_the_idle_limit(monkeypatch, is_kept):
             return not closed
 
     assert asyncio.run(is_open_later()) == is_kept
+
+
+def test_stream_reports_an_agent_once_per_absence_and_ends_at_a_gap(master):
+    async def follow():
+        call = Call(master.gateway, Request({"type": "http", "query_string": b""}), "admin")
+        stream, sent = await subscribe(call, codec.JSON), []
+        stream.send = lambda message: sent.append(message["type"])
+        (observer,) = master.gateway.mirror.observers
+        for event in (
+            AgentAdmitted,
+            AgentUnreachable,
+            AgentAdmitted,
+            AgentUnreachable,
+            AgentRemoved,
+        ):
+            observer.on_event(event("node1"))
+        assert stream.is_open
+        observer.on_gap()
+        return sent, stream.is_open
+
+    assert asyncio.run(follow()) == (["AGENT_REMOVED", "AGENT_ADDED", "AGENT_REMOVED"], False)
