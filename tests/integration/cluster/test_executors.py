@@ -40,8 +40,7 @@ class Deaf(Executor):
 serve(Deaf())
 """
 BURST = """
-from quorate import Label
-from schedulers.executor import Executor, TaskResult, serve
+from quorate import Executor, Label, TaskResult, serve
 class Burst(Executor):
     async def run(self, task):
         for number in range(100):

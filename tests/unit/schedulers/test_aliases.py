@@ -101,7 +101,7 @@ def test_executor_receives_a_message_under_either_name(name):
 def test_executor_sends_a_message_under_either_name(name, monkeypatch):
     sent = []
     connection = executor.AgentConnection(executor.Executor(), ENVIRONMENT)
-    monkeypatch.setattr(connection, "_send", sent.append)
+    monkeypatch.setattr(connection._session, "send", sent.append)
     getattr(connection, name)(b"hello")
     assert sent == [ExecutorNote(b"hello")]
 

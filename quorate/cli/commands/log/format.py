@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from enum import Enum
 from typing import Any
 
-from protocol.messages.values import Image, SecretVerifier, Uri
+from protocol.messages.values import Image, SecretVerifier, TaskDescription, Uri
 from protocol.model.uris import redact_secrets
 from protocol.resources import Resources, format_resources
 from quorate.cli.commands.log.log_types import LogType
@@ -52,7 +52,15 @@ def redact(record: Any) -> Any:
         return dataclasses.replace(record, value=redact_secrets(record.value))
     if isinstance(record, Image):
         return dataclasses.replace(record, name=redact_secrets(record.name))
+    if isinstance(record, TaskDescription) and record.opaque:
+        # The Mesos gateway keeps the original messages in these fields, with their URIs.
+        execution = dataclasses.replace(record.execution, data=_redact_json(record.execution.data))
+        return dataclasses.replace(record, opaque=_redact_json(record.opaque), execution=execution)
     return record
+
+
+def _redact_json(content: bytes) -> bytes:
+    return redact_secrets(content.decode(errors="surrogateescape")).encode(errors="surrogateescape")
 
 
 def _text_of(value: bytes) -> str | dict[str, str]:
