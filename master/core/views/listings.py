@@ -108,17 +108,21 @@ def view_tasks(
     if slash:
         framework_id = framework_id or owner
     is_all = is_all or bool(task)
+    candidates = _live_tasks(state, framework_id)
+    if not is_all and not framework_id and (agent := state.agents.get(AgentId(agent_id))):
+        # Monitoring asks this for every agent, so it must not scan the whole cluster.
+        candidates = sorted((state.tasks[key] for key in agent.tasks), key=_launch_of)
     live = (
         each
-        for each in _live_tasks(state, framework_id)
+        for each in candidates
         if (is_all or not each.is_ended)
         and (not task or each.task_id == task_id)
         and agent_id in ("", each.agent_id)
     )
     past = (
         each
-        for each in _past_tasks(state, framework_id)
-        if is_all and (not task or each.task_id == task_id) and agent_id in ("", each.agent_id)
+        for each in (_past_tasks(state, framework_id) if is_all else ())
+        if (not task or each.task_id == task_id) and agent_id in ("", each.agent_id)
     )
     if page is not None:
         found = page.take_tasks(live, past)
