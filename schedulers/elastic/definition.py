@@ -25,6 +25,8 @@ MYRIAD_PROFILES = {
     "medium": Size(4, 4096),
     "large": Size(10, 12288),
 }
+YIELD_CHARACTERS_MAX = 250  # the names are stored in one label
+_YIELD_NAME = re.compile(r"[^,\x00-\x1f]+")
 _LIKE = re.compile(r"\s*(\S+)\s+(UNLIKE|LIKE)\s+(.+)", re.DOTALL | re.IGNORECASE)
 
 Count = Annotated[int, msgspec.Meta(ge=0, le=NODES_MAX)]
@@ -114,6 +116,10 @@ def read_definition(value: Any) -> Definition:
     if scaling.min_nodes > scaling.max_nodes:
         text = f"it exceeds max_nodes, which is {scaling.max_nodes}; raise that too"
         raise HttpError(400, text, field="scaling.min_nodes")
+    names = scaling.yield_to
+    if len(",".join(names)) > YIELD_CHARACTERS_MAX or not all(map(_YIELD_NAME.fullmatch, names)):
+        text = f"list names of frameworks or roles, of {YIELD_CHARACTERS_MAX} characters in all"
+        raise HttpError(400, text, field="scaling.yield_to")
     for name, text in definition.environment.items():
         if not name or "=" in name or "\0" in name + text:
             raise HttpError(400, f"{name!r} is not a valid variable", field="environment")

@@ -8,6 +8,7 @@ from protocol.messages.values import (
     Constraint,
     Container,
     Image,
+    Label,
     TaskDescription,
     Uri,
     Variable,
@@ -18,6 +19,7 @@ from schedulers.elastic.definition import read_constraints
 from schedulers.elastic.records import ClusterRecord
 from schedulers.elastic.sizes import Size
 from schedulers.sdk import InstanceSpec, PortSpec
+from schedulers.sdk.yielding import YIELDS_TO
 
 # A program starts slowly within a small CPU allocation, so it may also use the idle CPUs.
 CPU_LIMIT = Resources({"cpus": 4096 * 1000})  # more than any agent has
@@ -52,6 +54,8 @@ def make_spec(
         kill_grace_ns=KILL_GRACE_NS,
         container=make_container(record) if definition.image else Container(),
     )
+    if capacity is not None and (names := definition.scaling.yield_to):
+        task = dataclasses.replace(task, labels=(Label(YIELDS_TO, ",".join(names)),))
     if program.ready_port:
         kind = CheckKind.HTTP if program.ready_path else CheckKind.TCP
         check = Check(

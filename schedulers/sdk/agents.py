@@ -14,12 +14,17 @@ from protocol.messages.operator import (
     FrameworkView,
     ListAgents,
     ListFrameworks,
+    ListTasks,
+    Tasks,
+    TaskView,
 )
+from protocol.resources import Resources
 from protocol.security.handshake import LinkIdentity
 from protocol.support.library_logging import log
 from protocol.transport.operator_client import OperatorClient
 from schedulers.identity import Framework
 from schedulers.sdk.placement import Host
+from schedulers.sdk.yielding import YIELDS, with_yielded, yielded_by_agent
 
 DEADLINE_S = 5.0
 POLL_S = 5.0
@@ -36,6 +41,7 @@ class AgentDirectory:
         self._client: OperatorClient | None = None
         self._lock = asyncio.Lock()
         self._listings = 0
+        self._yielded: dict[str, Resources] = {}  # by agent
         principal, credentials = framework.identify().principal, framework.credentials
         candidates = (principal, *credentials.principals)
         operator = next((p for p in candidates if credentials.may(p, LinkRole.OPERATOR)), "")
@@ -59,6 +65,20 @@ class AgentDirectory:
                 self.hosts = [_host_of(view) for view in await self._list() if _accepts_tasks(view)]
                 self.on_change()
 
+    @property
+    def obtainable(self) -> list[Host] | None:
+        """Like `hosts`, but the resources that `refresh_yielded` found count as free."""
+        return self.hosts and with_yielded(self.hosts, self._yielded)
+
+    async def refresh_yielded(self) -> None:
+        """Find the tasks, such as the nodes of elastic clusters, that yield to this framework."""
+        tasks: list[TaskView] = []
+        for view in await self.list_frameworks(with_wants=False):
+            if YIELDS in view.labels and view.tasks and view.state == "connected":
+                with contextlib.suppress(QuorateError):
+                    tasks += await self._list_tasks(view.framework_id)
+        self._yielded = yielded_by_agent(tasks, self._framework)
+
     async def run(self) -> None:
         """Refresh the list periodically until cancelled."""
         try:
@@ -70,7 +90,7 @@ class AgentDirectory:
             if self._client is not None:
                 await self._client.close()
 
-    async def list_frameworks(self) -> list[FrameworkView]:
+    async def list_frameworks(self, *, with_wants: bool = True) -> list[FrameworkView]:
         """Return the visible frameworks with their unmet requests, or none if that fails."""
         views: list[FrameworkView] = []
         if not self._is_allowed:
@@ -80,13 +100,26 @@ class AgentDirectory:
                 client = await self._connect()
                 while True:
                     after = views[-1].framework_id if views else ""
-                    page = await client.ask(ListFrameworks(after=after, with_wants=True))
+                    page = await client.ask(ListFrameworks(after=after, with_wants=with_wants))
                     if not isinstance(page, Frameworks):
                         break
                     views += page.frameworks
                     if not page.is_more:
                         break
         return views
+
+    async def _list_tasks(self, framework_id: str) -> list[TaskView]:
+        views: list[TaskView] = []
+        async with self._lock:
+            client = await self._connect()
+            while True:
+                after = str(views[-1].status.launch) if views else ""
+                page = await client.ask(ListTasks(framework_id=framework_id, after=after))
+                if not isinstance(page, Tasks):
+                    return views
+                views += page.tasks
+                if not page.is_more:
+                    return views
 
     async def _connect(self) -> OperatorClient:
         if self._client is None:

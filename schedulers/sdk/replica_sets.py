@@ -133,9 +133,9 @@ class ReplicaSets(Mapping[str, ReplicaSet]):
         """Return why `apply` with these arguments could not finish, or "" if it seems possible.
 
         This uses the cached list of agents, so await `agents.refresh()` first. The resources of the
-        sets in `leaving` count as free.
+        sets in `leaving` count as free, as do those that `agents.refresh_yielded()` found.
         """
-        hosts = self._term.agents.hosts
+        hosts = self._term.agents.obtainable
         gone = [each for other in leaving for each in self._instances.in_group(other)]
         if hosts is not None and gone:
             hosts = hosts_without(hosts, [(e, self._instances.spec_of(e.spec_id)) for e in gone])

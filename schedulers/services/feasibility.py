@@ -19,7 +19,8 @@ UNCHECKED = (
 
 def find_obstacles(scheduler: DeclarativeScheduler, plan: Plan) -> Iterator[Invalid]:
     """Yield the reasons why the plan cannot finish on the agents that are active now."""
-    hosts, actions = scheduler.agents.hosts, [action for step in plan.steps for action in step]
+    hosts = scheduler.agents.obtainable
+    actions = [action for step in plan.steps for action in step]
     if hosts is None:
         return
     obstacles = list(_single_obstacles(scheduler, plan, actions))

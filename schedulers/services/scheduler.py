@@ -52,6 +52,7 @@ class ServicesScheduler(DeclarativeScheduler):
         """Update the list of agents. Await it before building the change for `deploy`."""
         age_s = self.now() - self._listed_at
         if not 0 <= age_s < LIST_REUSE_S_PER_AGENT * (len(self.agents.hosts or ()) - 10):
+            await self.agents.refresh_yielded()
             await self.agents.refresh()
             self._listed_at = self.now()
 

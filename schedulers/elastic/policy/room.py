@@ -8,6 +8,7 @@ from protocol.messages.values import Constraint
 from schedulers.elastic.policy.state import ClusterState, NodeState, removal_order
 from schedulers.elastic.sizes import Size
 from schedulers.sdk.placement import Host
+from schedulers.sdk.yielding import is_named
 
 TASKS_MAX = 200  # in one round; the rest follow once these are launched
 
@@ -25,10 +26,7 @@ class Claim:
 
     def concerns(self, cluster: ClusterState) -> bool:
         """Return whether the cluster yields to the claim's framework, role or a parent role."""
-        return any(
-            name == self.framework or f"{self.role}/".startswith(f"{name}/")
-            for name in cluster.definition.scaling.yield_to
-        )
+        return is_named(cluster.definition.scaling.yield_to, self.framework, self.role)
 
 
 @dataclass(slots=True)

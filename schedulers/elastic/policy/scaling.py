@@ -59,8 +59,8 @@ def explain_no_agent(cluster: ClusterState, size: Size, hosts: Sequence[Host] | 
     if not cluster.suitable(hosts, Size()) and cluster.constraints:
         return "no agent meets the constraints; change them, or add a suitable agent"
     return (
-        f"a node of {size} needs {size + cluster.overhead} with its own program, and no suitable "
-        "agent is that large; use a smaller profile, or add a larger agent"
+        f"the node's task needs {size + cluster.overhead}, and no suitable agent is that large; "
+        "use a smaller profile, or add a larger agent"
     )
 
 

@@ -41,8 +41,9 @@ def serve(options: ServeOptions) -> None:
     from quorate.cli.commands.frameworks.serve import run_scheduler
     from schedulers.elastic.api import ROUTES
     from schedulers.elastic.scheduler import ElasticScheduler
+    from schedulers.sdk.yielding import YIELDS
 
-    run_scheduler(options, ElasticScheduler, ROUTES)
+    run_scheduler(options, ElasticScheduler, ROUTES, labels=[YIELDS])
 
 
 @app.command("create")

@@ -14,6 +14,7 @@ from observability import logs
 from observability.metrics.schedulers import Sample
 from protocol.credentials import Credentials
 from protocol.errors import Denied
+from protocol.messages.values import Label
 from protocol.parsing.addresses import parse_address
 from protocol.security import delegation
 from protocol.security.kerberos import KerberosError
@@ -39,16 +40,19 @@ def run_scheduler(
     *companions: Callable[[Replica[S]], Coroutine[Any, Any, None]],
     kind: str = "",
     samples: Callable[[S], Iterable[Sample]] = lambda _: (),
+    labels: Sequence[Label] = (),
 ) -> None:
     """Serve until SIGTERM or SIGINT. Tasks keep running afterwards.
 
     Each companion runs beside the replica, whether it leads or not. Its exception ends the process.
-    `kind` names the API for the console, and `samples` reads a leader's metrics.
+    `kind` names the API for the console, and `samples` reads a leader's metrics. `labels` are
+    added to the framework.
     Raises: CommandError, OSError.
     """
     logs.configure(options.log_format)
+    labels = [*labels, *([Label(delegation.KIND_LABEL, kind)] if kind else [])]
     try:
-        uvloop.run(_serve(options, make_scheduler, routes, companions, kind, samples))
+        uvloop.run(_serve(options, make_scheduler, routes, companions, labels, samples))
     except (TlsError, KerberosError) as error:
         raise MisuseError(_with_flag_names(str(error))) from None
     except (Denied, Refusal) as error:
@@ -63,7 +67,7 @@ async def _serve(
     make_scheduler: Callable[[Term], S],
     routes: Sequence[Route[S] | LocalRoute[S]],
     companions: Sequence[Callable[[Replica[S]], Coroutine[Any, Any, None]]],
-    kind: str,
+    labels: Sequence[Label],
     samples: Callable[[S], Iterable[Sample]],
 ) -> None:
     target = options.target
@@ -81,8 +85,8 @@ async def _serve(
         )
     except ValueError as error:
         raise MisuseError(str(error)) from None
-    if kind:
-        replica.add_label(delegation.KIND_LABEL, kind)
+    for label in labels:
+        replica.add_label(label.name, label.value)
     tls = _listener_settings(options.tls, framework.credentials)
     if not options.authenticates and not framework.credentials.is_insecure:
         log.warning("with --no-http-auth, every client has the scheduler's permissions")

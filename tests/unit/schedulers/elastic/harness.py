@@ -22,6 +22,7 @@ from schedulers.elastic.scheduler import ElasticScheduler
 from schedulers.elastic.sizes import Size
 from schedulers.sdk import DeclarativeScheduler, InstanceSpec
 from schedulers.sdk.http import make_app
+from schedulers.sdk.yielding import YIELDS
 
 UNIT, OVERHEAD = Size(1, 512), Size(0.25, 256)
 PROFILES = {"one": {"cpus": 1, "mem": 512}, "three": {"cpus": 3, "mem": 1536}}
@@ -118,7 +119,7 @@ class Elastic:
 
     def __init__(self, cluster, transport=None, **framework):
         self.cluster, self.system = cluster, System(cluster)
-        self._framework = cluster.framework("elastic", **framework)
+        self._framework = cluster.framework("elastic", labels=(YIELDS,), **framework)
         model = adapter_of(self.system)
         self._make = partial(
             ElasticScheduler,

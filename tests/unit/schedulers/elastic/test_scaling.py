@@ -2,9 +2,14 @@
 
 import asyncio
 
+import httpx
+
 from protocol.messages.operator import Done, DrainAgent, SetPolicy
 from protocol.messages.values import TaskReason
 from quorate.testing import simulate
+from schedulers.sdk.http import make_app
+from schedulers.services.api.routes import ROUTES
+from schedulers.services.scheduler import ServicesScheduler
 from tests.unit.schedulers.elastic.harness import Elastic, count_tasks, start_service
 
 
@@ -45,6 +50,25 @@ def test_nodes_shrink_in_place_for_a_service_and_grow_back():
         assert not system.overcommitted
 
     simulate(scenario, agents=2)
+
+
+def test_services_scheduler_counts_only_the_nodes_that_yield_to_it_as_free():
+    async def scenario(cluster):
+        await busy_cluster(cluster, 3)
+        statuses = []
+        for name in ("other", "services"):
+            replica = cluster.start_replica(ServicesScheduler, cluster.framework(name))
+            await cluster.until(
+                lambda each=replica: each.scheduler and each.scheduler.is_subscribed
+            )
+            transport = httpx.ASGITransport(make_app(replica.replica, ROUTES))
+            http = httpx.AsyncClient(transport=transport, base_url="http://services")
+            app = {"id": "web", "cmd": "serve", "cpus": 1, "mem": 64, "instances": 2}
+            statuses.append((await http.post("/v2/apps", json=app)).status_code)
+        assert statuses == [422, 201]
+        await cluster.until(lambda: len(cluster.tasks) == 4)
+
+    simulate(scenario, agents=1)
 
 
 def test_nothing_is_given_up_for_other_frameworks_or_for_a_task_that_cannot_fit():
