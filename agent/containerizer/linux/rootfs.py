@@ -54,6 +54,7 @@ MASKED_PROC_FILES = ("kcore", "keys", "kpagecount", "kpageflags", "sysrq-trigger
 READ_ONLY_PROC_DIRS = ("sys", "irq", "bus", "fs")
 KERNEL_MOUNT_POINTS = ("/proc", "/sys", "/dev")
 MOUNT_POINTS = (*KERNEL_MOUNT_POINTS, "/tmp", "/run", "/etc")  # noqa: S108
+SANDBOX_PATH = "/run/sandbox"  # As in protocol.model.sandbox, which the launcher cannot import.
 TERMINALS_MAX = 64  # By default, the kernel allows 3,072 ptys for all containers together.
 TERMINALS = f"newinstance,ptmxmode=0666,max={TERMINALS_MAX}"
 
@@ -88,7 +89,7 @@ def populate_root(
 ) -> None:
     """Mount the cgroups, /tmp, files, sandbox and volumes in the root that the caller has entered.
 
-    The sandbox has the same path as on the host.
+    The sandbox has the same path as on the host, and is also mounted at `SANDBOX_PATH`.
 
     Raises: StepError, OSError.
     """
@@ -115,6 +116,7 @@ def populate_root(
     if spec.working_directory:
         make_directories(spec.working_directory, owner)
     mount_binds(spec.sandbox, [each for each in mounts.binds if not os.path.isabs(each[1])])
+    _mount_creating_target(open_tree(spec.sandbox, is_recursive=True), SANDBOX_PATH, owner)
     for path in find_hidden(spec):
         if os.path.isdir(path):
             mount("tmpfs", path, "tmpfs", NOSUID_NODEV_NOEXEC | READ_ONLY, "mode=755,size=1m")

@@ -29,6 +29,7 @@ from agent.containerizer.linux.namespaces import CLONE_NEWNS, join_namespaces, u
 from agent.containerizer.linux.passwd import ROOT, Account, find_account, find_image_account
 from agent.containerizer.linux.privileges import needs_root
 from agent.containerizer.linux.rootfs import (
+    SANDBOX_PATH,
     RootMounts,
     make_directories,
     mount_overlay,
@@ -93,9 +94,19 @@ def stage_container(
         _describe_mount(_mount_on_new_path(tree, f"{staging}/{n}"), path)
         for n, (tree, path) in enumerate(trees)
     ]
+    staged_mounts += _repeat_sandbox(spec, staged_mounts[-1 - len(mounts.binds) :])
     if account is not None:
         account = account._replace(groups=(*account.groups, *spec.groups))
     return StagedContainer(root, (*system, *temporary, *staged_mounts), {}, account or ROOT, users)
+
+
+def _repeat_sandbox(spec: LaunchSpec, staged: list[StagedMount]) -> list[StagedMount]:
+    """Return the mounts of the sandbox and of the volumes inside it, at `SANDBOX_PATH`."""
+    return [
+        each._replace(path=SANDBOX_PATH + each.path.removeprefix(spec.sandbox))
+        for each in staged
+        if f"{each.path}/".startswith(f"{spec.sandbox}/")
+    ]
 
 
 def recreate_root_path(root: str) -> None:
