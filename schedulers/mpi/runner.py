@@ -23,6 +23,7 @@ from schedulers.task_io.log_follower import write_stderr, write_stdout
 
 FLUSH_S = 3.0  # After a failure, mpiexec has this long to print its output and to exit.
 KILL_S = 30.0  # The wait for the terminal statuses of killed tasks.
+SEND_ATTEMPTS = 3
 BROKEN_PIPE = 128 + signal.SIGPIPE
 
 
@@ -132,7 +133,7 @@ class MpiRunner:
         ]
         if is_first:
             readers.append(self._output.follow(status, write_stdout))
-            self._start(self._send(node, self._stdin))
+            self._start(self._send_stdin(node))
         for reader in readers:
             reader.add_done_callback(self._check_reader)
 
@@ -156,20 +157,33 @@ class MpiRunner:
                 continue
             host, _, command = text.partition(" ")
             if target := dict(zip(host_names(nodes), nodes, strict=True)).get(host):
-                self._start(self._send(target, _once(f"{command}\n".encode())))
+                self._start(self._send_command(target, command))
             else:
                 self.abort(f"mpiexec asked for host {host}, which is not part of the job")
 
-    async def _send(self, node: Node, chunks: AsyncIterable[bytes]) -> None:
-        """Send a node's input as soon as it runs."""
+    async def _send_stdin(self, node: Node) -> None:
+        """Send the input of rank 0. The job continues without it, such as if the agent restarts."""
+        if error := await self._send(node, self._stdin):
+            self._warn(f"rank 0 gets no further input: {error}")
+            await self._send(node, _once(b""))
+
+    async def _send_command(self, node: Node, command: str) -> None:
+        """Send the command of a node's daemon. A retry is safe, because the node reads one line."""
+        for _ in range(SEND_ATTEMPTS):
+            if not (error := await self._send(node, _once(f"{command}\n".encode()))):
+                return
+        self.abort(f"cannot send its command to task {node.task_id}: {error}")
+
+    async def _send(self, node: Node, chunks: AsyncIterable[bytes]) -> str:
+        """Send a node's input as soon as it runs, and return the error if that fails."""
         await self._until(partial(self._has_started, node))
         try:
             await self._input.send(self._statuses[node], node.address, chunks)
         except QuorateError as error:
             # The node may have failed, and its status then has the better explanation.
             await asyncio.sleep(FLUSH_S)
-            if not _is_down(self._statuses[node]):
-                self.abort(f"cannot send input to task {node.task_id}: {error}")
+            return "" if _is_down(self._statuses[node]) else str(error)
+        return ""
 
     def _has_started(self, node: Node) -> bool:
         return node in self._statuses and self._statuses[node].state == TaskState.RUNNING

@@ -25,6 +25,8 @@ export QUORATE_MPI_EVENTS="$sandbox/{EVENTS}"
 : >> "$QUORATE_MPI_EVENTS"
 fail() {{ printf 'error %s\\n' "$1" >> "$QUORATE_MPI_EVENTS"; exit {NOT_FOUND}; }}
 cd "$sandbox"
+shell=$sandbox/mpi-shell
+printf %s "$remote_shell" > "$shell" && chmod +x "$shell"
 case $home in
 "") command -v mpiexec > /dev/null ||
     fail "mpiexec is not on the PATH; name an MPI installation with --home, --uri or --image" ;;
@@ -36,6 +38,10 @@ esac
 cd "$directory" 2> /dev/null || [ -z "$needs_directory" ] ||
     fail "the working directory $directory is missing, or user $USER cannot enter it"
 export QUORATE_MPI_DIRECTORY="$PWD"
+# UCX cannot connect two containers over loopback, so MPICH uses libfabric there if it has both.
+[ "$FI_TCP_IFACE" != lo ] || case $(mpichversion --device 2> /dev/null) in
+*ofi*) export MPICH_CH4_NETMOD="${{MPICH_CH4_NETMOD:-ofi}}" ;;
+esac
 """
 
 # MPICH does not end a job whose rank fails before MPI_Init, so each rank reports its own failure.
@@ -59,8 +65,35 @@ if [ "$1" = "$QUORATE_MPI_FIRST_HOST" ]; then shift; exec /bin/sh -c "$*"; fi
 printf 'launch %s\\n' "$*" >> "$QUORATE_MPI_EVENTS"
 """
 
+# Hydra treats the exit of a remote shell as a failure, so its manual launcher is used. That prints
+# one command for each host before the job's output.
+HYDRA = """\
+relay() {
+    rm "$sandbox/mpi-output"
+    while IFS= read -r line && [ "$line" != HYDRA_LAUNCH_END ]; do
+        case $line in
+        HYDRA_LAUNCH:*) "$shell" "$1" "${line#HYDRA_LAUNCH:}" < /dev/null >&2 & shift ;;
+        *) printf '%s\\n' "$line" ;;
+        esac
+    done
+    exec cat
+}
+hydra() {
+    mkfifo "$sandbox/mpi-output" || exit
+    relay $hosts < "$sandbox/mpi-output" & relay=$!
+    exec 3<&0
+    mpiexec -launcher manual "$@" <&3 3<&- > "$sandbox/mpi-output" & mpiexec=$!
+    trap 'kill $mpiexec' TERM
+    while wait $mpiexec; status=$?; kill -0 $mpiexec 2> /dev/null; do :; done
+    wait $relay
+    exit $status
+}
+"""
+
+# At SIGTERM the daemon keeps running, so that mpiexec can pass the signal on to the ranks.
 OTHER_NODE = """\
 IFS= read -r command || exit
+trap : TERM
 eval "$command"
 """
 
@@ -72,19 +105,15 @@ OPEN_MPI_VARIABLES = {
     "PRTE_MCA_hwloc_default_binding_policy": "none",
     "OMPI_MCA_rmaps_base_mapping_policy": "slot",
     "PRTE_MCA_rmaps_default_mapping_policy": "slot",
+    # An agent refuses fixed ports that the task does not own, so the kernel chooses them.
+    "OMPI_MCA_btl_tcp_port_min_v4": "0",
+    "OMPI_MCA_btl_tcp_port_min_v6": "0",
     # Only the first node can start daemons. Version 4 reads the OMPI names.
     "OMPI_MCA_plm_rsh_no_tree_spawn": "1",
     "PRTE_MCA_plm_ssh_no_tree_spawn": "1",
 }
 # These libraries skip the loopback device unless they are told to use it.
-LOOPBACK_VARIABLES = {
-    "FI_TCP_IFACE": "lo",
-    "UCX_NET_DEVICES": "lo",
-    "OMPI_MCA_btl_tcp_if_include": "lo",
-    "OMPI_MCA_oob_tcp_if_include": "lo",
-    "PRTE_MCA_oob_tcp_if_include": "lo",
-    "PRTE_MCA_prte_if_include": "lo",
-}
+LOOPBACK_VARIABLES = {"FI_TCP_IFACE": "lo", "OMPI_MCA_btl_tcp_if_include": "lo"}
 
 
 def host_names(nodes: Sequence[Node]) -> list[str]:
@@ -126,12 +155,12 @@ def first_node_script(job: MpiJob, nodes: Sequence[Node]) -> str:
     rest = f"{shlex.join(job.options)} {programs}"
     return f"""{_set_up(job)}\
 export QUORATE_MPI_FIRST_HOST={shlex.quote(names[0])}
+hosts={shlex.quote(" ".join(names))}
 rank={shlex.quote(RANK)}
-shell=$sandbox/mpi-shell
-printf %s {shlex.quote(REMOTE_SHELL)} > "$shell" && chmod +x "$shell"
+{HYDRA}\
 version=$(mpiexec --version 2>&1 < /dev/null)
 case $version in
-*HYDRA*) exec mpiexec -launcher rsh -launcher-exec "$shell" {shlex.join(hydra)} {rest} ;;
+*HYDRA*) hydra {shlex.join(hydra)} {rest} ;;
 *"Open MPI"* | *OpenRTE*)
     export OMPI_MCA_plm_rsh_agent="$shell" PRTE_MCA_plm_ssh_agent="$shell"
     exec mpiexec {shlex.join(open_mpi)} {rest} ;;
@@ -146,6 +175,7 @@ def _set_up(job: MpiJob) -> str:
         "home": job.home,
         "directory": job.directory,
         "needs_directory": "yes" if job.needs_directory else "",
+        "remote_shell": REMOTE_SHELL,
     }
     return "".join(f"{name}={shlex.quote(value)}\n" for name, value in values.items()) + SET_UP
 

@@ -20,7 +20,7 @@ async def watch_wait(
     timeout_s: float,
     warn: Callable[[str], None],
 ) -> str:
-    """Report the reason for a delay until the job is launched. Return the reason to give up, if any.
+    """Explain delays until the job is launched. Return the reason to give up, if there is one.
 
     With a timeout, a job that is larger than the cluster waits for more agents.
     """

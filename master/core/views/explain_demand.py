@@ -6,7 +6,7 @@ from master.allocator.demand import Demand, Want
 from master.core.allocation.eligibility import FrameworkRole, obstacle_of
 from master.core.settings import Settings
 from master.core.state import State
-from master.core.views.explain_quota import find_quota_block
+from master.core.views.explain_quota import find_exceeded_limit, find_quota_block
 from protocol.constraints import format_constraints
 from protocol.messages.operator import Finding
 from protocol.model.gangs import Amounts, amounts_for, place_gang
@@ -58,12 +58,15 @@ def _explain_gang(
 
     totals: dict[str, Amounts] = {key: each.total.quantities for key, each in state.agents.items()}
     total = Want(amounts_for(demand.wants, demand.counts), 1)
-    limit = f", at most {gang.per_agent} on one agent" if gang.per_agent else ""
+    fewest = -(-sum(demand.counts) // gang.per_agent) if gang.per_agent else 1
+    limit = f", on at least {fewest} agents" if fewest > 1 else ""
     subject = f"the gang ({format_quantities(total.amounts)} in total{limit})"
     if place_gang(demand.wants, gang.per_agent, totals, is_eligible) is None:
         agents = count_of(len(totals), "agent")
-        yield Finding(role, "GANG_TOO_LARGE", f"{subject} exceeds the cluster's {agents}")
-    elif text := find_quota_block(state, role, total):
+        yield Finding(role, "GANG_TOO_LARGE", f"{subject} does not fit on the cluster's {agents}")
+    elif text := find_exceeded_limit(state, role, total):
+        yield Finding(role, "GANG_TOO_LARGE", f"{subject} exceeds {text}")
+    elif text := find_quota_block(state, role, total, "the gang"):
         yield Finding(role, "QUOTA_BLOCKS", text)
     else:
         held = f"; {count_of(len(gang.held), 'agent')} held for it" if gang.held else ""

@@ -9,7 +9,18 @@ from protocol.model.quantities import format_quantities
 ROLES_NAMED_MAX = 3
 
 
-def find_quota_block(state: State, role: str, want: Want) -> str:
+def find_exceeded_limit(state: State, role: str, want: Want) -> str:
+    """Describe a limit that leaves no room for the task even if the role is idle, or return ""."""
+    for branch in lineage(role):
+        quota = state.quotas.get(branch)
+        for name, limit in quota.limit.items() if quota else ():
+            if want.amounts.get(name, 0) > limit:
+                most = format_quantities({name: limit})
+                return f"the quota of role {branch}, which limits it to {most}"
+    return ""
+
+
+def find_quota_block(state: State, role: str, want: Want, subject: str = "a task") -> str:
     """Describe the limit or the guarantees that leave no room for one task, or return ""."""
     if not state.quotas:
         return ""
@@ -22,7 +33,7 @@ def find_quota_block(state: State, role: str, want: Want) -> str:
                 most, used, needed = (format_quantities({name: each}) for each in amounts)
                 return (
                     f"the quota of role {branch} limits it to {most}; "
-                    f"it uses {used}, and a task needs {needed}"
+                    f"it uses {used}, and {subject} needs {needed}"
                 )
     for name, cap in tracker.caps(role, {}, is_owed=False).items():
         owed = [

@@ -3,6 +3,9 @@
 import asyncio
 from itertools import count
 
+import pytest
+
+from master.core import invariants
 from protocol.messages.framework import LaunchTask
 from protocol.messages.operator import DeactivateAgent, Explain, SetQuota
 from protocol.messages.values import Quantity, TaskDescription
@@ -252,7 +255,7 @@ def test_a_gang_over_its_quota_or_the_cluster_is_explained_and_holds_nothing():
         await asyncio.sleep(3)
         start(cluster, "small", SmallTasks())
         await cluster.until(lambda: len(cluster.tasks) == 12, timeout_s=1)
-        assert "limits it to cpus:7" in (await findings_of(cluster, limited))["QUOTA_BLOCKS"]
+        assert "limits it to cpus:7" in (await findings_of(cluster, limited))["GANG_TOO_LARGE"]
         assert "the cluster's 3 agents" in (await findings_of(cluster, large))["GANG_TOO_LARGE"]
         assert not limited.batches
 
@@ -271,3 +274,25 @@ def test_a_waiting_gang_is_served_by_the_next_leader():
         assert len(cluster.launches) == 4
 
     simulate(scenario, masters=3)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("seed", range(10))
+def test_random_gangs_all_finish_beside_small_tasks_and_keep_the_invariants(seed):
+    async def scenario(cluster):
+        rng, gangs = cluster.rng, []
+
+        def is_done():
+            invariants.check(cluster._daemons["m1"].state)
+            return all(each.is_done for each in gangs)
+
+        await cluster.ask(SetQuota(role="batch", limit=(Quantity("cpus", 9000),)))
+        start(cluster, "small", SmallTasks(2), role="batch")
+        for number in range(6):
+            demands = demands_of(f"g{number}", rng.randint(1, 3), cpus=rng.randint(1, 4))
+            gang = Gang(demands, seconds=rng.randint(1, 5), per_agent=rng.randint(0, 2))
+            gangs.append(start(cluster, f"g{number}", gang, role=rng.choice(("default", "hpc"))))
+            await asyncio.sleep(rng.random())
+        await cluster.until(is_done, timeout_s=300)
+
+    simulate(scenario, seed=seed)

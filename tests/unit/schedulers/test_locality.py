@@ -1,44 +1,41 @@
-"""Delay scheduling, with real masters and simulated agents of 4 CPUs."""
+"""Delay scheduling and the manual's examples, with real masters and simulated agents of 4 CPUs."""
 
 import asyncio
+import re
+from pathlib import Path
 
 import pytest
 
 from protocol.messages.framework import Offer
-from quorate import Demand, Driver, Scheduler, TaskDescription, parse_resources, simulate
+from quorate import Demand, Driver, TaskDescription, parse_resources, simulate
 from schedulers.locality import Locality, LocalityQueue
 
+PAGE = Path(__file__).parents[3] / "docs/frameworks/gangs.md"
 SIZE = parse_resources("cpus:4;mem:64MiB")
 
 
-class Delaying(Scheduler):
-    """The scheduler of the manual's example."""
+def example(name):
+    """Return a class that the manual defines."""
+    names = {}
+    for code in re.findall(r"```python\n(.*?)```", PAGE.read_text(), re.DOTALL):
+        exec(code, names)
+    return names[name]
 
-    def __init__(self):
-        self.queue, self.timer = LocalityQueue(), None
 
-    def ask(self, driver):
-        loop = asyncio.get_running_loop()
-        driver.request(self.queue.wants(loop.time()))
-        if self.timer:
-            self.timer.cancel()
-        if at := self.queue.next_change(loop.time()):
-            self.timer = loop.call_at(at, self.ask, driver)
+def describe(placement):
+    name = placement.demand.name
+    command = ("sleep", name.partition("-")[2])
+    return TaskDescription(name, command=command, resources=placement.resources)
 
-    def subscribed(self, driver, tasks):
-        self.ask(driver)
 
-    def offered(self, driver, offers):
-        placements = self.queue.match(offers, asyncio.get_running_loop().time()).placements
-        for offer in offers:
-            tasks = []
-            for each in placements.get(offer.offer_id, ()):
-                name = each.demand.name
-                self.queue.remove(name)
-                command = ("sleep", name.partition("-")[2])
-                tasks.append(TaskDescription(name, command=command, resources=each.resources))
-            driver.accept([offer], tasks)
-        self.ask(driver)
+def test_the_gang_of_the_manual_is_launched():
+    async def scenario(cluster):
+        size = parse_resources("cpus:1;mem:64MiB")
+        gang = example("Gang")([Demand(f"{name}-10", size) for name in "xyz"], describe)
+        cluster.spawn("scheduler", Driver(cluster.framework(), gang).run())
+        await cluster.until(lambda: len({each.agent.name for each in cluster.tasks}) == 3)
+
+    simulate(scenario)
 
 
 @pytest.mark.parametrize(
@@ -57,15 +54,14 @@ def test_a_task_waits_for_its_agent_and_then_for_its_rack(busy, agent, wait_s):
         for rack in ("r1", "r1", "r2"):
             cluster.add_agent(attributes={"rack": rack})
         await cluster.until(lambda: all(each.is_registered for each in cluster.agents))
-        scheduler, clock = Delaying(), asyncio.get_running_loop().time
+        scheduler, clock = example("Delaying")(describe), asyncio.get_running_loop().time
         for name, seconds in busy.items():
             scheduler.queue.add(Demand(f"{name}-{seconds}", SIZE), Locality((name,)), clock())
         driver = Driver(cluster.framework(), scheduler)
         cluster.spawn("scheduler", driver.run())
         await cluster.until(lambda: driver.is_subscribed and len(cluster.tasks) == len(busy))
         locality = Locality(("a1",), ("r1",), agent_wait_s=3, rack_wait_s=4)
-        scheduler.queue.add(Demand("task-100", SIZE), locality, clock())
-        scheduler.ask(driver)
+        scheduler.submit(driver, Demand("task-100", SIZE), locality)
         added_at = cluster.now()
         (task,) = await cluster.until(lambda: cluster.launches[len(busy) :])
         assert task.agent.name == agent

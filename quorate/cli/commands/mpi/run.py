@@ -24,7 +24,7 @@ from schedulers.run.errors import JobError
 from schedulers.run.job import JobOptions, make_member
 from schedulers.run.progress import ProgressPrinter
 
-FAILOVER_S = 15.0  # If this process is killed, the masters kill the job after this time.
+FAILOVER_S = 60.0  # If this process is killed, the masters kill the job after this time.
 
 
 def make_job(options: Mapping[str, Any]) -> MpiJob:
