@@ -10,6 +10,7 @@ import structlog
 from prometheus_client import CollectorRegistry
 
 from master.config import MasterConfig
+from master.core.settings import SECOND_NS
 from master.core.state import State, log_time_of
 from master.metrics import discovery
 from master.metrics.cluster_totals import read_totals
@@ -18,7 +19,7 @@ from master.metrics.task_accounts import TaskAccounts
 from observability.metrics.account_file import AccountFile
 from observability.metrics.cluster import ClusterTotals
 from observability.metrics.master import MasterMetrics
-from observability.metrics.pacer import Pacer
+from observability.metrics.pacer import BackgroundPacer, Pacer
 from observability.metrics.tables import Table, TableCollector
 from protocol.model.ids import FrameworkId
 
@@ -29,6 +30,12 @@ log = structlog.get_logger()
 
 COUNTERS_FILE = "counters.json"
 SAVE_INTERVAL_S = 5.0  # A crash loses the counts since the last save or scrape.
+# A survey of more agents than this would delay commits during a scrape. It runs in the background
+# instead, and a scrape shows the latest one.
+LIVE_AGENTS_MAX = 1000
+SURVEY_INTERVAL_S = 10.0
+SURVEY_AGE_MAX_NS = 45 * SECOND_NS  # A scrape does not show an older survey.
+WATCHED_NS = 600 * SECOND_NS  # Background surveys stop this long after the last scrape.
 
 
 class MasterMonitor(MasterMetrics, TableCollector):
@@ -46,7 +53,9 @@ class MasterMonitor(MasterMetrics, TableCollector):
         self._read_state = read_state
         self._wall_ns = wall_ns
         self._surveyor = AgentSurveyor(config.zone_attribute)
+        self._monotonic_ns = monotonic_ns
         self._survey: Survey | None = None
+        self._surveyed_ns = self._scraped_ns = 0
         self._tasks: TaskAccounts | None = None  # Set while this master leads.
         self._leading: asyncio.Task[None] | None = None
         registry.register(self)  # It is first, so that the other collectors see its results.
@@ -83,14 +92,35 @@ class MasterMonitor(MasterMetrics, TableCollector):
             return
         await tasks.charge_inherited(pacer)
         await tasks.leave_overflow(pacer)
-        survey = await self._surveyor.survey(self._read_state(), self.ledger.reports, pacer)
-        self._survey = survey if self._tasks is tasks else None
+        self._scraped_ns = self._monotonic_ns()
+        if not self._is_large() or self._scraped_ns - self._surveyed_ns > SURVEY_AGE_MAX_NS:
+            await self._survey_agents(pacer)
 
     async def after_scrape(self) -> None:
         await self._save()
 
     async def _lead(self) -> None:
         await self.before_scrape(Pacer())  # The first survey is the slowest.
+        await asyncio.gather(self._keep_saving(), self._keep_surveying())
+
+    def _is_large(self) -> bool:
+        return self._survey is not None and len(self._survey.topology.agents) > LIVE_AGENTS_MAX
+
+    async def _survey_agents(self, pacer: Pacer) -> None:
+        tasks, began_ns = self._tasks, self._monotonic_ns()
+        survey = await self._surveyor.survey(self._read_state(), self.ledger.reports, pacer)
+        if self._tasks is tasks and began_ns >= self._surveyed_ns:
+            self._survey, self._surveyed_ns = survey, began_ns
+
+    async def _keep_surveying(self) -> None:
+        while True:
+            interval = asyncio.sleep(SURVEY_INTERVAL_S)
+            if self._is_large() and self._monotonic_ns() - self._scraped_ns <= WATCHED_NS:
+                await asyncio.gather(interval, self._survey_agents(BackgroundPacer()))
+            else:
+                await interval
+
+    async def _keep_saving(self) -> None:
         while True:
             await asyncio.sleep(SAVE_INTERVAL_S)
             await self._save()

@@ -15,7 +15,7 @@ from observability.metrics.usage import AgentReport
 from protocol.resources import Resources
 
 RACK_ATTRIBUTE = "rack"
-AGENTS_PER_BATCH = 16
+AGENTS_PER_BATCH = 12
 
 
 class _Entry(NamedTuple):
@@ -53,6 +53,7 @@ class AgentSurveyor:
         entries: dict[str, _Entry] = {}
         topology = found.topology
         async for batch in pacer.batches(list(state.agents.values()), AGENTS_PER_BATCH):
+            rows = []
             for agent in batch:
                 found.totals.add(state, agent)
                 entry = entries[agent.id] = self._entry_of(agent)
@@ -61,11 +62,11 @@ class AgentSurveyor:
                 )
                 charge(rack.capacity, entry.capacity)
                 charge(rack.allocated, entry.allocated)
-                topology.agents.append(entry.series)
                 if report := reports.get(agent.id):
                     rack.cpus_micro += report.cpus_micro
                     rack.working_set_bytes += report.working_set_bytes
-                topology.reports.append(report)
+                rows.append((entry.series, report))
+            topology.add_agents(rows)
         self._entries = entries
         async for racks in pacer.batches(topology.racks.items(), AGENTS_PER_BATCH):
             for labels, rack in racks:

@@ -12,6 +12,7 @@ from observability.metrics.tables import Labels, Table, escape_label
 
 ROWS_PER_BATCH = 128
 SAMPLES_PER_BATCH = 24
+TEXTS_PER_BATCH = 32
 CUMULATIVE = ("counter", "histogram", "summary")
 TEXT_TYPES = (*CUMULATIVE, "gauge")
 
@@ -62,7 +63,7 @@ class TextRenderer:
         name = exposed_name(table)
         page.add_header(name, table.kind, table.text)
         if table.lines is not None:
-            async for texts in page.pacer.batches(table.lines, ROWS_PER_BATCH):
+            async for texts in page.pacer.batches(table.lines, TEXTS_PER_BATCH):
                 page.chunks.append("".join(texts).encode())
             return
         names = self._names.setdefault(name, _SeriesNames(name, table.labels))

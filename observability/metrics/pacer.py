@@ -13,7 +13,9 @@ T = TypeVar("T")
 SLICE_S = 0.0001  # A commit waits for a few slices, which is short next to its fsync.
 BUSY_SHARE = 0.2  # On a busy loop, a slice may take this share of the time that other work took.
 HURRY_S = 0.5  # After this long, a slice may take as long as the other work, so that it finishes.
-SLICE_S_MAX = 0.02
+SLICE_S_MAX = 0.005
+BACKGROUND_SHARE = 0.05  # The share of the loop's time that a background computation takes.
+BACKGROUND_PAUSE_S_MAX = 0.01
 
 
 class Pacer:
@@ -39,3 +41,14 @@ class Pacer:
         while batch := list(islice(rest, size)):
             yield batch
             await self.pause()
+
+
+class BackgroundPacer(Pacer):
+    """Paces a computation that no caller waits for. It sleeps between its slices."""
+
+    async def pause(self) -> None:
+        overrun_s = time.perf_counter() - self._due_s
+        if overrun_s >= 0:
+            pause_s = (SLICE_S + overrun_s) / BACKGROUND_SHARE
+            await asyncio.sleep(min(pause_s, BACKGROUND_PAUSE_S_MAX))
+            self._due_s = time.perf_counter() + SLICE_S

@@ -44,6 +44,13 @@ class AgentSeries:
             self._format("allocated", self.allocated),
         )
 
+    def format_used(self, used: AgentReport) -> str:
+        """Return the text of the agent's usage series."""
+        return (
+            f'quorate_agent_used{{{self.label},resource="cpus"}} {used.cpus_micro / MILLION}\n'
+            f'quorate_agent_used{{{self.label},resource="mem"}} {used.working_set_bytes}.0\n'
+        )
+
     def _format(self, kind: str, amounts: Amounts) -> str:
         start = f"quorate_agent_{kind}{{{self.label}"
         return "".join([start + _format_amount(*each) for each in amounts.items()])
@@ -72,6 +79,17 @@ class Topology:
     reports: list[AgentReport | None] = field(default_factory=list)  # One for each agent.
     racks: dict[Labels, Place] = field(default_factory=dict)  # By zone and rack.
     zones: dict[Labels, Place] = field(default_factory=dict)
+    # The text of the agents' four families, with one item for each batch of agents.
+    texts: tuple[list[str], ...] = field(default_factory=lambda: ([], [], [], []))
+
+    def add_agents(self, batch: Sequence[tuple[AgentSeries, AgentReport | None]]) -> None:
+        """Add agents with their latest usage, and render their series."""
+        self.agents += [series for series, _ in batch]
+        self.reports += [report for _, report in batch]
+        *unchanging, used = self.texts
+        for index, texts in enumerate(unchanging):
+            texts.append("".join([series.lines[index] for series, _ in batch]))
+        used.append("".join([series.format_used(report) for series, report in batch if report]))
 
     def used(self) -> Iterator[tuple[AgentSeries, AgentReport]]:
         """Yield the agents that have reported their usage."""
@@ -90,20 +108,12 @@ def _agent_tables(topology: Topology) -> Iterator[Table]:
     agents = topology.agents
     text = "1 for each agent, with its location and state."
     info = ((each.info, 1) for each in agents)
-    yield Table("quorate_agent_info", text, AGENT_LABELS, info, lines=(e.lines[0] for e in agents))
+    info_lines, *lines = topology.texts
+    yield Table("quorate_agent_info", text, AGENT_LABELS, info, lines=info_lines)
     rows = (
         chain.from_iterable(resource_rows(each.info[:1], each.capacity) for each in agents),
         chain.from_iterable(resource_rows(each.info[:1], each.allocated) for each in agents),
         chain.from_iterable(_used_rows(each.info[:1], used) for each, used in topology.used()),
-    )
-    lines = (
-        (each.lines[1] for each in agents),
-        (each.lines[2] for each in agents),
-        (
-            f'quorate_agent_used{{{each.label},resource="cpus"}} {used.cpus_micro / MILLION}\n'
-            f'quorate_agent_used{{{each.label},resource="mem"}} {used.working_set_bytes}.0\n'
-            for each, used in topology.used()
-        ),
     )
     for table, of_table in zip(_tables("agent", ("agent",), rows), lines, strict=True):
         yield table._replace(lines=of_table)
