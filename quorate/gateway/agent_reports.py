@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 
+from master.rpc.operator_lists import PAGE_ITEMS_MAX
 from protocol.errors import QuorateError
 from protocol.messages.operator import Agents, AgentView, ListAgents
 from quorate.cli.client import send_over
@@ -31,7 +32,8 @@ class AgentReports:
             self._views = {}
         if age_s > REFRESH_S and (self._refreshing is None or self._refreshing.done()):
             self._refreshing = asyncio.ensure_future(self._refresh())
-            await asyncio.wait([self._refreshing], timeout=WAIT_S)
+            if len(self._views) <= PAGE_ITEMS_MAX:  # A longer list takes several seconds.
+                await asyncio.wait([self._refreshing], timeout=WAIT_S)
         return self._views
 
     async def _refresh(self) -> None:
