@@ -88,6 +88,7 @@ def test_stopped_cluster_leaves_nothing(tmp_path: Path) -> None:
     assert list_mounts(tmp_path) == before
 
 
+@pytest.mark.long
 def test_tasks_of_all_kinds_leave_nothing(tmp_path: Path, request: pytest.FixtureRequest) -> None:
     """With networks, images, volumes and secrets; twenty times as many with `--long`."""
     rounds = ROUNDS_LONG if request.config.getoption("--long") else ROUNDS

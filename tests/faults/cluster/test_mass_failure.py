@@ -55,6 +55,7 @@ def states(cluster: Cluster) -> list[str]:
     return sorted(view["state"] for view in cluster.ask("agents"))
 
 
+@pytest.mark.long
 def test_agents_that_fall_silent_at_once_keep_their_tasks(cluster: Cluster) -> None:
     before = run_on_silent(cluster, "kept")
     kill_agents(cluster)

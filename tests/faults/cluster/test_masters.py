@@ -44,6 +44,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EmbeddedCluste
         yield started
 
 
+@pytest.mark.long
 def test_killed_leader_loses_and_repeats_nothing(
     cluster: EmbeddedCluster, tmp_path: Path, lasting: Lasting
 ) -> None:

@@ -31,6 +31,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EmbeddedCluste
         yield started
 
 
+@pytest.mark.long
 def test_hundred_followers_who_never_read_are_dropped(cluster: EmbeddedCluster) -> None:
     async def scene() -> None:
         async with StateClient(introduce(cluster, "writer"), "large") as keeper:

@@ -88,6 +88,7 @@ def mixed(tmp_path: Path) -> Iterator[Mixed]:
 QUOTA = ("quota", "set", "web", "--limit", "cpus:4")
 
 
+@pytest.mark.long
 def test_masters_are_upgraded_one_by_one_and_back_until_something_new_is_used(
     mixed: Mixed,
 ) -> None:

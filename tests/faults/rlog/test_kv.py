@@ -136,6 +136,7 @@ class Replicas:
         return self._directory / f"{name}.out"
 
 
+@pytest.mark.long
 def test_standby_takes_over_from_a_killed_scheduler_and_repeats_nothing(
     cluster: EmbeddedCluster, tmp_path: Path
 ) -> None:

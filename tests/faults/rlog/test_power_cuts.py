@@ -32,6 +32,7 @@ def test_a_log_without_fsync_does_not_survive_them(tmp_path: Path, lasting: Last
         with_own_mounts(lambda: torment(tmp_path, lasting.power_cuts, 1, is_forgetful=True))
 
 
+@pytest.mark.long
 def test_agent_tells_after_a_power_cut_what_became_of_its_tasks(tmp_path: Path) -> None:
     """Also of one that ended while no agent was there: its record alone says so."""
     disk, said = tmp_path / "disk.img", list[str]()

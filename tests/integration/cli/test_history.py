@@ -86,6 +86,7 @@ def test_follower_misses_nothing_and_repeats_nothing_when_the_leader_dies(
     assert names(found).count("LeadershipTaken") == 2
 
 
+@pytest.mark.long
 def test_states_of_the_past_are_the_same_from_a_master_a_directory_and_a_backup(
     cluster: Cluster, tmp_path: Path
 ) -> None:
@@ -111,6 +112,7 @@ def test_states_of_the_past_are_the_same_from_a_master_a_directory_and_a_backup(
     assert json.loads(by_time.stdout)["index"] == launched["index"]
 
 
+@pytest.mark.long
 def test_events_that_a_snapshot_covers_are_gone_but_for_their_outcome(cluster: Cluster) -> None:
     run_to_its_end(cluster, "old")
     assert cluster.quorate("log", "compact").returncode == 0

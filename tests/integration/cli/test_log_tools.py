@@ -120,6 +120,7 @@ def test_directory_of_a_lost_master_is_copied_where_it_lies(
     assert cluster.running("kept-0")["pid"] == before["pid"]
 
 
+@pytest.mark.long
 def test_log_is_made_short_at_work_and_its_file_small_at_rest(cluster: Cluster) -> None:
     cluster.run("kept", SLEEPER)
     before = cluster.running("kept-0")

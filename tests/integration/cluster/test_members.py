@@ -271,6 +271,7 @@ def test_master_of_another_cluster_of_the_same_name_is_refused(cluster: Cluster)
     do(cluster, "remove", other)
 
 
+@pytest.mark.long
 def test_survivor_of_a_lost_majority_goes_on(cluster: Cluster) -> None:
     cluster.quorate("weight", "kept", "3")
     for child in cluster.embedded.masters:

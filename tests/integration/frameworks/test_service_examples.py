@@ -132,6 +132,7 @@ def accepts(port):
         return probe.connect_ex(("127.0.0.1", port)) == 0
 
 
+@pytest.mark.long
 def test_rolling_update_behind_haproxy_loses_no_request_when_leaders_die(services, tmp_path):
     haproxy = find_program("haproxy") or pytest.skip("haproxy is not unpacked")
     web, [port], config = (
@@ -163,6 +164,7 @@ def test_rolling_update_behind_haproxy_loses_no_request_when_leaders_die(service
     services.do("remove", "web", "--yes")
 
 
+@pytest.mark.long
 def test_memcached_pool_is_found_through_dns(services):
     pool = services.example("memcached.json", "bin/memcached", "lib/*/libevent-*", "lib/*/libsasl*")
     services.do("apply", services.write(pool))

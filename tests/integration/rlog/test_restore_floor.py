@@ -95,6 +95,7 @@ def test_restore_puts_no_holder_of_before_back_in_charge(one: LoneLog, tmp_path:
     asyncio.run(run())
 
 
+@pytest.mark.long
 def test_client_goes_on_when_its_log_is_restored_twice_from_one_backup(
     one: LoneLog, tmp_path: Path
 ) -> None:

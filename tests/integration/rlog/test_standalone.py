@@ -183,6 +183,7 @@ def test_names_that_cannot_be_keys_hide_no_others_that_are_fetched_beside(one: L
     asyncio.run(run())
 
 
+@pytest.mark.long
 def test_backup_of_the_largest_entries_is_restored(one: LoneLog, tmp_path: Path) -> None:
     async def run() -> None:
         async with one.connect() as log:

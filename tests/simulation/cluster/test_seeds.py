@@ -35,7 +35,7 @@ FOUND = [
     line.split(maxsplit=2)
     for line in (Path(__file__).parent / "found.txt").read_text().splitlines()
     if line and not line.startswith("#")
-]
+][:: effort(4, 1)]
 
 
 def start(*arguments: str) -> subprocess.Popen[str]:
@@ -63,7 +63,7 @@ def test_what_a_seed_once_found_stays_mended(world: str, seed: str, mistake: str
     assert process.returncode == 0, f"{mistake}:\n{told}"
 
 
-@pytest.mark.parametrize("world", SEEDS)
+@pytest.mark.parametrize("world", effort(["cluster"], SEEDS))
 def test_a_seed_replays_exactly(world: str) -> None:
     replay = ("--world", world, "--seed", "7", "--fingerprint")
     first, second = (start(*replay).communicate()[0] for _ in range(2))

@@ -93,6 +93,7 @@ def test_garbage_among_big_states_is_not_looked_for(monkeypatch: pytest.MonkeyPa
     assert ring() is not None
 
 
+@pytest.mark.long
 def test_what_took_long_to_look_through_is_set_aside(monkeypatch: pytest.MonkeyPatch) -> None:
     looks = CollectionTimer()
     gc.callbacks.append(looks)
