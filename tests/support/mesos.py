@@ -18,7 +18,6 @@ from tests.support.clusters import WAIT_S_MAX, Cluster, wait_for
 
 SCHEDULER_PATH = "/api/v1/scheduler"
 RESOURCES = "cpus:4;mem:2GiB;disk:1GiB"
-ANONYMOUS = "operator"
 
 
 class MesosCluster(Cluster):
@@ -36,13 +35,15 @@ class MesosCluster(Cluster):
 
 @contextmanager
 def mesos_cluster(
-    directory, masters=1, agents=1, settings=(), resources=RESOURCES, anonymous=ANONYMOUS, **options
+    directory, masters=1, agents=1, settings=(), resources=RESOURCES, anonymous=None, **options
 ):
     """Yield a `MesosCluster`. Clients without credentials act as the principal `anonymous`.
 
     `options` are those of `EmbeddedCluster`. With `has_console`, the agents have gateways too.
     """
     silence_logging()
+    if anonymous is None:  # A principal that may use both the scheduler and the operator API.
+        anonymous = "operator" if options.get("is_secure") else "scheduler"
     settings = (*settings, *([f"http_anonymous={anonymous}"] if anonymous else ()))
     embedded = EmbeddedCluster(
         masters, agents, directory, settings=settings, resources=resources, **options

@@ -12,7 +12,6 @@ GO_MODULES = (  # mesos-go has no go.mod, so its dependencies are pinned here.
     "github.com/gogo/protobuf v1.3.2",
     "github.com/pborman/uuid v1.2.1",
     "github.com/pquerna/ffjson v0.0.0-20190930134022-aa0246cd15f7",
-    "github.com/prometheus/client_golang v0.9.4",
 )
 NODE_CLIENT = "mesos-framework@0.5.3"
 
@@ -30,15 +29,15 @@ def python_with_clients():
 
 
 def mesos_go_examples():
-    """Return a directory with mesos-go's programs `example-scheduler` and `example-executor`."""
-    require_programs("go")
+    """Return a directory with mesos-go's programs `msh`, which is a scheduler, and `example-executor`."""
+    require_programs("go", "gcc")
 
     def install(directory):
         directory.mkdir()
         requirements = "".join(f"require {each}\n" for each in GO_MODULES)
         (directory / "go.mod").write_text(f"module examples\ngo 1.16\n{requirements}")
-        programs = (f"{MESOS_GO}/api/v1/cmd/example-{name}" for name in ("scheduler", "executor"))
-        environment = os.environ | {"CGO_ENABLED": "0", "GOTOOLCHAIN": "local"}
+        programs = (f"{MESOS_GO}/api/v1/cmd/{name}" for name in ("msh", "example-executor"))
+        environment = os.environ | {"CGO_ENABLED": "1", "GOTOOLCHAIN": "local"}
         build = ("go", "build", "-mod=mod", "-o", f"{directory}/", *programs)
         run_installer(*build, cwd=directory, env=environment)
 

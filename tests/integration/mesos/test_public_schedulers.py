@@ -11,9 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from quorate.cli.dev.processes import free_ports
 from tests.support.clusters import WAIT_S_MAX, wait_for
-from tests.support.mesos import mesos_cluster, wait_until_ready
+from tests.support.mesos import Scheduler, mesos_cluster, scalar, task_info, wait_until_ready
 from tests.support.mesos_clients import mesos_go_examples, node_modules, python_with_clients
 
 CLIENTS = Path(__file__).with_name("clients")
@@ -112,17 +111,30 @@ def test_pymesos_keeps_its_executor_through_a_killed_leader_and_a_scheduler_fail
     wait_until_ready(cluster.gateways[leader])
 
 
-@pytest.mark.parametrize("codec", ["protobuf", "json"])
-def test_the_example_scheduler_of_mesos_go_runs_its_own_executor(cluster, codec):
-    programs, (metrics_port,) = mesos_go_examples(), free_ports(1)
-    ran = run_client(
-        programs / "example-scheduler",
-        *("-url", f"http://{cluster.gateways[0]}/api/v1/scheduler", "-codec", codec),
-        *("-executor", programs / "example-executor", "-exec.image", ""),
-        *("-server.address", "127.0.0.1", "-metrics.port", str(metrics_port)),
-        *("-tasks", "8", "-failoverTimeout", "0s", "-user", ""),
-    )
-    assert "mission accomplished" in ran.stderr
+@pytest.mark.parametrize("options", [(), ("-pod",)], ids=["task", "task group"])
+def test_the_mesos_go_scheduler_msh_runs_a_command_over_protobuf(cluster, options):
+    word = f"hello{len(options)}"
+    msh = (mesos_go_examples() / "msh", "-master", cluster.gateways[0], "-user", "", *options)
+    run_client(*msh, "/bin/echo", word)
+    outputs = (each.read_text() for each in cluster.embedded.directory.glob("a1/**/stdout"))
+    assert f"{word}\n" in outputs
+
+
+def test_the_example_executor_of_mesos_go_runs_tasks(cluster):
+    program = {"value": str(mesos_go_examples() / "example-executor"), "executable": True}
+    executor = {
+        "executor_id": {"value": "default"},
+        "command": {"value": "./example-executor", "uris": [program]},
+        "resources": [scalar("cpus", 0.1), scalar("mem", 64)],
+    }
+    with Scheduler(cluster.gateways[0]) as scheduler:
+        offer = scheduler.offer()
+        scheduler.launch(offer, *(task_info(offer, name, executor=executor) for name in "ab"))
+        for name in "ab":
+            scheduler.reach(name, "TASK_FINISHED")
+        scheduler.offer(lambda offer: offer.get("executor_ids") == [executor["executor_id"]])
+        scheduler.call("SHUTDOWN", executor_id=executor["executor_id"], agent_id=offer["agent_id"])
+        assert scheduler.event("FAILURE")["executor_id"] == executor["executor_id"]
 
 
 def test_mesoshttp_runs_a_command(cluster):

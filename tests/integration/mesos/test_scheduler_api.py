@@ -1,12 +1,16 @@
 """The v1 scheduler API of a real cluster with TLS and access rules."""
 
+import http.client
+import json
 import os
 import signal
+import socket
 from pathlib import Path
 
 import pytest
 
-from tests.support.clusters import wait_for
+from protocol.parsing.addresses import parse_address
+from tests.support.clusters import WAIT_S_MAX, wait_for
 from tests.support.mesos import (
     SCHEDULER_PATH,
     Scheduler,
@@ -251,6 +255,38 @@ def test_invalid_calls_get_the_status_that_mesos_gives(cluster, scheduler):
     invalid = Scheduler(cluster.gateways[0], roles=["a"])
     assert "MULTI_ROLE" in invalid.first["error"]["message"]
     invalid.disconnect()
+
+
+def test_pipelined_calls_on_one_connection_are_answered_in_order(cluster, scheduler):
+    def encode(kind, arguments, **headers):
+        body = json.dumps({"type": kind, "framework_id": scheduler.id, kind.lower(): arguments})
+        lines = {"Host": "127.0.0.1", "Content-Length": len(body), **scheduler.headers, **headers}
+        head = "".join(f"{name}: {value}\r\n" for name, value in lines.items())
+        return f"POST {SCHEDULER_PATH} HTTP/1.1\r\n{head}\r\n{body}".encode()
+
+    decline = encode("DECLINE", {"offer_ids": [{"value": "o0"}]})
+    short_uuid = {"agent_id": {"value": "a"}, "task_id": {"value": "t"}, "uuid": "AA=="}
+    others = (
+        (encode("ACKNOWLEDGE", short_uuid), 400),
+        (encode("REVIVE", {}), 202),
+        (encode("DECLINE", {}, Authorization=basic("operator", "wrong")["Authorization"]), 401),
+    )
+    calls = [each for other in others for each in (*[(decline, 202)] * 3, other)] * 3
+    data = b"".join(call for call, _ in calls)
+    with (
+        socket.create_connection(parse_address(cluster.gateways[0]), WAIT_S_MAX) as connection,
+        connection.makefile("rb") as responses,
+    ):
+
+        def read_status():
+            status = int(responses.readline().split()[1])
+            responses.read(int(http.client.parse_headers(responses)["Content-Length"]))
+            return status
+
+        for piece_bytes in (len(decline), len(data), 97):
+            for start in range(0, len(data), piece_bytes):
+                connection.sendall(data[start : start + piece_bytes])
+            assert [read_status() for _ in calls] == [status for _, status in calls]
 
 
 def test_access_rules_apply_to_the_authenticated_principal(cluster):
