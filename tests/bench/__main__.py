@@ -24,6 +24,7 @@ QUICK = {
     "link": ("--count", "5000"),
     "log": ("--quick",),
     "mesos_state": ("--quick",),
+    "mesos_launches": ("--quick",),
     "restart": ("--quick",),
     "scrape": ("--quick",),
     "services": ("--quick",),
