@@ -86,9 +86,8 @@ def forecast(
 
 def _forecast_part(series: Series, end_s: float, horizon_days: int) -> Forecast:
     """Forecast one of several series, unless it ended more than a day before the others."""
-    if end_s - series.end_s <= DAY_S:
+    if not (reason := series.explain_early_end(end_s)):
         return _forecast_series(series, None, horizon_days)
-    reason = f"no samples in the last {format_span(end_s - series.end_s)} of the history"
     warning = f"{reason}; the total counts it as 0 since then"
     return Forecast(series.name, series.resource, reason, warning=warning)
 

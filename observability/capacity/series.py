@@ -42,6 +42,12 @@ class Series:
         """The end of the last sample's interval."""
         return float(self.times_s[-1]) + self.step_s
 
+    def explain_early_end(self, end_s: float) -> str:
+        """Return a reason if the series ended more than a day before `end_s`, or else ""."""
+        if end_s - self.end_s <= DAY_S:
+            return ""
+        return f"no samples in the last {format_span(end_s - self.end_s)} of the history"
+
     @cached_property
     def durations_s(self) -> Floats:
         """The time for which each sample stands. No sample stands for a gap."""

@@ -96,9 +96,7 @@ def _find_obstacle(series: Series, end_s: float, history_s_min: float) -> str:
             f"too little history: {format_span(series.covered_s)}, but "
             f"{format_span(history_s_min)} is the minimum"
         )
-    if end_s - series.end_s > DAY_S:
-        return f"no samples in the last {format_span(end_s - series.end_s)} of the history"
-    return ""
+    return series.explain_early_end(end_s)
 
 
 def _list_options(series: Series) -> _Options:
