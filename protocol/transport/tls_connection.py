@@ -1,6 +1,7 @@
 """Connections that run the handshake and all frames inside TLS."""
 
 import ssl
+from abc import ABC, abstractmethod
 from collections.abc import Sequence
 
 from protocol.errors import UnknownMessage
@@ -26,7 +27,7 @@ ALPN, AGENT_ALPN = "quorate", "quorate-agent"
 _CERTIFICATE_ALERTS = ("CERTIFICATE", "UNKNOWN_CA", "DECRYPT_ERROR")
 
 
-class TlsPeer(Peer):
+class TlsPeer(Peer, ABC):
     """A connection that is encrypted once it has a `TlsStream`."""
 
     _stream: TlsStream | None = None
@@ -78,8 +79,9 @@ class TlsPeer(Peer):
         if plaintext:
             Peer.data_received(self, plaintext)
 
+    @abstractmethod
     def _tls_established(self, stream: TlsStream) -> None:
-        raise NotImplementedError
+        """Continue with the protocol's own handshake."""
 
     def _tls_failed(self, error: ssl.SSLError) -> None:
         self._drop_logged(f"TLS failed: {_explain(error)}")
