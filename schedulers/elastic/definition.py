@@ -151,10 +151,12 @@ def read_constraints(texts: tuple[str, ...]) -> tuple[Constraint, ...]:
 
 
 def _normalized(value: Any) -> Any:
-    """Accept durations with units, one text for a list, and numbers as the values of variables."""
+    """Accept any case in `kind`, units in durations, a text for a list, and numeric variables."""
     if not isinstance(value, dict):
         return value
     value = _with_lists(value, "uris", "constraints")
+    if isinstance(value.get("kind"), str):
+        value["kind"] = value["kind"].lower()
     if isinstance(variables := value.get("environment"), dict):
         value["environment"] = {
             name: str(each).lower() if isinstance(each, bool | int | float) else each

@@ -56,12 +56,18 @@ _WORKER = _CHECK + (
 )
 
 
+class SchedulerSize(Settings, frozen=True):
+    """The size of the scheduler's task. `mem` is in MiB."""
+
+    cpus: Annotated[float, msgspec.Meta(ge=0.01, le=1000)] = 0.5
+    mem: Annotated[float, msgspec.Meta(ge=64, le=1 << 30)] = 512
+
+
 class DaskSettings(Settings, frozen=True):
-    """The `settings` of a Dask cluster. `scheduler_mem` is in MiB, and a `port` of 0 is any."""
+    """The `settings` of a Dask cluster. A `port` of 0 is any free one."""
 
     port: Annotated[int, msgspec.Meta(ge=0, le=65_535)] = 0
-    scheduler_cpus: Annotated[float, msgspec.Meta(ge=0.01, le=1000)] = 0.5
-    scheduler_mem: Annotated[int, msgspec.Meta(ge=64, le=1 << 30)] = 512
+    scheduler: SchedulerSize = SchedulerSize()
     scheduler_arguments: tuple[str, ...] = ()
     worker_arguments: tuple[str, ...] = ()
 
@@ -87,7 +93,7 @@ class DaskAdapter(Adapter[DaskSettings]):
         arguments = ("--preload", _PRELOAD, *settings.scheduler_arguments)
         return Program(
             ("/bin/sh", "-c", _SCHEDULER, self._python, *arguments),
-            Size(settings.scheduler_cpus, settings.scheduler_mem),
+            Size(settings.scheduler.cpus, round(settings.scheduler.mem)),
             {"DASK_DISTRIBUTED__SCHEDULER__HTTP__ROUTES": json.dumps(ROUTES)},
             ports=("scheduler", "http"),
             fixed_ports={"scheduler": settings.port},

@@ -130,6 +130,26 @@ def test_workers_start_for_waiting_tasks_and_leave_when_idle(cluster, tmp_path):
 
 
 @pytest.mark.long
+def test_workers_leave_a_full_cluster_for_a_service_and_return_afterwards(cluster, tmp_path):
+    def worker_states():
+        nodes = json.loads(elastic(cluster, "status", "full", "-o", "json"))["nodes"]
+        return sorted(each["state"] for each in nodes)
+
+    flags = ("--listen", "127.0.0.1:0", "--principal", "scheduler", "--role", "web")
+    cluster.start("service", "serve", "--lease", "30", *flags)
+    fields = {"home": str(dask_home()), "profiles": {"worker": {"cpus": 1.5, "mem": "400MiB"}}}
+    elastic(cluster, "create", definition_file(tmp_path, "full", **fields))
+    elastic(cluster, "flex", "full", "up", "2", "--wait", "100s")
+    (tmp_path / "web.yaml").write_text("{id: web, cmd: sleep 1000, cpus: 1, mem: 64, instances: 2}")
+    applied = cluster.quorate("service", "apply", str(tmp_path / "web.yaml"))
+    assert applied.returncode == 0, applied.stderr
+    wait_for(lambda: worker_states() == ["pending", "running"], "one worker to leave")
+    assert cluster.quorate("service", "remove", "web", "--yes").returncode == 0
+    wait_for(lambda: worker_states() == ["running", "running"], "the worker to return")
+    elastic(cluster, "remove", "full")
+
+
+@pytest.mark.long
 def test_missing_installation_is_named_and_leaves_nothing(cluster, tmp_path):
     ran = cluster.quorate("elastic", "create", definition_file(tmp_path, "absent", home="/absent"))
     assert ran.returncode == 1

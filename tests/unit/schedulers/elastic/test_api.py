@@ -25,7 +25,7 @@ REFUSED = [
     ({"scaling": {"max_nodes": 10**9}}, "scaling.max_nodes: expected `int` <= 1000"),
     ({"constraints": "rack=r9"}, "no agent meets the constraints"),
     ({"constraints": ["rack LIKE ("]}, "constraints[0]: "),
-    ({"settings": {"scheduler_mem": 10**6}}, "settings: the head needs"),
+    ({"settings": {"scheduler": {"mem": 10**6}}}, "settings: the head needs"),
     ({"kind": "jenkins", "settings": JENKINS | {"url": "ci"}}, "url must be the server's address"),
     ({"kind": "jenkins", "settings": JENKINS | {"labels": {"x": "y"}}}, "there is no profile 'x'"),
 ]
@@ -35,7 +35,7 @@ def test_definitions_that_cannot_run_are_refused_and_change_nothing():
     async def scenario(cluster):
         elastic = await Elastic(cluster).start()
         for fields, expected in REFUSED:
-            body = {"name": "pool", "kind": "dask"} | fields
+            body = {"name": "pool", "kind": "Dask"} | fields
             response = await elastic.http.post("/v1/clusters", json=body)
             assert response.status_code == 400, fields
             assert expected in response.json()["message"]

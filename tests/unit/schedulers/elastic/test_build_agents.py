@@ -3,11 +3,13 @@
 import asyncio
 import os
 import subprocess
+from pathlib import Path
 
 import httpx
 import pytest
 
 from protocol.messages.operator import ListFrameworks
+from quorate.cli.commands.frameworks.definitions import load_definition
 from quorate.testing import simulate
 from schedulers.elastic.adapters.adapter import Node
 from schedulers.elastic.adapters.registry import find_adapter, make_adapter
@@ -103,6 +105,14 @@ def test_refused_token_is_reported_and_no_token_is_shown(kind):
         assert status["definition"]["settings"]["token"] == "[hidden]"
 
     simulate(scenario, agents=1)
+
+
+@both
+def test_example_definition_serves_its_label(kind):
+    path = Path(__file__).parents[4] / f"examples/elastic/{kind}.yaml"
+    adapter = make_adapter(find_adapter(kind), read_definition(load_definition(str(path))), None)
+    assert adapter.profile_for(["linux"]) == "regular"
+    assert adapter.default_capacity == Size(1, 1024)
 
 
 def run_agent(kind, directory, home):

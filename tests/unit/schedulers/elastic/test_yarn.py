@@ -117,10 +117,13 @@ def call(responses, method, *arguments):
     return asyncio.run(run())
 
 
-def nodes_response(name, memory, vcores):
-    attribute = {"name": "quorate-node", "value": f"node-{name}"}
-    node = {"id": "agent:201", "totalResource": {"memory": memory, "vCores": vcores}}
-    return {"nodes": {"node": [node | {"nodeAttributesInfo": {"nodeAttributeInfo": [attribute]}}]}}
+def registered(memory, vcores):
+    """Return the responses for a registered node and for a larger one on the same host."""
+    nodes = [
+        {"id": "agent:201", "totalResource": {"memory": memory, "vCores": vcores}},
+        {"id": "agent:301", "totalResource": {"memory": 8192, "vCores": 8}},
+    ]
+    return {"head/nodes": {"nodes": {"node": nodes}}, "agent/info": {"nodeInfo": nodes[0]}}
 
 
 def test_request_for_a_host_counts_once_and_a_fraction_of_a_cpu_needs_no_resize():
@@ -130,7 +133,7 @@ def test_request_for_a_host_counts_once_and_a_fraction_of_a_cpu_needs_no_resize(
     ]
     responses = {
         "head/apps": {"apps": {"app": [{"id": "a1", "resourceRequests": requests}]}},
-        "head/nodes": nodes_response("n1", 1024, 1),
+        **registered(1024, 1),
         "agent/apps": {"apps": None},
     }
     seen = call(responses, "observe", [NODE])
@@ -138,8 +141,12 @@ def test_request_for_a_host_counts_once_and_a_fraction_of_a_cpu_needs_no_resize(
     assert seen.nodes["n1"].capacity == NODE.capacity
 
 
-def test_record_of_an_earlier_node_manager_is_not_taken_for_the_node():
-    responses = {"head/apps": {"apps": {}}, "head/nodes": nodes_response("n0", 1024, 1)}
+def test_record_of_an_earlier_node_manager_is_not_taken_for_a_starting_node():
+    responses = {
+        "head/apps": {"apps": {}},
+        **registered(1024, 1),
+        "agent/info": httpx.Response(500),
+    }
     assert call(responses, "observe", [NODE]).nodes == {}
 
 
@@ -154,7 +161,7 @@ def test_record_of_an_earlier_node_manager_is_not_taken_for_the_node():
 def test_drain_waits_for_applications_that_may_need_map_outputs(on_node, is_drained):
     responses = {
         "head/apps": {"apps": {"app": [{"id": "running"}]}},
-        "head/nodes": nodes_response("n1", 0, 0),
+        **registered(0, 0),
         "agent/apps": on_node,
     }
     assert call(responses, "drain", NODE) == is_drained
