@@ -9,7 +9,7 @@ EXPORTS = {
     "schedulers.sdk": (
         "Backoff DeclarativeScheduler Home Instance InstanceSpec Instances Launch "
         "LeadershipLostError PlacementRule PortSpec Record Replica ReplicaSet ReplicaSets "
-        "Revision Store Table Term Timers UpdatePolicy VolumeSpec is_failure run_replica"
+        "Resizer Revision Store Table Term Timers UpdatePolicy VolumeSpec is_failure run_replica"
     ),
     "quorate.testing": "SimulatedAgent SimulatedCluster SimulatedReplica SimulatedTask simulate",
     "quorate.events.stream": "EventStream",

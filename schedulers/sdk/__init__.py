@@ -5,6 +5,7 @@ from schedulers.sdk.instance import Home, Instance, Launch
 from schedulers.sdk.instances import Instances, is_failure
 from schedulers.sdk.replica import Replica, run_replica
 from schedulers.sdk.replica_sets import ReplicaSet, ReplicaSets, Revision
+from schedulers.sdk.resizer import Resizer
 from schedulers.sdk.scheduler import DeclarativeScheduler
 from schedulers.sdk.specs import Backoff, InstanceSpec, PlacementRule, PortSpec, Record, VolumeSpec
 from schedulers.sdk.store import LeadershipLostError, Store, Table
@@ -26,6 +27,7 @@ __all__ = [
     "Replica",
     "ReplicaSet",
     "ReplicaSets",
+    "Resizer",
     "Revision",
     "Store",
     "Table",
