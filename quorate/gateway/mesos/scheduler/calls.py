@@ -24,14 +24,14 @@ TEARDOWN_LINGER_S = 0.2
 BATCH_MAX = 1000  # Ids in one native reconciliation, which keeps it well within a frame.
 
 
-def accept(session: Session, arguments: Message) -> None:
+async def accept(session: Session, arguments: Message) -> None:
     for operation in arguments.get("operations", ()):
         if (kind := operation.get("type")) in UNSUPPORTED_OPERATIONS:
             raise not_implemented(kind, "Quorate has no storage resource providers")
     session.accepts.start(arguments, session.offers)
 
 
-def decline(session: Session, arguments: Message) -> None:
+async def decline(session: Session, arguments: Message) -> None:
     listed = (each["value"] for each in arguments.get("offer_ids", ()))
     known = [each for each in listed if session.offers.pop(each, None)]
     session.decline(known, read_refuse_ns(arguments))
@@ -78,7 +78,7 @@ async def shutdown(session: Session, arguments: Message) -> None:
         session.link.call(native.KillTasksCall(0, tuple(map(native.KillTask, native_ids))))
 
 
-def acknowledge(session: Session, arguments: Message) -> None:
+async def acknowledge(session: Session, arguments: Message) -> None:
     session.updates.acknowledge(*read_uuid(read_bytes(arguments, "uuid")))
 
 
@@ -138,19 +138,15 @@ async def teardown(session: Session, arguments: Message) -> None:
     asyncio.get_running_loop().call_later(TEARDOWN_LINGER_S, session.end)
 
 
-# The frequent calls never wait, and they raise before they have any effect.
-FREQUENT_CALLS: dict[str, Callable[[Session, Message], None]] = {
-    each.__name__.upper(): each for each in (accept, decline, acknowledge)
-}
-OTHER_CALLS: dict[str, Callable[[Session, Message], Awaitable[None]]] = {
+CALLS: dict[str, Callable[[Session, Message], Awaitable[None]]] = {
     each.__name__.upper(): each
     for each in (
-        *(accept_inverse_offers, decline_inverse_offers, revive, suppress, kill, shutdown),
-        *(acknowledge_operation_status, reconcile, reconcile_operations, message, request),
-        *(update_framework, teardown),
+        *(accept, decline, accept_inverse_offers, decline_inverse_offers, revive, suppress),
+        *(kill, shutdown, acknowledge, acknowledge_operation_status, reconcile),
+        *(reconcile_operations, message, request, update_framework, teardown),
     )
 }
-SUPPORTED_CALLS = frozenset(("SUBSCRIBE", *FREQUENT_CALLS, *OTHER_CALLS))
+SUPPORTED_CALLS = frozenset(("SUBSCRIBE", *CALLS))
 
 
 async def _settle_accepts(session: Session) -> None:

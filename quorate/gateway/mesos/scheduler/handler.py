@@ -8,20 +8,13 @@ from starlette.responses import Response
 from protocol.messages.link import LinkRole
 from quorate.gateway.call import Call
 from quorate.gateway.mesos.scheduler.backend import Backend
-from quorate.gateway.mesos.scheduler.calls import FREQUENT_CALLS, OPTIONAL_ARGUMENTS, OTHER_CALLS
+from quorate.gateway.mesos.scheduler.calls import CALLS, OPTIONAL_ARGUMENTS
 from quorate.gateway.mesos.scheduler.session import Session, find_native_id
 from quorate.gateway.mesos.translation.agents import split_address, write_master_info
 from quorate.gateway.mesos.translation.values import Message, read_id
-from quorate.gateway.mesos.wire import codec
-from quorate.gateway.mesos.wire.negotiation import (
-    accepted_type,
-    arguments_of,
-    content_type,
-    read_call,
-)
+from quorate.gateway.mesos.wire.negotiation import accepted_type, arguments_of, read_call
 from quorate.gateway.mesos.wire.streams import RecordStream
 from schedulers.sdk.http.errors import HttpError, unavailable
-from schedulers.sdk.http.shortcut import offer_shortcut
 
 STREAM_ID = "Mesos-Stream-Id"
 PENDING_CALLS_MAX = 4096  # Calls of one framework that wait for the leader.
@@ -35,38 +28,13 @@ async def handle_scheduler_call(call: Call) -> Response:
     if kind == "SUBSCRIBE":
         return await _subscribe(call, read_id(message, "framework_id"), arguments)
     session = _find_session(call, read_id(message, "framework_id"))
-    if _is_overloaded(session):
+    if session.link.pending_calls + len(session.accepts.running) >= PENDING_CALLS_MAX:
         raise unavailable(f"{PENDING_CALLS_MAX} calls of this framework wait for the leader")
-    offer_shortcut(
-        call.request, partial(_try_frequent_call, session, content_type(call.request.headers))
-    )
     try:
-        if kind in FREQUENT_CALLS:
-            FREQUENT_CALLS[kind](session, arguments)
-        else:
-            await OTHER_CALLS[kind](session, arguments)
+        await CALLS[kind](session, arguments)
     except ValueError as error:
         raise HttpError(400, f"invalid {kind} call: {error}") from None
     return Response(status_code=200 if kind == "UPDATE_FRAMEWORK" else 202)
-
-
-def _try_frequent_call(session: Session, media_type: str, body: bytes) -> bool:
-    """Apply a valid call of `FREQUENT_CALLS`. Any other takes the usual path."""
-    if not session.stream.is_open or _is_overloaded(session):
-        return False
-    try:
-        message = codec.decode(body, media_type, "scheduler.Call")
-        is_own = read_id(message, "framework_id") == session.client.framework_id
-        if not is_own or message.get("type") not in FREQUENT_CALLS:
-            return False
-        FREQUENT_CALLS[message["type"]](session, arguments_of(message))
-    except (HttpError, ValueError):
-        return False
-    return True
-
-
-def _is_overloaded(session: Session) -> bool:
-    return session.link.pending_calls + len(session.accepts.running) >= PENDING_CALLS_MAX
 
 
 async def _subscribe(call: Call, framework_id: str, arguments: Message) -> Response:
