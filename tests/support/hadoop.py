@@ -6,6 +6,7 @@ Maven Central has no `bin/` scripts, so the tests start Hadoop's main classes wi
 import os
 import socket
 import subprocess
+import time
 import zipfile
 from contextlib import contextmanager
 
@@ -44,6 +45,7 @@ MODULES = (
 )
 COMPONENTS = ("common", "hdfs", "yarn", "mapreduce")
 SMALL_JVM = "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC -XX:-UsePerfData"
+WAIT_S_MAX = 600  # Up to twelve JVMs run at a time, perhaps on two busy cores.
 SHELL = "org.apache.hadoop.fs.FsShell"  # `hadoop fs`
 RUN_JAR = "org.apache.hadoop.util.RunJar"  # `hadoop jar`
 
@@ -94,6 +96,15 @@ def shell_job(command, containers, *options):
         *("-master_memory", 256, "-container_memory", 128, "-timeout", 3_600_000),
         *("-shell_command", command, "-num_containers", containers, *options),
     )
+
+
+def until(look, what):
+    """Return the first true result of `look`. Hadoop needs more time than `wait_for` allows."""
+    deadline = time.monotonic() + WAIT_S_MAX
+    while not (found := look()):
+        assert time.monotonic() < deadline, f"waited {WAIT_S_MAX} s for {what}"
+        time.sleep(0.5)
+    return found
 
 
 @contextmanager

@@ -4,8 +4,8 @@ import contextlib
 import json
 import os
 import random
+import re
 import signal
-import time
 from collections import Counter
 from pathlib import Path
 
@@ -18,16 +18,17 @@ from tests.support.hadoop import (
     RUN_JAR,
     SHELL,
     SMALL_JVM,
+    WAIT_S_MAX,
     examples_jar,
     hadoop_home,
     private_network,
     start_client,
+    until,
 )
 from tests.support.secure_cluster import secure_cluster
 
 EXAMPLES = Path(__file__).parents[3] / "examples"
-WAIT_S_MAX = 400  # Up to twelve JVMs run at a time, perhaps on two busy cores.
-MAPS, FULL_CPUS = 12, 1.25
+MAPS, FULL_CPUS = 10, 1
 NAMENODE = "hdfs://127.0.0.1:31190"
 HTTP = {"headers": {"Accept": "application/json"}, "trust_env": False, "timeout": 60}
 
@@ -75,6 +76,8 @@ class Hadoop:
         yarn["settings"] |= {"java_options": SMALL_JVM.split(), **settings}
         yarn["settings"]["properties"] |= {
             "yarn.app.mapreduce.am.admin-command-opts": SMALL_JVM,
+            "mapreduce.map.speculative": False,  # Only a preemption then repeats a map task.
+            "mapreduce.job.reduce.slowstart.completedmaps": 1,
             "mapreduce.admin.map.child.java.opts": SMALL_JVM,
             "mapreduce.admin.reduce.child.java.opts": SMALL_JVM,
         }
@@ -121,14 +124,6 @@ class Hadoop:
         return (self.configuration / "clients.log").read_text()
 
 
-def until(look, what):
-    deadline = time.monotonic() + WAIT_S_MAX
-    while not (found := look()):
-        assert time.monotonic() < deadline, f"waited {WAIT_S_MAX} s for {what}"
-        time.sleep(0.5)
-    return found
-
-
 def get_json(url):
     try:
         return httpx.get(url, **HTTP).json()
@@ -155,7 +150,7 @@ def cgroups_of(pid):
 @pytest.fixture
 def hadoop(tmp_path):
     hadoop_home()
-    resources = "cpus:1;mem:4GiB;disk:8GiB"
+    resources = "cpus:0.9;mem:4GiB;disk:8GiB"
     with private_network(), secure_cluster(tmp_path, agents=2, resources=resources) as cluster:
         hadoop = Hadoop(cluster)
         try:
@@ -204,7 +199,7 @@ def test_word_count_from_hdfs_finishes_although_a_service_takes_its_room(hadoop,
     hadoop.do("service", "apply", hadoop.write(web))
     assert hadoop.status()["nodes"] == []
 
-    # HDFS and YARN's daemons leave 1.4 CPUs, which hold five containers of a quarter of a CPU.
+    # Wherever the daemons run, each agent has room for two containers of a quarter of a CPU.
     job = hadoop.start(RUN_JAR, examples_jar(), "wordcount", "/input", "/output")
     full = hadoop.await_status(
         lambda status: status["used"]["cpus"] >= FULL_CPUS, "YARN to fill the cluster"
@@ -222,7 +217,7 @@ def test_word_count_from_hdfs_finishes_although_a_service_takes_its_room(hadoop,
     )
     assert sorted(each["taskId"] for each in grown["nodes"]) == tasks
     hadoop.finish(job)
-    assert "Killed map tasks=" in hadoop.client_log()
+    assert int(re.search(r"Launched map tasks=(\d+)", hadoop.client_log())[1]) > MAPS
     assert "Failed map tasks=" not in hadoop.client_log()
     counts = dict(line.split() for line in hadoop.fs("-cat", "/output/part-*").splitlines())
     assert counts == {word: str(count) for word, count in expected.items()}
@@ -251,6 +246,7 @@ def test_hdfs_keeps_its_files_when_all_its_daemons_are_killed(hadoop, tmp_path):
         return [member for status in statuses for member in status["members"]]
 
     hadoop.configuration.mkdir()
+    (hadoop.configuration / "core-site.xml").write_text("<configuration/>")
     (tmp_path / "text").write_text("kept on persistent volumes")
     hadoop.create_hdfs()
     hadoop.fs("-put", tmp_path / "text", f"{NAMENODE}/text")

@@ -5,7 +5,6 @@ import dataclasses
 import os
 import signal
 import subprocess
-import time
 
 import httpx
 import pytest
@@ -14,8 +13,15 @@ from quorate.cli.dev.processes import free_ports
 from schedulers.elastic.adapters.adapter import Endpoint, Node, Pending
 from schedulers.elastic.adapters.yarn import YarnAdapter, YarnSettings
 from schedulers.elastic.sizes import Size
-from tests.support.clusters import wait_for
-from tests.support.hadoop import SMALL_JVM, hadoop_home, private_network, shell_job, start_client
+from tests.support.hadoop import (
+    SMALL_JVM,
+    WAIT_S_MAX,
+    hadoop_home,
+    private_network,
+    shell_job,
+    start_client,
+    until,
+)
 
 pytestmark = pytest.mark.long
 
@@ -64,9 +70,8 @@ class Yarn:
 
         return asyncio.run(run())
 
-    def until(self, nodes, condition, what):
+    def observe_until(self, nodes, condition, what):
         def look():
-            time.sleep(0.5)  # Each observation costs the ResourceManager several requests.
             assert all(each.poll() is None for each in self.daemons)
             try:
                 seen = self.call("observe", nodes)
@@ -74,7 +79,7 @@ class Yarn:
                 return None
             return seen if len(seen.nodes) == len(nodes) and condition(seen) else None
 
-        return wait_for(look, what)
+        return until(look, what)
 
     def submit(self, *arguments):
         self.clients.append(start_client(self.directory, *arguments))
@@ -105,26 +110,30 @@ def yarn(tmp_path):
 def test_node_grows_from_zero_shrinks_around_protected_containers_and_drains(yarn, tmp_path):
     node = yarn.add_node("n_1", Size())
 
-    def until(condition, what):
-        return yarn.until([node], lambda seen: condition(seen.nodes["n_1"], seen.pending), what)
+    def await_report(condition, what):
+        return yarn.observe_until(
+            [node], lambda seen: condition(seen.nodes["n_1"], seen.pending), what
+        )
 
     def resize(capacity, is_urgent=False):
         def is_resized(report, _):  # A ResourceManager that is still starting ignores the call.
             yarn.call("resize", node, capacity, is_urgent=is_urgent)
             return report.capacity == capacity
 
-        return until(is_resized, "the new capacity")
+        return await_report(is_resized, "the new capacity")
 
     release = tmp_path / "release"
     blocked = f"until [ -e {release} ]; do sleep 1; done"
-    until(lambda report, _: report.capacity == WORKER, "the registration with the minimum size")
+    await_report(
+        lambda report, _: report.capacity == WORKER, "the registration with the minimum size"
+    )
     resize(Size())
     yarn.submit(*shell_job(blocked, 3))
-    assert until(lambda _, pending: pending, "the job").pending == [Pending(MASTER, 1)]
+    assert await_report(lambda _, pending: pending, "the job").pending == [Pending(MASTER, 1)]
     resize(MASTER)
-    until(lambda _, pending: pending == [Pending(WORKER, 3)], "the job's requests")
+    await_report(lambda _, pending: pending == [Pending(WORKER, 3)], "the job's requests")
     resize(LARGEST)
-    report = until(lambda report, _: report.containers == 4, "the containers").nodes["n_1"]
+    report = await_report(lambda report, _: report.containers == 4, "the containers").nodes["n_1"]
     assert (report.used, report.protected) == (MASTER + WORKER * 3, MASTER)
     assert (report.masters, report.critical) == (1, 0)
 
@@ -132,22 +141,24 @@ def test_node_grows_from_zero_shrinks_around_protected_containers_and_drains(yar
     smaller = MASTER + WORKER * 2
     assert resize(smaller).nodes["n_1"].containers >= 4  # YARN may briefly allocate one too many.
     resize(smaller, is_urgent=True)
-    until(lambda report, _: report.used == smaller, "YARN to preempt a container")
+    await_report(lambda report, _: report.used == smaller, "YARN to preempt a container")
 
     # YARN itself would preempt the critical container first, because it is the newest.
     resize(LARGEST)
     critical = yarn.submit(*shell_job(blocked, 1, "-application_tags", "nightly,critical"))
-    report = until(
+    report = await_report(
         lambda report, _: (report.critical, report.containers) == (1, 5), "the critical container"
     ).nodes["n_1"]
     assert (report.masters, report.protected) == (2, MASTER * 2 + WORKER)
     resize(report.protected + WORKER, is_urgent=True)
-    report = until(lambda report, _: report.containers == 4, "a container to end").nodes["n_1"]
+    report = await_report(lambda report, _: report.containers == 4, "a container to end").nodes[
+        "n_1"
+    ]
     assert (report.masters, report.critical) == (2, 1)
 
     assert not yarn.call("drain", node)
-    until(lambda report, _: report.capacity == Size(), "the drained node's capacity")
+    await_report(lambda report, _: report.capacity == Size(), "the drained node's capacity")
     assert not yarn.call("drain", node)
     release.touch()
-    wait_for(lambda: yarn.call("drain", node), "the drain to end")
-    assert critical.wait(120) == 0
+    until(lambda: yarn.call("drain", node), "the drain to end")
+    assert critical.wait(WAIT_S_MAX) == 0

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 
 import httpx
 
@@ -45,6 +46,7 @@ class YarnAdapter(Adapter[YarnSettings]):
     ) -> None:
         super().__init__(cluster, home, settings, http)
         self._finder = ContainerFinder()
+        self._ids: dict[str, str] = {}  # YARN's id of each node, by name.
 
     def head_program(self) -> Program:
         settings, size = self.settings, self.settings.resource_manager.size
@@ -117,6 +119,9 @@ class YarnAdapter(Adapter[YarnSettings]):
             return not await self._holds_data(node, found, await self._api.applications())
         return True
 
+    async def unregister(self, node: Node) -> None:
+        self._ids.pop(node.name, None)  # A NodeManager unregisters itself when it is terminated.
+
     @property
     def _head(self) -> Endpoint:
         if self.head is None:
@@ -129,12 +134,17 @@ class YarnAdapter(Adapter[YarnSettings]):
 
     async def _find(self, nodes: Sequence[Node]) -> list[tuple[Node, NodeManager]]:
         """Return those of the nodes that have registered, with the ResourceManager's record."""
-        by_value = {configuration.attribute_value(node): node for node in nodes}
-        return [
-            (node, found)
-            for found in await self._api.nodes()
-            if (node := by_value.get(found.attribute(configuration.NODE_ATTRIBUTE)))
-        ]
+        await asyncio.gather(
+            *(self._identify(node) for node in nodes if node.name not in self._ids)
+        )
+        by_id = {self._ids[node.name]: node for node in nodes if node.name in self._ids}
+        return [(by_id[found.id], found) for found in await self._api.nodes() if found.id in by_id]
+
+    async def _identify(self, node: Node) -> None:
+        """Ask a NodeManager for its id, which has a host name that only its own resolver knows."""
+        if node.endpoint is not None:
+            with suppress(AdapterError, httpx.HTTPError):  # The NodeManager is still starting.
+                self._ids[node.name] = await self._api.node_id(node.endpoint.url("web"))
 
     async def _set_capacity(self, found: NodeManager, target: Amounts, *, is_urgent: bool) -> None:
         api, used = self._api, found.used_resource

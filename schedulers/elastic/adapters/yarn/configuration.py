@@ -11,9 +11,6 @@ Properties = Mapping[str, str | int | float | bool]
 
 # Hadoop reads each property from one of these files, so all of them get the same content.
 SITE_FILES = ("core-site.xml", "hdfs-site.xml", "yarn-site.xml", "mapred-site.xml")
-# A NodeManager's id has its host's canonical name, and its port can be reused after a crash. This
-# node attribute identifies it instead.
-NODE_ATTRIBUTE = "quorate-node"
 ADDRESS_PROPERTIES = {
     "client": "yarn.resourcemanager.address",
     "scheduler": "yarn.resourcemanager.scheduler.address",
@@ -104,10 +101,6 @@ def node_manager_properties(settings: YarnSettings, head: Endpoint, node: Node) 
         "mapreduce.shuffle.port": "${env.PORT_SHUFFLE:-0}",
         "yarn.nodemanager.resource.memory-mb": mem_mib,
         "yarn.nodemanager.resource.cpu-vcores": vcores,
-        "yarn.nodemanager.node-attributes.provider": "config",
-        "yarn.nodemanager.node-attributes.provider.configured-node-attributes": (
-            f"{NODE_ATTRIBUTE},STRING,{attribute_value(node)}"
-        ),
     }
 
 
@@ -134,11 +127,6 @@ def client_files(settings: YarnSettings, head: Endpoint) -> dict[str, str]:
     }
     files = dict.fromkeys(SITE_FILES, render_site(properties))
     return files | {"log4j.properties": CLIENT_LOGGING}
-
-
-def attribute_value(node: Node) -> str:
-    """Return the value of `NODE_ATTRIBUTE`. YARN requires a letter or a digit at its start."""
-    return f"node-{node.name}"
 
 
 def render_site(properties: Properties) -> str:

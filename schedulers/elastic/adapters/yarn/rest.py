@@ -1,4 +1,4 @@
-"""A client for the parts of the ResourceManager's and NodeManagers' REST APIs that scaling needs."""
+"""A client for those REST calls of the ResourceManager and NodeManagers that scaling needs."""
 
 from typing import Any, TypeVar
 
@@ -21,26 +21,15 @@ class Amounts(Document, frozen=True):
     v_cores: int = 0
 
 
-class Attribute(Document, frozen=True):
-    name: str
-    value: str = ""
-
-
-class Attributes(Document, frozen=True):
-    node_attribute_info: list[Attribute] | Attribute = []
-
-
 class NodeManager(Document, frozen=True):
     id: str
     total_resource: Amounts = Amounts()
     used_resource: Amounts = Amounts()
     num_containers: int = 0
-    node_attributes_info: Attributes | None = None
 
-    def attribute(self, name: str) -> str:
-        """Return the value of a node attribute, or an empty string."""
-        found = self.node_attributes_info.node_attribute_info if self.node_attributes_info else []
-        return next((each.value for each in as_list(found) if each.name == name), "")
+
+class NodeInfo(Document, frozen=True):
+    node_info: NodeManager
 
 
 class Request(Document, frozen=True):
@@ -71,7 +60,7 @@ class Container(Document, frozen=True):
 
 
 def as_list(value: list[T] | T) -> list[T]:
-    """Return a repeated field as a list. Hadoop writes some lists of one element as that element."""
+    """Return a repeated field as a list. Hadoop omits the list around some single elements."""
     return value if isinstance(value, list) else [value]
 
 
@@ -99,6 +88,11 @@ class YarnApi:
         """Return the live containers of an attempt."""
         url = f"{self._url}/apps/{application}/appattempts/{attempt.app_attempt_id}/containers"
         return await self._list(url, Container, "containers", "container")
+
+    async def node_id(self, node_url: str) -> str:
+        """Return the id under which a NodeManager registers."""
+        content = await self._call("GET", f"{node_url}/ws/v1/node/info")
+        return msgspec.json.decode(content, type=NodeInfo).node_info.id
 
     async def node_applications(self, node_url: str) -> set[str]:
         """Return the ids of the applications that have had a container on a NodeManager."""

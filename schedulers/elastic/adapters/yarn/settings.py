@@ -12,7 +12,7 @@ RESOURCE_MANAGER_PORTS = ("client", "scheduler", "tracker", "admin", "web")
 # The control plane finds and sizes the daemons through these properties.
 MANAGED_PROPERTY = re.compile(
     r"yarn\.(resourcemanager|nodemanager)\.(.*\.)?(address|hostname)"
-    r"|yarn\.nodemanager\.(resource\.(memory-mb|cpu-vcores)|node-attributes\..*)"
+    r"|yarn\.nodemanager\.resource\.(memory-mb|cpu-vcores)"
     r"|mapreduce\.shuffle\.port"
 )
 MINIMUM_DEFAULTS = {
@@ -37,14 +37,17 @@ class YarnSettings(Settings, frozen=True):
     """The options of the Hadoop daemons and of their clients."""
 
     filesystem: str = ""  # `fs.defaultFS`, such as hdfs://10.0.0.5:8020.
-    properties: dict[str, str | int | float | bool] = {}  # Further Hadoop properties.
+    # Further Hadoop properties.
+    properties: dict[str, str | int | float | bool] = msgspec.field(default_factory=dict)
     vcores_per_cpu: Annotated[int, msgspec.Meta(ge=1, le=100)] = 1
     resource_manager: Daemon = Daemon()
     node_manager: Daemon = Daemon()
     job_history: Daemon = Daemon()
     java_options: tuple[str, ...] = ()  # Options for the daemons' JVMs.
     # Fixed ports of the ResourceManager, by name.
-    ports: dict[str, Annotated[int, msgspec.Meta(ge=1, le=65535)]] = {}
+    ports: dict[str, Annotated[int, msgspec.Meta(ge=1, le=65535)]] = msgspec.field(
+        default_factory=dict
+    )
 
     def __post_init__(self) -> None:
         if self.filesystem and not re.match(r"[A-Za-z][A-Za-z0-9+.-]*:/", self.filesystem):
