@@ -15,6 +15,7 @@ from protocol.resources import Resources
 from protocol.support.library_logging import log
 from schedulers.driver import Driver
 from schedulers.sdk import launching
+from schedulers.sdk.backlog import Backlog
 from schedulers.sdk.context import Term
 from schedulers.sdk.instance import Instance
 from schedulers.sdk.instances import Instances
@@ -55,6 +56,7 @@ class Launcher:
     ) -> None:
         self.on_settled: Callable[[Instance], None] = lambda instance: None
         self.other_needs: Callable[[], Iterable[tuple[str, Need]]] = tuple  # with their roles
+        self.backlog = Backlog()
         self._term, self._driver, self._instances = term, driver, instances
         self._pending, self._prepare = pending, prepare
         self._releases = VolumeReleases(term, instances)
@@ -137,6 +139,8 @@ class Launcher:
             needs.get(role, []).extend(widen_for_fixed_ports(need, count, hosts))
         for role, need in (*self._releases.needs(), *self.other_needs()):
             needs.get(role, []).append((need, 1))
+        for role, need, count in self.backlog.needs():
+            needs.get(role, []).append((need, count))
         for role, listed in needs.items():
             wants, is_partial = make_wants(listed, self._turn)
             try:
@@ -163,6 +167,11 @@ class Launcher:
                 self._add(accept, instance, taken)
                 if is_suspect or "cpus" not in free.scalars:
                     return
+        while len(accept.operations) < OPERATIONS_MAX and (name := self.backlog.take(offer, free)):
+            if (taken := self._fit(self._instances[name], offer, free)) is None:
+                return
+            free -= taken
+            self._add(accept, self._instances[name], taken)
 
     def _fit(self, instance: Instance, offer: Offer, free: Resources) -> Resources | None:
         if self._pending.role_of(instance) != offer.role:

@@ -1,6 +1,7 @@
 """The base class of schedulers that declare their instances and leave the rest to the SDK."""
 
 from protocol.messages.values import TaskDescription
+from schedulers.sdk.backlog import Backlog
 from schedulers.sdk.context import Term
 from schedulers.sdk.drains import Drains
 from schedulers.sdk.instance import Instance
@@ -17,6 +18,7 @@ class DeclarativeScheduler:
 
     - `instances`, `replica_sets`: declare single instances, or sets with rolling updates.
     - `resizer`: changes the CPUs and the memory of a running instance.
+    - `backlog`: replace it in the constructor to launch from a queue of your own.
     - `store`: your own durable tables. They are committed together with the instances.
     - `timers`, `now`: timers and the wall clock. Timers are not stored, so set them in `started`.
     - `agents`: the cached list of agents.
@@ -34,6 +36,7 @@ class DeclarativeScheduler:
             term.agents,
             term.now,
         )
+        self.backlog = Backlog()
         self.drains = Drains()
         self.instances = Instances(term)
         self.replica_sets = ReplicaSets(term, self.instances, self.drains)

@@ -28,6 +28,8 @@ class Session(Scheduler):
         self._resizer = scheduler.resizer
         self._resizer.driver, self._resizer.on_change = self.driver, self._launcher.request_soon
         self._launcher.other_needs = self._resizer.needs
+        self._launcher.backlog = scheduler.backlog
+        scheduler.backlog.on_change = self._launcher.request_soon
         # The scheduler's hook comes last, because it may change instances itself.
         instances.listeners.append(scheduler.instance_changed)
         scheduler.replica_sets.on_change = scheduler.replica_set_changed
