@@ -1,0 +1,1 @@
+"""Stateful sets: numbered members that keep their names, volumes and ports."""

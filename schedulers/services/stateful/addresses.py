@@ -1,0 +1,91 @@
+"""Choose the addresses of members, and describe them in environment variables."""
+
+import posixpath
+import re
+from collections.abc import Iterable, Iterator, Sequence
+
+from schedulers.sdk import InstanceSpec, Launch
+from schedulers.sdk.placement import Host
+from schedulers.services.stateful.records import Address, StatefulSet
+
+
+def choose_address(
+    spec: InstanceSpec,
+    launch: Launch,
+    previous: Address | None,
+    others: Iterable[Address],
+    hosts: Sequence[Host],
+) -> Address:
+    """Return the address of a member whose placeholder has this launch.
+
+    Other tasks take an agent's lowest free ports. A member gets the highest ones, so that they are
+    still free after a restart. Without a list of agents it keeps the ports of its placeholder.
+    """
+    if previous is not None and previous.agent_id == launch.agent_id:
+        return previous
+    taken = set(spec.fixed_ports)
+    taken.update(*(each.ports.values() for each in others if each.agent_id == launch.agent_id))
+    host = next((each for each in hosts if each.agent_id == launch.agent_id), None)
+    free = (each for each in _descending_ports(host, launch) if each not in taken)
+    ports = {}
+    for port in spec.ports:
+        ports[port.name] = port.number or next(free, launch.ports[port.name])
+        taken.add(ports[port.name])
+    return Address(launch.agent_id, launch.hostname, launch.address, ports)
+
+
+def member_variables(
+    stateful: StatefulSet, index: int, dependencies: Iterable[StatefulSet]
+) -> dict[str, str]:
+    """Return the variables of a member, and of a command that runs for it."""
+    member = stateful.members[index]
+    variables = {"MEMBER_INDEX": str(index), "MEMBER_NAME": stateful.member_name(index)}
+    variables |= _set_variables(stateful, "")
+    if member.address is not None:
+        variables |= _port_variables(member.address, "PORT_")
+    if member.replaced is not None:
+        variables["REPLACED_HOST"] = member.replaced.host
+        variables |= _port_variables(member.replaced, "REPLACED_PORT_")
+    for each in dependencies:
+        variables |= _set_variables(each, f"{dependency_prefix(each.id)}_")
+    return variables
+
+
+def dependency_prefix(set_id: str) -> str:
+    """Return the start of the variables that describe a dependency: `ZK` for `/storm/zk`."""
+    return _variable_name(posixpath.basename(set_id))
+
+
+def _set_variables(stateful: StatefulSet, prefix: str) -> dict[str, str]:
+    # Members that a scale-up has not placed yet are left out, together with all later ones.
+    addresses = []
+    for member in stateful.active:
+        if member.address is None:
+            break
+        addresses.append(member.address)
+    variables = {
+        f"{prefix}MEMBER_COUNT": str(len(addresses)),
+        f"{prefix}MEMBER_HOSTS": ",".join(each.host for each in addresses),
+    }
+    for name in addresses[0].ports if addresses else ():
+        listed = (f"{_bracketed(each.host)}:{each.ports[name]}" for each in addresses)
+        variables[f"{prefix}MEMBERS_{_variable_name(name)}"] = ",".join(listed)
+    return variables
+
+
+def _port_variables(address: Address, prefix: str) -> dict[str, str]:
+    return {prefix + _variable_name(name): str(port) for name, port in address.ports.items()}
+
+
+def _descending_ports(host: Host | None, launch: Launch) -> Iterator[int]:
+    for first, last in reversed(host.free.ranges.get("ports", ()) if host else ()):
+        yield from range(last, first - 1, -1)
+    yield from launch.ports.values()
+
+
+def _bracketed(host: str) -> str:
+    return f"[{host}]" if ":" in host else host
+
+
+def _variable_name(name: str) -> str:
+    return re.sub(r"[^A-Z0-9]", "_", name.upper())

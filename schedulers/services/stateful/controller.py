@@ -1,0 +1,227 @@
+"""Make the instances of stateful sets match their records.
+
+Every decision follows from the stored records and instances, so a new leader simply continues.
+"""
+
+import dataclasses
+from collections.abc import Callable
+from functools import partial
+from typing import Any
+
+from msgspec.structs import replace
+
+from protocol.messages.values import TaskDescription, Variable
+from schedulers.sdk import Instance, Instances, InstanceSpec, Term
+from schedulers.services.stateful import specs
+from schedulers.services.stateful.addresses import choose_address, member_variables
+from schedulers.services.stateful.records import GROUP_PREFIX, Member, StatefulSet
+from schedulers.services.stateful.rollout import MemberState, Step, next_step
+from schedulers.services.stateful.runs import advance_run
+
+
+class StatefulSets:
+    """The stateful sets of one services scheduler."""
+
+    def __init__(self, term: Term, instances: Instances) -> None:
+        self.on_change: Callable[[str], None] = lambda set_id: None  # of a set's endpoints
+        self.records = term.store.table("services.stateful_sets", StatefulSet)
+        self.instances, self.roles = instances, term.framework.roles
+        self._term = term
+        for set_id in self.records:
+            self._advance_soon(set_id)
+
+    def put(self, stateful: StatefulSet) -> None:
+        """Store a validated record, and act on it."""
+        missing = stateful.definition.instances - len(stateful.members)
+        members = stateful.members + (Member(),) * missing
+        self.records[stateful.id] = replace(stateful, members=members)
+        self.on_change(stateful.id)
+        self._advance_soon(stateful.id)
+
+    def instance_of(self, stateful: StatefulSet, index: int) -> Instance | None:
+        """Return a member's instance."""
+        return self.instances.get(stateful.instance_name(index))
+
+    def states(self, stateful: StatefulSet) -> list[MemberState]:
+        """Return the states of all members, including those that scaling down has stopped."""
+        version = self._version(stateful, specs.base_spec(stateful.definition, self.roles))
+        return [self._state(stateful, index, version) for index in range(len(stateful.members))]
+
+    def step(self, stateful: StatefulSet) -> Step:
+        """Return the set's next step, or the reason for which it waits."""
+        missing = (each.id for each in self._dependencies(stateful) if not self._serves(each))
+        return next_step(
+            stateful.definition,
+            self.states(stateful),
+            missing_dependency=next(missing, ""),
+            is_forced=stateful.is_forced,
+        )
+
+    def instance_changed(self, before: Instance | None, after: Instance | None) -> None:
+        """Handle the change of a member's or a command's instance."""
+        if instance := after or before:
+            set_id = _set_id(instance)
+            if bool(before and before.is_available) != bool(after and after.is_available):
+                self.on_change(set_id)
+            self._advance_soon(set_id)
+
+    def prepare_task(self, instance: Instance, task: TaskDescription) -> TaskDescription:
+        """Return the task with the current addresses of the members."""
+        stateful = self.records[_set_id(instance)]
+        if instance.name != stateful.command_instance:
+            index = int(instance.name.rpartition("-")[2])
+        else:
+            assert stateful.run is not None
+            index = stateful.run.pending[0]
+        variables = member_variables(stateful, index, self._dependencies(stateful))
+        taken = {each.name for each in task.environment}
+        added = (Variable(name, value) for name, value in variables.items() if name not in taken)
+        return dataclasses.replace(task, environment=(*task.environment, *added))
+
+    def _advance_soon(self, set_id: str) -> None:
+        self._term.timers.soon(("stateful.advance", set_id), partial(self._advance, set_id))
+
+    def _advance(self, set_id: str) -> None:
+        if (before := self.records.get(set_id)) is None:
+            return
+        if not self.instances.reconciliation.is_done:  # A member may have failed unnoticed.
+            key = ("stateful.advance", set_id)
+            self.instances.reconciliation.defer(key, partial(self._advance, set_id))
+            return
+        if before.is_removing:
+            self._remove(before)
+            return
+        stateful = self._note_ready(self._place(before))
+        step = self.step(stateful)
+        is_busy = stateful.command_instance in self.instances
+        if not is_busy:
+            stateful = self._perform(stateful, step)
+        is_changing = bool(step.starts or step.stops or step.waits_for is not None)
+        states = self.states(stateful)
+        stateful = advance_run(
+            stateful, self.instances, self.roles, states, may_start=not is_changing
+        )
+        if step == Step():
+            stateful = replace(stateful, is_forced=False)
+        if stateful != before:
+            self.put(stateful)
+        for other in self.records.values():
+            if set_id in other.definition.dependencies:
+                self._advance_soon(other.id)
+
+    def _place(self, stateful: StatefulSet) -> StatefulSet:
+        """Give each new member a placeholder, and an address once the placeholder runs."""
+        for index, member in enumerate(stateful.members):
+            name, instance = stateful.instance_name(index), self.instance_of(stateful, index)
+            if index >= stateful.definition.instances:
+                if not member.is_placed:
+                    self.instances.remove(name)
+                elif instance and instance.version == specs.PLACEHOLDER_VERSION:
+                    self.instances.stop(name)
+                continue
+            if member.is_placed or (instance and instance.goal == "remove"):
+                continue
+            spec = specs.placeholder_spec(stateful.definition, self.roles)
+            if instance is None or instance.launch is None:
+                self.instances.declare(name, spec, stateful.group)
+            elif instance.launch.started_at:
+                sets = {**self.records, stateful.id: stateful}.values()
+                others = filter(None, (each.address for one in sets for each in one.members))
+                hosts = self._term.agents.hosts or ()
+                address = choose_address(spec, instance.launch, member.address, others, hosts)
+                stateful = with_member(stateful, index, is_placed=True, address=address)
+        return stateful
+
+    def _note_ready(self, stateful: StatefulSet) -> StatefulSet:
+        now = self._term.now()
+        for index, member in enumerate(stateful.members):
+            ready_at = self._ready_at(stateful, index)
+            if ready_at is not None and ready_at > now:
+                again = partial(self._advance_soon, stateful.id)
+                self._term.timers.ensure(("stateful.ready", stateful.id), ready_at, again)
+            elif ready_at is not None and not member.is_proven:
+                stateful = with_member(stateful, index, is_proven=True, has_joined=True)
+        return stateful
+
+    def _perform(self, stateful: StatefulSet, step: Step) -> StatefulSet:
+        base = specs.base_spec(stateful.definition, self.roles)
+        for index in step.starts:
+            member = stateful.members[index]
+            assert member.address is not None
+            version = f"{self._version(stateful, base)}.{member.restarts}"
+            spec = specs.member_spec(base, member.address, version)
+            self.instances.declare(stateful.instance_name(index), spec, stateful.group)
+            stateful = with_member(stateful, index, version=version, is_proven=False)
+        for index in step.stops:
+            self.instances.stop(stateful.instance_name(index))
+            stateful = with_member(stateful, index, version="", is_proven=False)
+        return stateful
+
+    def _remove(self, stateful: StatefulSet) -> None:
+        names = [*map(stateful.instance_name, range(len(stateful.members)))]
+        names.append(stateful.command_instance)
+        for name in names:
+            self.instances.remove(name)
+        if not any(name in self.instances for name in names):
+            del self.records[stateful.id]
+            self.on_change(stateful.id)
+
+    def _version(self, stateful: StatefulSet, base: InstanceSpec) -> str:
+        watched = [stateful, *self._dependencies(stateful)]
+        addresses = [[member.address for member in each.active] for each in watched]
+        restarts = stateful.definition.restart_on_member_change
+        return specs.version_of(base, addresses if restarts else None)
+
+    def _state(self, stateful: StatefulSet, index: int, version: str) -> MemberState:
+        member, instance = stateful.members[index], self.instance_of(stateful, index)
+        launch, ready_at = instance.launch if instance else None, self._ready_at(stateful, index)
+        return MemberState(
+            name=stateful.member_name(index),
+            is_placed=member.is_placed,
+            is_started=bool(member.version),
+            is_current=member.version == f"{version}.{member.restarts}",
+            is_proven=member.is_proven,
+            is_available=ready_at is not None,
+            is_ready=ready_at is not None and ready_at <= self._term.now(),
+            is_unreachable=self._is_unreachable(instance),
+            has_task=launch is not None,
+        )
+
+    def _is_unreachable(self, instance: Instance | None) -> bool:
+        if instance is None or instance.home is None:
+            return False
+        if instance.launch is not None:
+            return instance.launch.unreachable_at > 0
+        hosts = self._term.agents.hosts
+        return hosts is not None and all(each.agent_id != instance.home.agent_id for each in hosts)
+
+    def _ready_at(self, stateful: StatefulSet, index: int) -> float | None:
+        """Return the time from which an available member counts as ready."""
+        instance = self.instance_of(stateful, index)
+        if not (stateful.members[index].version and instance and instance.is_available):
+            return None
+        assert instance.launch is not None
+        return instance.launch.available_at + stateful.definition.min_ready_seconds
+
+    def _dependencies(self, stateful: StatefulSet) -> list[StatefulSet]:
+        return [self.records[each] for each in stateful.definition.dependencies]
+
+    def _serves(self, stateful: StatefulSet) -> bool:
+        ready = sum(each.is_ready for each in self.states(stateful))
+        return ready >= max(stateful.definition.ready_min, 1)
+
+
+def is_stateful(instance: Instance) -> bool:
+    """Return whether an instance belongs to a stateful set."""
+    return instance.group.startswith(GROUP_PREFIX)
+
+
+def with_member(stateful: StatefulSet, index: int, **fields: Any) -> StatefulSet:
+    """Return the set with these fields of one member changed."""
+    members = list(stateful.members)
+    members[index] = replace(members[index], **fields)
+    return replace(stateful, members=tuple(members))
+
+
+def _set_id(instance: Instance) -> str:
+    return instance.group.removeprefix(GROUP_PREFIX).partition(":")[0]

@@ -1,0 +1,114 @@
+"""The instance specs of a set's members, of their placeholders and of its commands."""
+
+import dataclasses
+import hashlib
+from collections.abc import Sequence
+
+import msgspec
+from msgspec.structs import replace
+
+from protocol.messages.values import Constraint
+from schedulers.sdk import InstanceSpec
+from schedulers.sdk.validation import checked_spec
+from schedulers.services.errors import Invalid, located
+from schedulers.services.stateful.definition import Command, SetDefinition
+from schedulers.services.stateful.records import Address
+from schedulers.services.translation.app import translate_app
+from schedulers.services.translation.task_parts import nanoseconds
+
+PLACEHOLDER_VERSION = "placeholder"
+PLACEHOLDER_COMMAND = "exec sleep 2147483647"
+
+
+def base_spec(definition: SetDefinition, roles: Sequence[str]) -> InstanceSpec:
+    """Return the spec that all members share. Raises: Invalid."""
+    return translate_app(definition, roles).spec
+
+
+def check_specs(definition: SetDefinition, roles: Sequence[str]) -> InstanceSpec:
+    """Return the base spec if the SDK accepts it and every command's spec. Raises: Invalid."""
+    spec = base_spec(definition, roles)
+    if spec.role and spec.role not in roles:
+        reason = f"the scheduler's roles are {', '.join(roles)}; add one with --role"
+        raise Invalid("/role", reason)
+    _check(spec)
+    for index, command in enumerate(definition.commands):
+        with located(f"/commands({index})"):
+            _check(command_spec(definition, roles, command, (), "any"))
+    return spec
+
+
+def placeholder_spec(definition: SetDefinition, roles: Sequence[str]) -> InstanceSpec:
+    """Return the spec that creates a member's volumes and holds its resources until it starts."""
+    idle = replace(
+        definition,
+        cmd=PLACEHOLDER_COMMAND,
+        args=None,
+        fetch=(),
+        health_checks=(),
+        readiness_checks=(),
+        task_kill_grace_period_seconds=1,
+    )
+    return replace(base_spec(idle, roles), version=PLACEHOLDER_VERSION)
+
+
+def member_spec(spec: InstanceSpec, address: Address, version: str) -> InstanceSpec:
+    """Return the base spec with a member's own ports."""
+    ports = tuple(replace(each, number=address.ports[each.name]) for each in spec.ports)
+    return replace(spec, ports=ports, version=version)
+
+
+def version_of(spec: InstanceSpec, addresses: object) -> str:
+    """Return a hash of everything whose change restarts the members."""
+    content = msgspec.msgpack.encode((spec.tasks, addresses), order="deterministic")
+    return hashlib.sha256(content).hexdigest()[:12]
+
+
+def command_spec(
+    definition: SetDefinition,
+    roles: Sequence[str],
+    command: Command,
+    arguments: Sequence[str],
+    agent_id: str,
+) -> InstanceSpec:
+    """Return the spec that runs a command once on an agent, without ports and volumes."""
+    container = definition.container
+    assert container is not None
+    persistent = {each.container_path for each in container.volumes if each.persistent}
+    volumes = tuple(
+        each
+        for each in container.volumes
+        if not each.persistent and each.host_path not in persistent
+    )
+    limits = definition.resource_limits
+    may_burst = limits is not None and limits.cpus == "unlimited"
+    app = replace(
+        definition,
+        cmd=command.cmd,
+        args=None,
+        cpus=command.cpus,
+        mem=command.mem,
+        gpus=0,
+        resource_limits=replace(limits, mem=None) if limits and may_burst else None,
+        container=replace(container, volumes=volumes),
+        port_definitions=(),
+        constraints=(),
+        health_checks=(),
+        readiness_checks=(),
+    )
+    spec = base_spec(app, roles)
+    task = dataclasses.replace(
+        spec.tasks[0],
+        name=f"{definition.id} {command.name}",
+        command=(*spec.tasks[0].command, command.name, *arguments),
+        completion_ns=nanoseconds(command.timeout_seconds),
+    )
+    constraints = (Constraint("agent", (agent_id,)),)
+    return InstanceSpec((task,), constraints=constraints, role=spec.role, restarts=False)
+
+
+def _check(spec: InstanceSpec) -> None:
+    try:
+        checked_spec(spec, None)
+    except ValueError as error:
+        raise Invalid("", str(error)) from None
