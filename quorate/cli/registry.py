@@ -23,6 +23,9 @@ def _entry(application: str, panel: str, summary: str) -> Entry:
 COMMANDS = {
     "run": Entry("schedulers.run.main:app", WORK, "Run a command in the cluster and wait for it."),
     "service": _entry("service.commands:app", WORK, "Run and update services."),
+    "stateful": _entry(
+        "stateful.commands:app", WORK, "Run Kafka, Cassandra and other stateful sets."
+    ),
     "cron": _entry("cron.commands:app", WORK, "Run jobs on a schedule or after other jobs."),
     "elastic": _entry("elastic.commands:app", WORK, "Run YARN, Dask and build agents on demand."),
     "spark-submit": _entry("spark:app", WORK, "Run a Spark application and wait for it."),

@@ -16,6 +16,7 @@ from schedulers.services.feasibility import UNCHECKED, find_obstacles
 from schedulers.services.marathon_names import state_of
 from schedulers.services.planning import Plan, Planner
 from schedulers.services.records import Deployment, TaskFailure
+from schedulers.services.stateful.controller import StatefulSets, is_stateful
 from schedulers.services.translation.variables import describe_launch
 
 # Listing the agents costs time for each agent, so a larger cluster's list is reused for longer.
@@ -23,7 +24,10 @@ LIST_REUSE_S_PER_AGENT = 0.005
 
 
 class ServicesScheduler(DeclarativeScheduler):
-    """Runs apps and pods. Each is one replica set, whose name is the service's id."""
+    """Runs apps and pods. Each is one replica set, whose name is the service's id.
+
+    It also runs stateful sets, whose members are single instances.
+    """
 
     def __init__(self, term: Term) -> None:
         super().__init__(term)
@@ -34,7 +38,8 @@ class ServicesScheduler(DeclarativeScheduler):
         self.endpoints = Endpoints(self.catalog, self.instances, roles)
         self.events = EventBus(term)
         self.failures = self.store.table("services.failures", TaskFailure)
-        self.catalog.on_change = self.endpoints.invalidate
+        self.stateful = StatefulSets(term, self.instances)
+        self.catalog.on_change = self.stateful.on_change = self.endpoints.invalidate
         self.deployments.on_progress = self._deployment_progressed
         self.failure_counts: Counter[str] = Counter()  # by service, during this term
         self.outcome_counts: Counter[str] = Counter()  # of the deployments that ended in this term
@@ -58,6 +63,8 @@ class ServicesScheduler(DeclarativeScheduler):
 
     def plan(self, change: Change) -> Plan:
         """Validate a change and return its steps. Nothing changes. Raises: ServiceError."""
+        if taken := next((each for each in change.services if each in self.stateful.records), ""):
+            raise Conflict(f"{taken} is a stateful set; remove it, or choose another id")
         plan = self.planner.plan(change, self.catalog.next_version(self.now()))
         if self.agents.hosts is None:
             plan.warnings.append(UNCHECKED)
@@ -114,9 +121,14 @@ class ServicesScheduler(DeclarativeScheduler):
         self, instance: Instance, index: int, task: TaskDescription
     ) -> TaskDescription:
         assert instance.launch is not None
+        if is_stateful(instance):
+            return self.stateful.prepare_task(instance, task)
         return describe_launch(task, self.instances.spec_of(instance.spec_id), instance.launch)
 
     def instance_changed(self, before: Instance | None, after: Instance | None) -> None:
+        if (changed := after or before) and is_stateful(changed):
+            self.stateful.instance_changed(before, after)
+            return
         self.endpoints.instance_changed(before, after)
         if self.events.has_subscribers and before is not None:
             for event in marathon_events.instance_events(before, after):
