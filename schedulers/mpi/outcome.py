@@ -42,7 +42,13 @@ class Outcome:
             self.set_up.append(Failure(NOT_FOUND, f"on {_name(node)}, {text}"))
 
     def add_status(self, node: Node, status: TaskStatus, *, is_first: bool) -> None:
-        """Record that a node's task ended or became unreachable without being asked to."""
+        """Record that a node's task ended or became unreachable.
+
+        The scheduler's own kills are no failures, and neither is anything after a successful end.
+        """
+        has_succeeded = self.mpiexec is not None and not self.mpiexec.status
+        if has_succeeded or status.reason == TaskReason.KILLED_BY_FRAMEWORK:
+            return
         code = 128 + status.signal if status.signal else status.exit_code
         is_exit = status.reason == TaskReason.COMMAND_EXITED
         if status.state == TaskState.UNREACHABLE:

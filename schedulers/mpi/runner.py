@@ -87,7 +87,7 @@ class MpiRunner:
         if status.pid and node not in self._readers:
             self._follow(node, status, is_first=is_first)
         self._output.updated(status)
-        if not _is_down(status) or self._is_over.is_set():
+        if not _is_down(status):
             return
         self._outcome.add_status(node, status, is_first=is_first)
         if is_first or self._outcome.outside:

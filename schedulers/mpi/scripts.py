@@ -72,7 +72,10 @@ relay() {
     rm "$sandbox/mpi-output"
     while IFS= read -r line && [ "$line" != HYDRA_LAUNCH_END ]; do
         case $line in
-        HYDRA_LAUNCH:*) "$shell" "$1" "${line#HYDRA_LAUNCH:}" < /dev/null >&2 & shift ;;
+        HYDRA_LAUNCH:*) (
+            shift ${line##*--proxy-id}
+            exec "$shell" "$1" "${line#HYDRA_LAUNCH:}" < /dev/null >&2
+        ) & ;;
         *) printf '%s\\n' "$line" ;;
         esac
     done
@@ -119,11 +122,11 @@ LOOPBACK_VARIABLES = {"FI_TCP_IFACE": "lo", "OMPI_MCA_btl_tcp_if_include": "lo"}
 def host_names(nodes: Sequence[Node]) -> list[str]:
     """Return a distinct name for each node in mpiexec's host list.
 
-    mpiexec would merge agents that share a host, so these get further loopback addresses.
+    mpiexec would merge agents that share a host, so all but the first get a loopback address.
     """
     names: list[str] = []
     for number, node in enumerate(nodes):
-        is_shared = node.host in names or _is_loopback(node.host)
+        is_shared = node.host in names
         names.append(str(ipaddress.IPv4Address("127.1.0.1") + number) if is_shared else node.host)
     return names
 
@@ -142,11 +145,13 @@ def other_node_script(job: MpiJob) -> str:
 def first_node_script(job: MpiJob, nodes: Sequence[Node]) -> str:
     """Return the script that recognizes the MPI implementation and runs its mpiexec."""
     names = host_names(nodes)
-    hosts = ",".join(f"{name}:{node.ranks}" for name, node in zip(names, nodes, strict=True))
-    hydra = ["-hosts", hosts, "-localhost", nodes[0].host, "-genvnone", "-wdir", "/"]
+    hosts = [f"{name}:{node.ranks}" for name, node in zip(names, nodes, strict=True)]
+    hydra = ["-hosts", ",".join(hosts), "-localhost", nodes[0].host, "-genvnone", "-wdir", "/"]
     hydra += ["-prepend-rank"] if job.is_tagged else []
     hydra += ["-disable-hostname-propagation"] if names != [each.host for each in nodes] else []
-    open_mpi = ["--host", hosts, "--leave-session-attached"]
+    # Open MPI would match the first node's address to every daemon on the same machine.
+    hosts[0] = f"localhost:{nodes[0].ranks}"
+    open_mpi = ["--host", ",".join(hosts), "--leave-session-attached"]
     open_mpi += ["--tag-output"] if job.is_tagged else []
     programs = " : ".join(
         f'-n {each.ranks} /bin/sh -c "$rank" rank {shlex.join(each.command)}'

@@ -10,7 +10,7 @@ from master.allocator.role_tree import is_within
 from master.allocator.supply import Supply
 from master.core.allocation.candidates import Candidates
 from master.core.allocation.eligibility import FrameworkRole
-from master.core.records import Agent
+from master.core.records import Agent, Offer, Task
 from master.core.state import State, charge, charged_by_role
 from protocol.model.gangs import GangPlan, amounts_for, place_gang
 from protocol.model.ids import AgentId
@@ -90,7 +90,7 @@ def _later_work(state: State, request: GangRequest, agent: Agent) -> list[tuple[
     """Return the role and size of other frameworks' offers and of the tasks that overtook it."""
     tasks = (state.tasks[key] for key in agent.tasks)
     offers = (state.soft.offers[each] for each in state.soft.offers_by_agent.get(agent.id, ()))
-    work = (
+    work: tuple[Task | Offer, ...] = (
         *(task for task in tasks if task.launch >= request.gang.first_later_launch),
         *(offer for offer in offers if not offer.rival_of),
     )

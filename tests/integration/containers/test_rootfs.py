@@ -46,7 +46,7 @@ def test_root_of_the_machine_cannot_be_changed(tmp_path: Path) -> None:
         touch /run/mine.pid && rm /run/mine.pid || echo no place for sockets
         ls /run | grep -v systemd
     """
-    assert run_script(tmp_path, script) == "/tmp/mine\n/tmp/other\nlock\n"
+    assert run_script(tmp_path, script) == "/tmp/mine\n/tmp/other\nlock\nsandbox\n"
     assert not os.path.exists("/tmp/mine")
 
 

@@ -11,6 +11,7 @@ import pytest
 
 from tests.support.clusters import COMMAND_S_MAX, wait_for
 from tests.support.mpi import mpich_home, open_mpi_home, private_network
+from tests.support.netns import HERE
 from tests.support.secure_cluster import add_user, secure_cluster
 
 PI = (Path(__file__).parents[3] / "examples/mpi/pi.py").read_text()
@@ -45,7 +46,8 @@ class Mpi(NamedTuple):
         return finish(self.start(*arguments, **options), stdin)
 
     def start_waiting(self, *arguments):
-        job = self.start("-n", 4, "--per-agent", 2, *arguments, "python", "-c", WAITING)
+        limits = ("--wait-timeout", COMMAND_S_MAX, "--timeout", COMMAND_S_MAX)
+        job = self.start("-n", 4, "-ppn", 2, *limits, *arguments, "python", "-c", WAITING)
         assert job.stdout.readline() == "ready\n", finish(job)
         return job
 
@@ -214,7 +216,7 @@ def test_a_waiting_job_explains_the_delay_and_gives_up_at_its_timeout(mpich):
 def test_a_lost_agent_ends_the_job(mpi, cluster, lost):
     name = f"lost{lost}-{mpi.home.name}"
     job = mpi.start_waiting("--name", name)
-    agent_id = cluster.running(f"{name}-{lost}")["agent"]
+    agent_id = cluster.running(f"{name}-{lost}")["agent_id"]
     next(each for each in cluster.embedded.children if agent_id.startswith(each.name)).kill()
     try:
         ran = finish(job)
@@ -223,3 +225,13 @@ def test_a_lost_agent_ends_the_job(mpi, cluster, lost):
     assert ran.returncode == 1
     assert f"agent {agent_id} " in ran.stderr.splitlines()[-1], ran
     wait_for(lambda: not job_processes(), "the ranks to end")
+
+
+@long
+@pytest.mark.parametrize("name", HOMES)
+def test_the_example_runs_on_agents_with_a_network_address(name, homes, tmp_path):
+    settings = [f"agents.advertise={HERE}"]
+    with private_network(), secure_cluster(tmp_path, agents=2, settings=settings) as cluster:
+        sizes = ("-n", 4, "--per-agent", 2, "--cpus", 0.1, "--mem", "128MiB")
+        ran = Mpi(homes[name], cluster.environment()).run(*sizes, "python", "-c", PI)
+    assert (ran.returncode, ran.stdout) == (0, "pi is 3.14159265 (ranks: 4, agents: 2)\n"), ran
