@@ -15,6 +15,7 @@ import org.apache.spark.{SparkConf, SparkContext}
 import org.apache.spark.resource.ResourceProfile
 import org.apache.spark.rpc.RpcEndpointAddress
 import org.apache.spark.scheduler._
+import org.apache.spark.scheduler.cluster.CoarseGrainedClusterMessages.LaunchedExecutor
 import org.apache.spark.scheduler.cluster.CoarseGrainedSchedulerBackend
 import org.apache.spark.util.Utils
 
@@ -50,15 +51,23 @@ private class QuorateBackend(scheduler: TaskSchedulerImpl, sc: SparkContext, por
 
   override def applicationId(): String = id
 
+  // An executor can still fail to start after Spark has added it, so the scheduler waits for LaunchedExecutor.
+  override protected def createDriverEndpoint(): DriverEndpoint = new DriverEndpoint {
+    override def receive: PartialFunction[Any, Unit] = {
+      val inherited = super.receive
+      val launched: PartialFunction[Any, Unit] = { case message: LaunchedExecutor =>
+        send("registered")(_.put("executor", message.executorId))
+        inherited(message)
+      }
+      launched.orElse(inherited)
+    }
+  }
+
   override def start(): Unit = {
     require(executorsMax > 0, s"spark.cores.max is less than the $cores cores of one executor")
     super.start()
     writeLine(sys.env("QUORATE_SPARK_TOKEN"))
     send("start")(describeExecutor)
-    sc.listenerBus.addToManagementQueue(new SparkListener {
-      override def onExecutorAdded(added: SparkListenerExecutorAdded): Unit =
-        send("registered")(_.put("executor", added.executorId))
-    })
     if (!Utils.isDynamicAllocationEnabled(conf)) {
       val default = if (conf.contains("spark.cores.max")) executorsMax else 2
       val profile = sc.resourceProfileManager.defaultResourceProfile.id
@@ -91,7 +100,8 @@ private class QuorateBackend(scheduler: TaskSchedulerImpl, sc: SparkContext, por
 
     val heap = sc.executorMemory
     val share = (heap * conf.getDouble("spark.executor.memoryOverheadFactor", 0.1)).toLong
-    val overhead = mebibytes("spark.executor.memoryOverhead", share.max(mebibytes("spark.executor.minMemoryOverhead", 384)))
+    val least = mebibytes("spark.executor.minMemoryOverhead", 384)
+    val overhead = mebibytes("spark.executor.memoryOverhead", share.max(least))
     val hasOffHeap = conf.getBoolean("spark.memory.offHeap.enabled", false)
     val offHeap = if (hasOffHeap) conf.getSizeAsBytes("spark.memory.offHeap.size", "0") >> 20 else 0
     val driver = RpcEndpointAddress(

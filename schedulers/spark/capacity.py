@@ -23,10 +23,11 @@ def explain_never_fits(demand: Demand, hosts: Sequence[Host], driver: DriverTask
             room -= room & driver.resources
         if room.contains(demand.resources) and pick_ports(room, demand.ports) is not None:
             return ""
+    ports = "a port" if demand.ports == 1 else f"{demand.ports} ports"
     largest = max(admitted, key=lambda host: host.total.scalars.get("mem", 0))
     return (
         f"the {demand.name} needs {format_resources(demand.resources)} including its memory "
-        f"overhead, and {demand.ports} port(s), which no agent has"
+        f"overhead, and {ports}, which no agent has"
         f"{' beside the driver' if is_beside_driver else ''} (the largest has "
         f"{format_resources(largest.total)}); lower --{demand.name}-memory or "
         f"--{demand.name}-cores"

@@ -38,7 +38,7 @@ class Target(msgspec.Struct, frozen=True, tag="target"):
 
 
 class Registered(msgspec.Struct, frozen=True, tag="registered"):
-    """An executor has connected to the driver."""
+    """An executor has connected to the driver and can run tasks."""
 
     executor: str
 

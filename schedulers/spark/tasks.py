@@ -24,8 +24,8 @@ if [ -n "$1" ]; then SPARK_HOME=$1; else
     done
 fi
 if [ ! -x "$SPARK_HOME/bin/spark-class" ]; then
-    echo "user $(id -un) finds no Spark in ${1:-the archive or the image} on this agent; install" \\
-        "it where tasks can read it, or pass --agent-home, --uri or --image" >&2
+    echo "the task finds no Spark in ${1:-the archive or the image} on this agent; install it" \\
+        "where the tasks' user can read it, or pass --agent-home, --uri or --image" >&2
     exit 127
 fi
 export SPARK_HOME SPARK_LOCAL_IP="${SPARK_LOCAL_IP:-$QUORATE_AGENT_HOST}"

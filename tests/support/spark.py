@@ -17,6 +17,7 @@ SPARK_3 = "3.5.9"
 SPARK_4 = "4.3.0"
 JOBS = Path(__file__).parents[1] / "integration/spark/jobs"
 APPLICATION_S_MAX = 900
+RESOURCES = "cpus:3;mem:3GiB;disk:4GiB"  # An agent has room for a driver and two executors.
 
 
 def spark_home(version):

@@ -4,10 +4,12 @@ import asyncio
 from contextlib import suppress
 
 from protocol.messages.link import LinkRole
-from quorate.gateway.connections import IDLE_S, Connections
+from quorate.gateway.connections import Connections
 from rlog.client import StateClient
 from rlog.client.requests import RequestClient
 from schedulers.keeper import endpoint_for
+
+IDLE_S = 60.0  # Longer than the deadline of a request.
 
 
 class StateClients:

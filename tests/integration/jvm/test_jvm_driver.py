@@ -122,7 +122,7 @@ def test_driver_authenticates_over_tls(tmp_path):
     with mesos_cluster(
         tmp_path / "cluster", settings=settings, anonymous="", is_secure=True
     ) as secure:
-        user = add_user(secure, "data-team", "developer", "*")
+        user = add_user(secure, "data-team", "developer", "*", os_users=["*"])
         secret = Path(user.credentials).read_text().split()[1]
         masters = f"https://{secure.gateways[0]}"
         trust = {"LIBPROCESS_SSL_CA_FILE": authority.path}

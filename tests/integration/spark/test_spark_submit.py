@@ -5,16 +5,17 @@ import tarfile
 
 import pytest
 
+from quorate.cli.dev.processes import free_ports
 from schedulers.spark.installation import find_installation
 from schedulers.spark.plugin import find_or_build_plugin
-from tests.support.clusters import wait_for
 from tests.support.jvm import compile_java
+from tests.support.secure_cluster import add_user, secure_cluster
 from tests.support.spark import (
     JOBS,
+    RESOURCES,
     SPARK_4,
     kill_an_executor,
     running_application,
-    running_tasks,
     small_application,
     spark_home,
     wait_until_no_task_runs,
@@ -66,11 +67,14 @@ def test_executors_are_added_for_pending_work_and_released_when_idle(
         "cores.max=2",
     )
     with submit(*sum_job, tmp_path / "resume", settings=settings) as application:
-        wait_for(lambda: len(running_tasks(cluster)) == 2, "two executors")
         application.expect("first sum 500500")
         wait_until_no_task_runs(cluster)
         (tmp_path / "resume").touch()
-        assert "second sum 1001000" in application.finish()
+        before, after = application.finish().split("first sum")
+    assert "with ID 1," in before
+    assert "with ID 2," in before + after
+    assert "with ID 3," in after
+    assert "second sum 1001000" in after
 
 
 @pytest.mark.long
@@ -120,3 +124,24 @@ def test_missing_installation_on_the_agents_is_an_error(submit, sum_job):
         output = application.finish(1)
     assert "3 executors in a row failed to start" in output
     assert "finds no Spark in /no/spark on this agent" in output
+
+
+@pytest.mark.long
+def test_driver_stops_when_a_developer_kills_the_command_on_a_secure_cluster(home, tmp_path):
+    ports = free_ports(1)[0]
+    with secure_cluster(tmp_path / "cluster", resources=RESOURCES, task_ports_from=ports) as secure:
+        user = add_user(secure, "data-team", "developer", "data")
+        environment = secure.environment() | {
+            "QUORATE_CREDENTIALS": user.credentials,
+            "XDG_CACHE_HOME": str(CACHE),
+        }
+        command = (
+            *(sys.executable, "-m", "quorate.cli", "spark-submit", "--home", home),
+            *("--queue", "data", "--deploy-mode", "cluster", *small_application("cores.max=1")),
+            *(JOBS / "iterate.py", "never"),
+        )
+        with running_application(tmp_path, command, environment) as application:
+            application.expect("halfway")
+            application.process.kill()
+        wait_until_no_task_runs(secure)
+        assert secure.task("driver")["exit_code"] == 143

@@ -47,7 +47,8 @@ def test_invalid_arguments_are_explained(words, message):
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
 @pytest.mark.parametrize("newline", ["\n", "\r\n", "\r"])
 def test_properties_have_the_syntax_of_java(tmp_path, encoding, newline):
-    text = "spark.a=1 \n# spark.b 2\\\n  spark.c : x,\\\n   y\n\nother 1\nspark.d\t\\u00e9\\\\\nspark.e"
+    text = "spark.a=1 \n# spark.b 2\\\n  spark.c : x,\\\n   y\n\nother 1\n"
+    text += "spark.d\t\\u00e9\\\\\nspark.e"
     (tmp_path / "file").write_text(text, encoding, newline=newline)
     expected = {"spark.a": "1", "spark.c": "x,y", "spark.d": "é\\", "spark.e": ""}
     assert read_properties("file") == expected
