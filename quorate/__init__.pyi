@@ -61,6 +61,14 @@ from protocol.messages.values import (
 from protocol.model.task import is_ended
 from protocol.resources import Resources, format_resources, parse_resources
 from protocol.transport.reconnecting_client import ConnectionTimeouts
+from quorate.events.changes import (
+    AgentChanged,
+    ClusterSnapshot,
+    FrameworkChanged,
+    TaskAdded,
+    TaskChanged,
+)
+from quorate.events.stream import EventStream
 from quorate.testing import (
     SimulatedAgent,
     SimulatedCluster,
@@ -107,6 +115,7 @@ from schedulers.sdk import (
     Replica,
     ReplicaSet,
     ReplicaSets,
+    Resizer,
     Revision,
     Store,
     Table,
@@ -198,6 +207,7 @@ __all__ = [
     "Reservation",
     "Reserve",
     "ResizeVolume",
+    "Resizer",
     "Resources",
     "Revision",
     "Revocable",
