@@ -3,6 +3,7 @@
 import os
 import socket
 from dataclasses import dataclass, field
+from typing import Any
 
 from protocol import contexts
 from protocol.credentials import Credentials, load_credentials
@@ -91,6 +92,26 @@ class Framework:
         object.__setattr__(self, "masters", masters)
         if context is not None:
             object.__setattr__(self, "credentials", load_credentials(context.credentials))
+
+    @classmethod
+    def from_environment(cls, name: str, **fields: Any) -> "Framework":
+        """Return a framework for the cluster in `QUORATE_MASTERS` and `QUORATE_CREDENTIALS`.
+
+        Without these variables, the stored context applies. `fields` override all of them.
+
+        Raises: QuorateError if the credentials file or the context cannot be read.
+        """
+        masters = os.environ.get("QUORATE_MASTERS", "")
+        path = os.environ.get("QUORATE_CREDENTIALS", "")
+        if "masters" in fields:  # The environment's secret belongs to the environment's cluster.
+            return cls(name, **fields)
+        if (masters or path) and (context := contexts.find_context(split_addresses(masters))):
+            masters, path = masters or ",".join(context.masters), path or context.credentials
+        if masters:
+            fields["masters"] = masters
+        if path and "credentials" not in fields:
+            fields["credentials"] = load_credentials(path)
+        return cls(name, **fields)
 
     @property
     def addresses(self) -> tuple[str, ...]:
