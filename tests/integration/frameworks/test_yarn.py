@@ -6,6 +6,7 @@ import os
 import random
 import re
 import signal
+import socket
 from collections import Counter
 from pathlib import Path
 
@@ -28,7 +29,9 @@ from tests.support.hadoop import (
 from tests.support.secure_cluster import secure_cluster
 
 EXAMPLES = Path(__file__).parents[3] / "examples"
-MAPS, FULL_CPUS = 10, 1
+MAPS, GATE_PORT = 4, 9999
+# A container's shell evaluates this Java option, so map tasks wait until the test opens the port.
+AWAIT_GATE = f"$(until (: < /dev/tcp/127.0.0.1/{GATE_PORT}) 2> /dev/null; do sleep 1; done)"
 NAMENODE = "hdfs://127.0.0.1:31190"
 HTTP = {"headers": {"Accept": "application/json"}, "trust_env": False, "timeout": 60}
 
@@ -200,23 +203,24 @@ def test_word_count_from_hdfs_finishes_although_a_service_takes_its_room(hadoop,
     assert hadoop.status()["nodes"] == []
 
     # Wherever the daemons run, each agent has room for two containers of a quarter of a CPU.
-    job = hadoop.start(RUN_JAR, examples_jar(), "wordcount", "/input", "/output")
-    full = hadoop.await_status(
-        lambda status: status["used"]["cpus"] >= FULL_CPUS, "YARN to fill the cluster"
-    )
+    gate = ("-D", f"mapreduce.map.java.opts={AWAIT_GATE}")
+    job = hadoop.start(RUN_JAR, examples_jar(), "wordcount", *gate, "/input", "/output")
+    full = hadoop.await_status(lambda status: status["used"]["cpus"] == 1, "a full cluster")
     tasks = sorted(each["taskId"] for each in full["nodes"])
-    hadoop.do("service", "scale", "web", 2)
-    shrunk = hadoop.status()
-    assert job.poll() is None
-    assert shrunk["capacity"]["cpus"] < full["capacity"]["cpus"]
-    assert sorted(each["taskId"] for each in shrunk["nodes"]) == tasks
 
-    hadoop.do("service", "scale", "web", 0)
-    grown = hadoop.await_status(
-        lambda status: status["capacity"]["cpus"] >= FULL_CPUS, "YARN to grow back"
-    )
-    assert sorted(each["taskId"] for each in grown["nodes"]) == tasks
-    hadoop.finish(job)
+    def await_capacity(cpus):
+        status = hadoop.await_status(
+            lambda status: status["capacity"]["cpus"] == status["used"]["cpus"] == cpus,
+            f"YARN to have and to use {cpus} CPUs",
+        )
+        assert sorted(each["taskId"] for each in status["nodes"]) == tasks
+
+    hadoop.do("service", "scale", "web", 2)
+    await_capacity(0.5)
+    hadoop.do("service", "scale", "web", 1)
+    await_capacity(0.75)
+    with socket.create_server(("127.0.0.1", GATE_PORT)):
+        hadoop.finish(job)
     assert int(re.search(r"Launched map tasks=(\d+)", hadoop.client_log())[1]) > MAPS
     assert "Failed map tasks=" not in hadoop.client_log()
     counts = dict(line.split() for line in hadoop.fs("-cat", "/output/part-*").splitlines())

@@ -120,8 +120,9 @@ def client_files(settings: YarnSettings, head: Endpoint) -> dict[str, str]:
     properties = {
         "mapreduce.framework.name": "yarn",
         # With an empty address, a client asks the ResourceManager for a finished job's result
-        # instead of failing to reach a history server. Hadoop ignores a value that is just empty.
-        "mapreduce.jobhistory.address": "${env.HADOOP_JOB_HISTORY_ADDRESS:-}",
+        # instead of failing to reach a history server. The ApplicationMaster reads the same value
+        # and needs a host name in order to save the job's history. Only containers have NM_HOST.
+        "mapreduce.jobhistory.address": "${env.HADOOP_JOB_HISTORY_ADDRESS:-${env.NM_HOST:-}}",
         **_shared(settings),
         **_head_addresses(head),
     }

@@ -10,6 +10,9 @@ from schedulers.elastic.adapters.adapter import AdapterError
 T = TypeVar("T")
 ACCEPT_JSON = {"Accept": "application/json"}
 ERROR_CHARACTERS_MAX = 300
+# A negative overcommit timeout means none, but YARN then keeps the node's earlier deadline. After
+# one eviction, every later reduction would evict too. The longest timeout, 24 days, replaces it.
+LONGEST_TIMEOUT_MS = 2**31 - 1
 
 
 class Document(msgspec.Struct, frozen=True, rename="camel"):
@@ -101,7 +104,8 @@ class YarnApi:
 
     async def set_capacity(self, node_id: str, capacity: Amounts, *, evicts: bool) -> None:
         """Set a node's capacity. With `evicts`, YARN preempts the containers that exceed it."""
-        body = {"resource": msgspec.to_builtins(capacity), "overCommitTimeout": 0 if evicts else -1}
+        timeout_ms = 0 if evicts else LONGEST_TIMEOUT_MS
+        body = {"resource": msgspec.to_builtins(capacity), "overCommitTimeout": timeout_ms}
         await self._call("POST", f"{self._url}/nodes/{node_id}/resource", body)
 
     async def kill_container(self, container_id: str) -> None:
