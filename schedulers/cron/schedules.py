@@ -9,10 +9,9 @@ from typing import Protocol
 from zoneinfo import ZoneInfo
 
 import isodate
-from croniter import croniter
 
-CACHED_MAX = 4096  # many jobs share a schedule, and croniter takes 0.2 ms for each answer
-DAY_S = 86_400
+from schedulers.sdk.crontab import CACHED_MAX, DAY_S, Crontab, parse_crontab
+
 MONTH_S = 365.2425 / 12 * DAY_S  # on average
 DURATION_S_MAX = 3653 * DAY_S  # ten years
 YEARS = range(1970, 3000)
@@ -89,46 +88,6 @@ class Interval:
         return count
 
 
-@dataclass(frozen=True, slots=True)
-class Crontab:
-    """A crontab expression in a time zone."""
-
-    expression: str
-    zone: tzinfo
-
-    def after(self, time: float) -> float:
-        """Return the first due time that is later than `time`."""
-        return _nearest(self, math.floor(time / 60) * 60, 1)
-
-    def before(self, time: float) -> float:
-        """Return the last due time that is earlier than `time`."""
-        return _nearest(self, math.ceil(time / 60) * 60, -1)
-
-
-@lru_cache(CACHED_MAX)
-def _nearest(crontab: Crontab, time: float, direction: int) -> float:
-    """Return the nearest due time after `time`, or before it if `direction` is -1.
-
-    croniter gets only wall-clock times, because it runs a daily job twice in a repeated hour.
-    """
-    zone, fields = crontab.zone, crontab.expression.lower().split()
-    # As in Vixie cron, a job with a fixed time of day runs once on the day of a clock change.
-    is_fixed = fields != ["@hourly"] and not any(each.startswith("*") for each in fields[:2])
-    nearby = (datetime.fromtimestamp(time + each, zone) for each in (-DAY_S, 0, DAY_S))
-    offsets = [each.utcoffset() or timedelta() for each in nearby]
-    offset = min(offsets) if direction > 0 else max(offsets)
-    walls = croniter(crontab.expression, datetime.fromtimestamp(time, UTC) + offset)
-    best = math.inf  # Times are multiplied by `direction`, so that the nearest is the smallest.
-    while True:
-        wall = walls.get_next(datetime) if direction > 0 else walls.get_prev(datetime)
-        # The two differ in a repeated hour, and are in reverse order in a skipped one.
-        first, second = (wall.replace(tzinfo=zone, fold=fold).timestamp() for fold in (0, 1))
-        times = (first,) if is_fixed else (first, second) if first <= second else ()
-        best = min([best, *(direction * each for each in times if direction * (each - time) > 0)])
-        if best <= min(direction * first, direction * second):
-            return float(direction * best)
-
-
 @lru_cache(CACHED_MAX)
 def parse_schedule(text: str, zone_name: str, set_at: float) -> Interval | Crontab:
     """Parse `R[n]/start/period` or a crontab expression. An empty start means `set_at`.
@@ -145,14 +104,7 @@ def parse_schedule(text: str, zone_name: str, set_at: float) -> Interval | Cront
             "expected an ISO 8601 repeating interval such as R/2026-01-01T02:00:00Z/P1D, or a "
             "crontab expression with five fields such as 0 2 * * *"
         )
-    if any(re.search(r"(^|,)[rh]", each) for each in fields):
-        raise ValueError("random and hashed crontab fields are not supported")
-    crontab = Crontab(text, zone or UTC)
-    try:
-        crontab.after(set_at)
-    except (ValueError, KeyError) as error:
-        raise ValueError(f"the crontab expression is not valid or is never due: {error}") from None
-    return crontab
+    return parse_crontab(text, zone or UTC, set_at)
 
 
 def parse_zone(name: str) -> tzinfo:

@@ -25,6 +25,7 @@ class Launch(Record, frozen=True):
     unreachable_at: float = 0
     kill_at: float = 0  # The earliest time of the kill signal. 0: it is not being stopped.
     is_superseded: bool = False  # It belongs to an earlier declaration, so its end is no result.
+    is_revocable: bool = False  # It runs on revocable resources.
 
     @property
     def status(self) -> TaskStatus | None:

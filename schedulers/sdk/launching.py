@@ -26,9 +26,8 @@ def plan_launch(
     free = (port for port in list_ports(taken) if port not in spec.fixed_ports)
     ports = {port.name: port.number or next(free) for port in spec.ports}
     address = parse_address(offer.address)[0] if offer.address else offer.hostname
-    launch = Launch(
-        task_ids, offer.agent_id, offer.hostname, address, offer.attributes, ports, term.now()
-    )
+    place = (offer.agent_id, offer.hostname, address, offer.attributes)
+    launch = Launch(task_ids, *place, ports, term.now(), is_revocable=offer.is_revocable)
     if instance.home is None and spec.volumes:
         return launch, Home(offer.agent_id, offer.hostname, first, offer.role, offer.attributes)
     return launch, instance.home

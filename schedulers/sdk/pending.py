@@ -17,9 +17,16 @@ NEEDS_CACHED_MAX = 10_000
 class PendingQueue:
     """Instances with equal requirements share a bucket, so each offer is tested once per bucket."""
 
-    def __init__(self, term: Term, instances: Instances, drains: Drains) -> None:
+    def __init__(
+        self,
+        term: Term,
+        instances: Instances,
+        drains: Drains,
+        constrain: Callable[[Instance], tuple[Constraint, ...]] | None = None,
+    ) -> None:
         self.on_change: Callable[[], None] = lambda: None
         self._term, self._instances, self._drains = term, instances, drains
+        self._constrain = constrain
         self._buckets: dict[Hashable, dict[str, None]] = {}
         self._keys: dict[str, Hashable] = {}
         self._needs: dict[str, Need] = {}  # by spec id
@@ -66,6 +73,8 @@ class PendingQueue:
             places = (each.home or (None if each.is_stopping else each.launch) for each in peers)
             placed = [each for each in places if each is not None]
             added = rule_constraints(spec, placed, len(peers), self._term.agents.hosts or ())
+        if self._constrain is not None:
+            added += self._constrain(instance)
         if spec.restarts and (agents := self._drains.agents):
             added += (Constraint("agent", agents, is_negated=True),)
         return replace(need, constraints=need.constraints + added) if added else need
@@ -120,6 +129,6 @@ class PendingQueue:
         spec = self._instances.spec_of(instance.spec_id)
         if instance.home is not None:
             return instance.name
-        if spec.rules:
+        if spec.rules or self._constrain is not None:
             return (instance.group, instance.spec_id)
         return (spec.role, spec.restarts, self._static_need(instance))

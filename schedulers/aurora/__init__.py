@@ -1,0 +1,1 @@
+"""Aurora jobs: services, batch jobs and cron jobs that `.aurora` files describe."""
