@@ -14,7 +14,10 @@ from protocol.messages.operator import (
     FrameworkView,
     ListAgents,
     ListFrameworks,
+    ListQuotas,
     ListTasks,
+    Quotas,
+    QuotaView,
     Tasks,
     TaskView,
 )
@@ -104,6 +107,23 @@ class AgentDirectory:
                     if not isinstance(page, Frameworks):
                         break
                     views += page.frameworks
+                    if not page.is_more:
+                        break
+        return views
+
+    async def list_quotas(self) -> list[QuotaView]:
+        """Return the visible quotas with their usage, or none if that fails."""
+        views: list[QuotaView] = []
+        if not self._is_allowed:
+            return views
+        async with self._lock:
+            with contextlib.suppress(QuorateError):
+                client = await self._connect()
+                while True:
+                    page = await client.ask(ListQuotas(after=views[-1].role if views else ""))
+                    if not isinstance(page, Quotas):
+                        break
+                    views += page.quotas
                     if not page.is_more:
                         break
         return views

@@ -1,6 +1,6 @@
 """The base class of schedulers that declare their instances and leave the rest to the SDK."""
 
-from protocol.messages.values import TaskDescription
+from protocol.messages.values import Constraint, TaskDescription
 from schedulers.sdk.backlog import Backlog
 from schedulers.sdk.context import Term
 from schedulers.sdk.drains import Drains
@@ -58,6 +58,17 @@ class DeclarativeScheduler:
 
     def replica_set_changed(self, before: ReplicaSet | None, after: ReplicaSet | None) -> None:
         """Called for each change of a replica set, such as the end of an update."""
+
+    def extra_constraints(self, instance: Instance) -> tuple[Constraint, ...]:
+        """Return constraints that apply to a waiting instance now, in addition to its spec's.
+
+        The result must be the same for all instances of one group and spec.
+        """
+        return ()
+
+    def moves_on_drain(self, instance: Instance) -> bool:
+        """Return whether the instance leaves a draining agent before the deadline."""
+        return instance.home is None and instance.group in self.replica_sets
 
     def prepare_task(
         self, instance: Instance, index: int, task: TaskDescription

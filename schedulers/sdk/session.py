@@ -22,7 +22,10 @@ class Session(Scheduler):
         term, instances = scheduler.term, scheduler.instances
         self.driver = Driver(term.framework, self, rng=term.rng)
         self._term, self._scheduler, self._instances = term, scheduler, instances
-        pending = PendingQueue(term, instances, scheduler.drains)
+        # Without extra constraints, instances of different groups can share a bucket.
+        is_plain = type(scheduler).extra_constraints is DeclarativeScheduler.extra_constraints
+        constrain = None if is_plain else scheduler.extra_constraints
+        pending = PendingQueue(term, instances, scheduler.drains, constrain)
         self._launcher = Launcher(term, self.driver, instances, pending, scheduler.prepare_task)
         self._killer = Killer(term, self.driver, instances, self._launcher)
         self._resizer = scheduler.resizer
@@ -79,10 +82,7 @@ class Session(Scheduler):
         self._scheduler.drains.add(offers)
         for offer in offers:
             affected = filter(None, map(self._instances.of_task, offer.tasks))
-            can_leave = all(
-                each.home is None and each.group in self._scheduler.replica_sets
-                for each in affected
-            )
+            can_leave = all(map(self._scheduler.moves_on_drain, affected))
             driver.answer_inverse_offers([offer.offer_id], is_leaving=can_leave)
 
     def inverse_offers_rescinded(self, driver: Driver, offers: Sequence[str]) -> None:

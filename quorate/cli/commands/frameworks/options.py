@@ -140,6 +140,7 @@ class ServeOptions:
     lease_s: float = LEASE_S
     metrics: str = ""
     tls: TlsSettings = field(default_factory=TlsSettings)  # of the listeners
+    takes_revocable: bool = False  # whether the framework is also offered revocable resources
 
 
 @dataclass(frozen=True, slots=True)

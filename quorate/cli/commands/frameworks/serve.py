@@ -14,6 +14,7 @@ from observability import logs
 from observability.metrics.schedulers import Sample
 from protocol.credentials import Credentials
 from protocol.errors import Denied
+from protocol.messages.framework import Revocable
 from protocol.messages.values import Label
 from protocol.parsing.addresses import parse_address
 from protocol.security import delegation
@@ -77,6 +78,7 @@ async def _serve(
             ",".join(target.masters),
             options.roles,
             principal=options.principal,
+            revocable=Revocable.TAKEN if options.takes_revocable else Revocable.REFUSED,
             credentials=load_secrets(target.credentials, is_insecure=target.is_insecure),
         )
         listener = listen(options.listen, options.advertise)
