@@ -94,5 +94,5 @@ def test_units_become_the_numbers_of_the_api(tmp_path):
 
 
 def test_unknown_unit_names_the_field(tmp_path):
-    with pytest.raises(DefinitionError, match=r"a\.yml: mem: "):
+    with pytest.raises(DefinitionError, match=r"a\.yml line 1: mem: "):
         load(tmp_path, "a.yml", "mem: 2 gigs")

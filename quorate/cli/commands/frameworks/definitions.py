@@ -6,11 +6,12 @@ import math
 import os
 import sys
 import tomllib
+from dataclasses import dataclass
 from typing import Any
 
 from protocol.parsing.documents import check_depth
 from protocol.parsing.text_files import FileError, read_stream
-from quorate.cli.commands.frameworks.units import convert_units
+from quorate.cli.commands.frameworks.units import UnitError, convert_units
 from quorate.cli.target import CommandError
 
 FILE_BYTES_MAX = 4 << 20  # the limit of a request body
@@ -26,8 +27,29 @@ class DefinitionError(CommandError):
         super().__init__(f"{source}{f' line {line}' if line else ''}: {problem}")
 
 
+@dataclass(frozen=True, slots=True)
+class Definition:
+    """A parsed file. `source` is its name in messages, and `value` its object or list."""
+
+    source: str
+    text: str
+    form: str
+    value: Any
+
+    def line_of(self, field: str) -> int:
+        """Return the line of a field such as `/checks(0)/path` or `$.checks[0].path`, or 0."""
+        from quorate.cli.commands.frameworks.field_lines import find_line
+
+        return find_line(self.text, self.form, field)
+
+
 def load_definition(path: str) -> Any:
-    """Return the object or the list in a file, or in stdin if `path` is `-`.
+    """Return only the value of `read_definition`. Raises: DefinitionError, OSError."""
+    return read_definition(path).value
+
+
+def read_definition(path: str) -> Definition:
+    """Parse the object or the list in a file, or in stdin if `path` is `-`.
 
     The extension selects the format. Without a known one, the content does. Several YAML documents
     become a list. Raises: DefinitionError, OSError.
@@ -37,16 +59,20 @@ def load_definition(path: str) -> Any:
     form = FORMATS.get(os.path.splitext(path)[1].lower()) or _guess_format(text)
     try:
         value = _plain(_parse(text, form, source), 1, "") if text.strip() else None
-        value = convert_units(value)
     except json.JSONDecodeError as error:
         raise DefinitionError(source, f"{error.msg} (column {error.colno})", error.lineno) from None
     except RecursionError:
         raise DefinitionError(source, TOO_DEEP) from None
     except ValueError as error:  # TOML errors include their line.
         raise DefinitionError(source, str(error)) from None
+    try:
+        value = convert_units(value)
+    except UnitError as error:
+        line = Definition(source, text, form, value).line_of(error.path)
+        raise DefinitionError(source, str(error), line) from None
     if not isinstance(value, (dict, list)) or not value:
         raise DefinitionError(source, "it holds no definition; expected an object or a list")
-    return value
+    return Definition(source, text, form, value)
 
 
 def _read(path: str, source: str) -> str:
