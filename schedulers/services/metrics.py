@@ -19,6 +19,15 @@ def samples(scheduler: ServicesScheduler) -> Iterator[families.Sample]:
         for state, count in counts.items():
             yield families.INSTANCES, (*labels, state), count
         yield families.FAILURES, labels, scheduler.failure_counts[service_id]
+    for set_id, stateful in scheduler.stateful.records.items():
+        labels, states = (
+            (stateful.role(scheduler.stateful.roles), set_id),
+            scheduler.stateful.states(stateful),
+        )
+        active = states[: stateful.definition.instances]
+        yield families.INSTANCES, (*labels, "wanted"), len(active)
+        yield families.INSTANCES, (*labels, "available"), sum(each.is_available for each in active)
+        yield families.INSTANCES, (*labels, "waiting"), sum(not each.has_task for each in active)
     yield families.DEPLOYMENTS, (), len(scheduler.deployments.running)
     for outcome in ("succeeded", "failed", "canceled"):
         yield families.ENDED_DEPLOYMENTS, (outcome,), scheduler.outcome_counts[outcome]

@@ -15,6 +15,7 @@ from schedulers.services.api import (
     pods,
     queue,
     server,
+    stateful,
     tasks,
 )
 from schedulers.services.discovery.listing import list_endpoints
@@ -94,6 +95,15 @@ HANDLERS: tuple[tuple[str, str, Handler], ...] = (
     ("POST", "/v2/quorate/services/{id:path}/promote", extensions.promote_service),
     ("GET", "/v2/quorate/services/{id:service_id}", extensions.get_service),
     ("DELETE", "/v2/quorate/services/{id:service_id}", extensions.delete_service),
+    ("GET", "/v2/quorate/stateful", stateful.list_sets),
+    ("POST", "/v2/quorate/stateful", stateful.apply),
+    ("POST", "/v2/quorate/stateful/{id:path}::scale", stateful.scale),
+    ("POST", "/v2/quorate/stateful/{id:path}::restart", stateful.restart),
+    ("POST", "/v2/quorate/stateful/{id:path}::replace", stateful.replace_member),
+    ("POST", "/v2/quorate/stateful/{id:path}::run", stateful.run),
+    ("POST", "/v2/quorate/stateful/{id:path}::cancel", stateful.cancel),
+    ("GET", "/v2/quorate/stateful/{id:service_id}", stateful.get_set),
+    ("DELETE", "/v2/quorate/stateful/{id:service_id}", stateful.remove),
 )
 
 

@@ -7,6 +7,7 @@ from schedulers.services.definitions.pod import read_pod
 from schedulers.services.errors import Invalid, located
 
 GROUP_FIELDS = frozenset({"apps", "pods", "groups"})
+STATEFUL_FIELDS = ("startOrder", "quorum", "minReadySeconds", "restartOnMemberChange", "commands")
 
 
 def read_documents(document: object) -> GroupTree:
@@ -16,6 +17,9 @@ def read_documents(document: object) -> GroupTree:
         path = f"/({index})" if is_list else ""
         with located(path):
             fields = fields_of(each)
+        if own := next((name for name in STATEFUL_FIELDS if name in fields), None):
+            reason = "only a stateful set has this field; use `quorate stateful apply`"
+            raise Invalid(f"{path}/{own}", reason)
         if GROUP_FIELDS.isdisjoint(fields):
             with located(path):
                 definition = read_pod(fields) if "containers" in fields else read_app(fields)

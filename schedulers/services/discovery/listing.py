@@ -8,6 +8,7 @@ from schedulers.services.api.permissions import Access
 from schedulers.services.definitions.decoding import Json
 from schedulers.services.endpoints import Endpoint
 from schedulers.services.scheduler import ServicesScheduler
+from schedulers.services.stateful.status import set_endpoints
 
 WAIT_S = 5.0  # below the time after which clients take a silent leader for paused
 
@@ -23,11 +24,15 @@ async def list_endpoints(scheduler: ServicesScheduler, request: Request) -> Json
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(WAIT_S):
                 await endpoints.changed(endpoints.revision)
-    visible = (
+    visible = [
         each
         for service in Access(scheduler, request).services()
         for each in endpoints.of(service.id)
-    )
+    ]
+    sets = scheduler.stateful
+    for _, stateful in sorted(sets.records.items()):
+        if request.state.caller.may("view", stateful.role(sets.roles)):
+            visible += set_endpoints(sets, stateful)
     return {"index": index(), "endpoints": list(map(_endpoint_json, visible))}
 
 

@@ -12,13 +12,13 @@ from schedulers.services.definitions.app import App
 from schedulers.services.definitions.app_reader import read_app
 from schedulers.services.definitions.common import Amount, Count, Part, Seconds
 from schedulers.services.definitions.decoding import Json, convert, fields_of
+from schedulers.services.definitions.documents import STATEFUL_FIELDS
 from schedulers.services.errors import Invalid, located
 from schedulers.services.translation.labels import PREFIX
 
 MEMBERS_MAX = 100  # Every member's environment lists all members.
 SETS_MAX = 100  # in one request
 DEPENDENCIES_MAX = 8
-OWN_FIELDS = ("quorum", "startOrder", "minReadySeconds", "restartOnMemberChange", "commands")
 # The fields of an app that have no meaning for a set, with the remedy.
 REFUSED = {
     "upgradeStrategy": "members restart one at a time; use quorum",
@@ -86,7 +86,7 @@ def _read_set(fields: Json) -> SetDefinition:
     if "members" in fields:
         raise Invalid("/members", "unknown field; instances is the number of members")
     whole = convert(fields, SetDefinition)
-    app = read_app({name: value for name, value in fields.items() if name not in OWN_FIELDS})
+    app = read_app({name: value for name, value in fields.items() if name not in STATEFUL_FIELDS})
     definition = replace(whole, **asdict(replace(app, require_ports=True)))
     check_size(definition)
     if not app.has_volumes:

@@ -98,8 +98,8 @@ def _member_status(
         "hostname": address and address.hostname,
         "host": address and address.host,
         "ports": address.ports if address else {},
-        "taskId": launch and launch.task_ids[0],
-        "lastTaskId": last and last.task_ids[0],
+        "taskIds": launch.task_ids if launch else (),
+        "lastTaskIds": last.task_ids if last else (),
         "failures": instance.failures if instance else 0,
         "reason": reason,
     }

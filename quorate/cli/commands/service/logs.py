@@ -29,7 +29,12 @@ class ServiceReader(FrameworkReader):
 
 def print_service_logs(scheduler: SchedulerTarget, service: str, options: LogOptions) -> None:
     """Print the output of a service's tasks. Raises: CommandError."""
-    client, path = SchedulerClient(scheduler), service_path(service)
+    print_member_logs(scheduler, service_path(service), options)
+
+
+def print_member_logs(scheduler: SchedulerTarget, path: str, options: LogOptions) -> None:
+    """Print the output of the members that a service's or a stateful set's route lists."""
+    client = SchedulerClient(scheduler)
     framework_id = client.get(path)["frameworkId"]
 
     async def copy() -> None:

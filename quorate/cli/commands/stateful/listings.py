@@ -38,7 +38,7 @@ MEMBER_COLUMNS = (
     Column("AGENT", lambda each, _: each["hostname"] or "-", shrinks=True),
     Column("HOST", lambda each, _: each["host"] or "-", shrinks=True),
     Column("PORTS", lambda each, _: _ports(each), shrinks=True),
-    Column("TASK", lambda each, _: each["taskId"] or "-"),
+    Column("TASK", lambda each, _: ",".join(each["taskIds"]) or "-"),
 )
 
 

@@ -28,7 +28,7 @@ def follow_sets(client: SchedulerClient, set_ids: list[str]) -> None:
                 raise CommandError(
                     escape(
                         f"{status['id']} is stalled, and continues if {failing['name']} becomes "
-                        f"ready; see `quorate task logs {failing['lastTaskId']} --stderr`, and "
+                        f"ready; see `quorate task logs {failing['lastTaskIds'][0]} --stderr`, and "
                         "apply a corrected definition"
                     )
                 )
