@@ -7,6 +7,7 @@ Mesos runs pay for a gateway. The target is half of the native rate.
 import argparse
 import asyncio
 import contextlib
+import math
 from dataclasses import replace
 from pathlib import Path
 
@@ -84,7 +85,7 @@ def main() -> None:
                 for name in ("native", "mesos")
             )
         for shape, rate in native.items():
-            share = mesos[shape] / rate
+            share = mesos[shape] / rate if rate else math.nan
             print(
                 f"{agents:<11}{shape.under_way:>10}{shape.per_accept:>12}{rate:>9,.0f}"
                 f"{mesos[shape]:>9,.0f}{share:>7.2f}  {'met' if share >= SHARE_MIN else 'MISSED'}",

@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from protocol.parsing.addresses import parse_address
+from quorate.cli.dev.processes import stop_all
 from tests.support.clusters import WAIT_S_MAX, wait_for
 from tests.support.mesos import (
     SCHEDULER_PATH,
@@ -294,8 +295,12 @@ def test_access_rules_apply_to_the_authenticated_principal(cluster):
     login = basic(*Path(user.credentials).read_text().split()[:2])
     address = cluster.gateways[0]
     subscribe = {"type": "SUBSCRIBE", "subscribe": {"framework_info": {"name": "n", "user": ""}}}
-    status, headers, _ = request(address, "POST", SCHEDULER_PATH, subscribe, basic("web-team", "x"))
-    assert (status, headers["WWW-Authenticate"]) == (401, 'Basic realm="mesos-master-scheduler"')
+
+    def find_challenge():  # The principal is anonymous until the gateway has learned of it.
+        status, headers, _ = request(address, "POST", SCHEDULER_PATH, {}, basic("web-team", "x"))
+        return status == 401 and headers["WWW-Authenticate"]
+
+    assert wait_for(find_challenge, "a 401") == 'Basic realm="mesos-master-scheduler"'
     refused = Scheduler(address, login, role="db")
     assert "web-team" in refused.first["error"]["message"]
     refused.disconnect()
@@ -326,3 +331,31 @@ def test_a_crash_of_the_gateway_kills_no_task(cluster):
         status = new.reach("a survivor", "TASK_RUNNING")
         assert status["container_status"]["executor_pid"] == pid
         assert Path(f"/proc/{pid}").exists()
+
+
+@pytest.mark.long
+def test_a_restart_of_the_master_kills_no_task(cluster):
+    old = Scheduler(cluster.gateways[0])
+    offer = old.offer()
+    old.launch(offer, task_info(offer, "restarted", SLEEP))
+    old.reach("restarted", "TASK_RUNNING")
+    stop_all(cluster.embedded.masters)
+    old.disconnect()
+    cluster.settle()
+    wait_until_ready(cluster.gateways[0])
+    with Scheduler(cluster.gateways[0], id=old.id) as new:
+        new.call("RECONCILE", tasks=[{"task_id": {"value": "restarted"}}])
+        new.reach("restarted", "TASK_RUNNING")
+
+
+@pytest.mark.long
+def test_a_lost_agent_is_reported_with_its_tasks(cluster, scheduler):
+    offer = scheduler.offer()
+    scheduler.launch(offer, task_info(offer, "cut-off", SLEEP))
+    scheduler.reach("cut-off", "TASK_RUNNING")
+    cluster.embedded.agents[0].kill()
+    wait_for(lambda: cluster.ask("agent", "list")[0]["state"] != "connected", "the disconnect")
+    gone = cluster.quorate("agent", "gone", offer["agent_id"]["value"], "--force")
+    assert gone.returncode == 0, gone.stderr
+    assert scheduler.reach("cut-off", "TASK_LOST")["source"] == "SOURCE_MASTER"
+    assert scheduler.event("FAILURE") == {"agent_id": offer["agent_id"]}
