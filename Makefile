@@ -11,12 +11,12 @@ export PYTHONDONTWRITEBYTECODE :=
 PARALLEL := -n 3 --dist loadfile --no-loadscope-reorder --max-worker-restart 0
 SUDO := $(shell [ "$$(id -u)" = 0 ] || { command -v sudo >/dev/null && echo sudo -n; })
 
-.PHONY: chromium demo test test-all check bench generate install clean
+.PHONY: chromium toolchains demo test test-all check bench generate install clean
 
 demo: $(VENV)/installed
 	@$(BIN)/quorate demo $(ARGS)
 
-test: $(VENV)/installed-dev chromium $(VENV)/debian/usr/bin/promtool $(VENV)/debian/usr/bin/linux.uml $(addprefix $(VENV)/debian/usr/,sbin/runc bin/crun bin/docker-registry bin/skopeo bin/umoci sbin/nginx sbin/haproxy sbin/krb5kdc bin/memcached sbin/mariadbd) $(addprefix $(VENV)/debian/sbin/mkfs.,btrfs xfs) check
+test: $(VENV)/installed-dev chromium toolchains $(VENV)/debian/usr/bin/promtool $(VENV)/debian/usr/bin/linux.uml $(addprefix $(VENV)/debian/usr/,sbin/runc bin/crun bin/docker-registry bin/skopeo bin/umoci sbin/nginx sbin/haproxy sbin/krb5kdc bin/memcached sbin/mariadbd) $(addprefix $(VENV)/debian/sbin/mkfs.,btrfs xfs) check
 	$(BIN)/python -m pytest $(PARALLEL) $(ARGS)
 
 # The same tests with many more seeds and longer faults. It takes more than an hour.
@@ -99,6 +99,13 @@ chromium:
 	  echo "installing Chromium for the tests of the console (Debian packages)"; \
 	  $(SUDO) apt-get -qq update && $(SUDO) env DEBIAN_FRONTEND=noninteractive apt-get -qq install -y --no-install-recommends chromium fonts-dejavu-core >/dev/null; } \
 	  || echo "chromium is missing and could not be installed (needs root); the tests that need it will be skipped"
+
+# The JVM driver, Spark and Hadoop need a JDK and Maven. The tests download the engines themselves (tests/support/third_party.py).
+toolchains:
+	@{ command -v javac && command -v mvn; } >/dev/null || { \
+	  echo "installing a JDK and Maven for the tests of the JVM engines (Debian packages)"; \
+	  $(SUDO) apt-get -qq update && $(SUDO) env DEBIAN_FRONTEND=noninteractive apt-get -qq install -y --no-install-recommends default-jdk-headless maven >/dev/null; } \
+	  || echo "a JDK or Maven is missing and could not be installed (needs root); the tests that need them will be skipped"
 
 # A benchmark client that uses etcd's Go library, built from Debian's source packages.
 $(VENV)/debian/usr/bin/clientv3: tests/bench/etcd/clientv3.go | $(VENV)/debian/usr/lib/go-1.19/bin/go
