@@ -1,4 +1,4 @@
-"""The metrics of the service and cron schedulers."""
+"""The metrics of the service, cron and batch schedulers."""
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
@@ -63,10 +63,27 @@ LAST_SUCCESS = Family(
 DROPPED_NOTIFICATIONS = Family(
     "quorate_cron_notifications_dropped_total", (), "Notifications that were never delivered."
 )
+BATCH_ELEMENTS = Family(
+    "quorate_batch_elements",
+    ("role", "workload", "state"),
+    "Batch jobs and array elements of a user that are waiting or running.",
+)
+BATCH_SHARE = Family(
+    "quorate_batch_share_ratio",
+    ("role", "workload"),
+    "A user's dominant share of the cluster.",
+    is_additive=False,
+)
+BATCH_ATTEMPTS = Family(
+    "quorate_batch_attempts_ended_total",
+    ("role", "outcome"),
+    "Attempts that succeeded, failed, or were cancelled, preempted or lost.",
+)
 FAMILIES = (
     *(IS_LEADER, STORAGE_FULL, RESPONSES),
     *(INSTANCES, FAILURES, DEPLOYMENTS, ENDED_DEPLOYMENTS),
     *(JOBS, RUNS, ENDED_RUNS, LAST_SUCCESS, DROPPED_NOTIFICATIONS),
+    *(BATCH_ELEMENTS, BATCH_SHARE, BATCH_ATTEMPTS),
 )
 
 

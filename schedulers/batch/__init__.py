@@ -1,0 +1,1 @@
+"""Batch queues: jobs and job arrays, with fair sharing between users."""

@@ -1,0 +1,17 @@
+"""The routes of the batch scheduler's HTTP API."""
+
+from schedulers.batch.api import changes, queries
+from schedulers.batch.scheduler import BatchScheduler
+from schedulers.sdk.http import Route
+
+ROUTES: list[Route[BatchScheduler]] = [
+    Route(method, path, handler, checks_access=True)
+    for method, path, handler in (
+        ("POST", "/v1/jobs", changes.submit),
+        ("GET", "/v1/jobs", queries.list_jobs),
+        ("GET", "/v1/jobs/{id}", queries.get_job),
+        ("POST", "/v1/cancel", changes.cancel),
+        ("GET", "/v1/users", queries.list_users),
+        ("PUT", "/v1/weight", changes.set_weight),
+    )
+]
