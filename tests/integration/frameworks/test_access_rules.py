@@ -39,6 +39,9 @@ POD = {
         }
     ],
 }
+VOLUME = {"containerPath": "data", "persistent": {"size": 1}}
+SET = APP | {"id": "/shop/db", "instances": 0, "container": {"volumes": [VOLUME]}}
+SETS = "/v2/quorate/stateful"
 JOB = {
     "name": "report",
     "command": f"true # {MARK}",
@@ -59,6 +62,7 @@ def teams(tmp_path_factory):
             teams.endpoint("services"), teams.endpoint("cron")
             teams.call("web-team", "POST", "/v2/apps", APP)
             teams.call("web-team", "POST", "/v2/pods", POD)
+            teams.call("operator", "POST", SETS, SET)
             teams.call("web-team", "POST", f"{JOBS}/jobs", JOB)
             wait_for(lambda: not teams.call("web-team", "GET", "/v2/deployments"), "the tasks")
             # This deployment never finishes, so that requests can name it.
@@ -92,6 +96,11 @@ def requests_for_web_team(teams):
         "/v2/pods/{id}::instances": [instance],
         "/v2/quorate/apply": APP | moved,
         "/v2/quorate/services/{id}/scale": {"instances": 3},
+        SETS: SET | moved,
+        f"{SETS}/{{id}}::scale": {"instances": 1},
+        f"{SETS}/{{id}}::restart": {},
+        f"{SETS}/{{id}}::replace": {"member": 0},
+        f"{SETS}/{{id}}::run": {"command": "repair"},
         f"{JOBS}/iso8601": JOB | moved,
         f"{JOBS}/jobs": JOB | moved,
         f"{JOBS}/dependency": {"name": "child", "command": "true", "parents": ["report"]} | moved,
@@ -105,7 +114,7 @@ def requests_for_web_team(teams):
         is_pod = "pods" in pattern
         service = "/shop" if "groups" in pattern else "shop/pod" if is_pod else "shop/web"
         path = pattern.format(
-            id=service,
+            id="shop/db" if pattern.startswith(SETS) else service,
             task=task,
             instance=instance,
             version=status["spec"]["version"] if is_pod else app["version"],
@@ -125,6 +134,7 @@ def test_no_route_lets_another_team_or_a_viewer_change_or_read_too_much(teams, u
             "/v2/groups",
             "/v2/tasks",
             "/v2/deployments",
+            SETS,
             f"{JOBS}/jobs",
             f"{JOBS}/runs/report",
         )

@@ -1,0 +1,37 @@
+"""`write SERVERS FILE` produces numbers and logs the acknowledged ones. `read SERVERS` prints all."""
+
+import itertools
+import sys
+import time
+
+from kafka import KafkaConsumer, KafkaProducer, TopicPartition
+from kafka.errors import KafkaError
+
+TOPIC, PARTITIONS = "numbers", 3
+
+
+def write(servers, path):
+    producer = KafkaProducer(bootstrap_servers=servers, acks="all", metadata_max_age_ms=5000)
+    with open(path, "a", buffering=1) as acknowledged:
+        for number in itertools.count():
+            try:
+                producer.send(TOPIC, b"%d" % number, partition=number % PARTITIONS).get(30)
+            except KafkaError as error:
+                print(number, repr(error), file=sys.stderr, flush=True)
+            else:
+                print(number, file=acknowledged)
+            time.sleep(0.05)
+
+
+def read(servers):
+    consumer = KafkaConsumer(bootstrap_servers=servers, auto_offset_reset="earliest")
+    partitions = [TopicPartition(TOPIC, each) for each in range(PARTITIONS)]
+    consumer.assign(partitions)
+    ends = consumer.end_offsets(partitions)
+    while any(consumer.position(each) < end for each, end in ends.items()):
+        for records in consumer.poll(1000).values():
+            print(*(each.value.decode() for each in records))
+
+
+if __name__ == "__main__":
+    {"write": write, "read": read}[sys.argv[1]](*sys.argv[2:])

@@ -1,0 +1,119 @@
+"""The definitions in examples/stateful, with the real Kafka, Cassandra and Storm."""
+
+import shutil
+import tempfile
+from pathlib import Path
+
+import pytest
+
+from tests.integration.stateful.harness import PROGRAMS, await_more, numbers_in, until
+from tests.support import stateful_systems as systems
+
+pytestmark = pytest.mark.long
+
+
+# These fixtures come before `sets`, because its private network cannot reach the registries.
+@pytest.fixture
+def kafka():
+    return systems.kafka_home(), (systems.clients_python(), PROGRAMS / "kafka_client.py")
+
+
+@pytest.fixture
+def cassandra():
+    return systems.cassandra_home(), (systems.clients_python(), PROGRAMS / "cassandra_client.py")
+
+
+@pytest.fixture
+def storm():
+    jar = systems.topology_jar(PROGRAMS / "Numbers.java")
+    return systems.storm_home(), systems.zookeeper_home(), jar
+
+
+@pytest.fixture
+def shared_directory():
+    """A directory in which tasks of any user can write."""
+    path = Path(tempfile.mkdtemp(dir="/var/tmp"))
+    path.chmod(0o777)
+    yield path
+    shutil.rmtree(path)
+
+
+def disturb(sets, name, acknowledged):
+    """Restart all members, kill one and replace another, while a client keeps writing."""
+    await_more(acknowledged)
+    before = sets.members(name)
+    sets.do("restart", name)
+    for old, new in zip(before, sets.members(name), strict=True):
+        assert new["taskIds"] != old["taskIds"]
+        assert (new["hostname"], new["ports"]) == (old["hostname"], old["ports"])
+    await_more(acknowledged)
+    sets.kill_and_await_restart(name, 1)
+    await_more(acknowledged)
+    sets.lose_and_replace(name, 0)
+    await_more(acknowledged)
+
+
+def test_kafka_keeps_every_acknowledged_message(kafka, sets, tmp_path):
+    (home, client), acknowledged = kafka, tmp_path / "acknowledged"
+    sets.apply_example("kafka.yaml", KAFKA_HOME=home)
+    topics = ("run", "kafka", "topics", "--member", 0, "--")
+    assert "Created topic numbers" in sets.do(*topics, "--create", "--topic", "numbers")
+    writer = sets.start_client(*client, "write", sets.addresses("kafka", "client"), acknowledged)
+    disturb(sets, "kafka", acknowledged)
+    writer.kill()
+    writer.wait()
+
+    sets.do("run", "kafka", "rebalance", "--member", 0)
+    described = sets.do(*topics, "--describe", "--topic", "numbers")
+    assert all(f"Leader: {index}" in described for index in range(3)), described
+    stored = sets.run_client(*client, "read", sets.addresses("kafka", "client"))
+    assert set(numbers_in(acknowledged)) - set(map(int, stored.split())) == set()
+
+
+def test_cassandra_keeps_every_acknowledged_row(cassandra, sets, tmp_path):
+    (home, client), acknowledged = cassandra, tmp_path / "acknowledged"
+    shorter_waits = "-Dcassandra.ring_delay_ms=10000 -Dcassandra.broadcast_interval_ms=5000"
+    sets.apply_example("cassandra.yaml", shorter_waits, CASSANDRA_HOME=home)
+    sets.run_client(*client, "create", sets.addresses("cassandra", "cql"))
+    writer = sets.start_client(*client, "write", sets.addresses("cassandra", "cql"), acknowledged)
+    disturb(sets, "cassandra", acknowledged)
+    writer.kill()
+    writer.wait()
+
+    assert sets.do("run", "cassandra", "repair", "test").count("repair succeeded") == 3
+    ring = sets.do("run", "cassandra", "nodetool", "--member", 0, "status").splitlines()
+    nodes = {tuple(line.split()[:2]) for line in ring if line.startswith(("UN ", "DN "))}
+    assert nodes == {("UN", each) for each in sets.addresses("cassandra", "storage").split(",")}
+    stored = sets.run_client(*client, "read", sets.addresses("cassandra", "cql"))
+    assert set(numbers_in(acknowledged)) - set(map(int, stored.split())) == set()
+
+
+def test_storm_topology_survives_a_killed_supervisor(storm, shared_directory, sets):
+    home, zookeeper_home, jar = storm
+    acknowledged = shared_directory / "acknowledged"
+    acknowledged.touch()
+    acknowledged.chmod(0o666)
+    sets.apply_example("storm.yaml", STORM_HOME=home, ZOOKEEPER_HOME=zookeeper_home)
+    [nimbus] = sets.members("storm/nimbus")
+    (sets.directory / "storm.yaml").write_text(
+        f"nimbus.seeds: [{nimbus['host']}]\nnimbus.thrift.port: {nimbus['ports']['thrift']}\n"
+    )
+    sets.run_client(
+        *("java", "-Xmx128m", *systems.SMALL_JVM.split(), f"-Dstorm.jar={jar}"),
+        *("-cp", f"{sets.directory}:{jar}:{home}/lib/*", "Numbers", shared_directory),
+    )
+    await_more(acknowledged)
+
+    def has_worker(member):
+        files = (shared_directory / f"processed-{each}" for each in member["ports"].values())
+        return any(map(numbers_in, files))
+
+    busy = until(
+        lambda: next(filter(has_worker, sets.members("storm/supervisor")), None), "a worker"
+    )
+    sets.kill_and_await_restart("storm/supervisor", busy["index"])
+    await_more(acknowledged, 50)
+
+    done = numbers_in(acknowledged)
+    processed = {each for file in shared_directory.glob("processed-*") for each in numbers_in(file)}
+    assert processed >= set(range(max(done) + 1))
