@@ -12,6 +12,7 @@ from tests.bench.measure import ROOT, describe_place
 # What each takes in a hurry; the others are short anyhow.
 QUICK = {
     "allocator": ("--quick",),
+    "batch": ("--jobs", "4000", "--users", "4", "--agents", "10", "--seconds", "60"),
     "console": ("--quick",),
     "cron": ("--jobs", "500"),
     "crowd": ("--quick",),
