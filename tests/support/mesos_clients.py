@@ -29,7 +29,7 @@ def python_with_clients():
 
 
 def mesos_go_examples():
-    """Return a directory with mesos-go's programs `msh`, which is a scheduler, and `example-executor`."""
+    """Return a directory with mesos-go's scheduler `msh` and its `example-executor`."""
     require_programs("go", "gcc")
 
     def install(directory):

@@ -354,8 +354,7 @@ def test_a_lost_agent_is_reported_with_its_tasks(cluster, scheduler):
     scheduler.launch(offer, task_info(offer, "cut-off", SLEEP))
     scheduler.reach("cut-off", "TASK_RUNNING")
     cluster.embedded.agents[0].kill()
-    wait_for(lambda: cluster.ask("agent", "list")[0]["state"] != "connected", "the disconnect")
-    gone = cluster.quorate("agent", "gone", offer["agent_id"]["value"], "--force")
-    assert gone.returncode == 0, gone.stderr
+    gone = ("agent", "gone", offer["agent_id"]["value"], "--force")
+    wait_for(lambda: cluster.quorate(*gone).returncode == 0, "the agent to be declared gone")
     assert scheduler.reach("cut-off", "TASK_LOST")["source"] == "SOURCE_MASTER"
     assert scheduler.event("FAILURE") == {"agent_id": offer["agent_id"]}
