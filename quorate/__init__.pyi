@@ -98,8 +98,9 @@ from schedulers.identity import Framework
 from schedulers.input import TaskInput
 from schedulers.keeper import StateClient
 from schedulers.locality import Locality, LocalityQueue
-from schedulers.matching import Demand, Matching, match_offers, want_all
+from schedulers.matching import Demand, Matching, list_ports, match_offers, want_all
 from schedulers.output import TaskOutput
+from schedulers.refusals import is_transient
 from schedulers.sdk import (
     Backoff,
     DeclarativeScheduler,
@@ -248,6 +249,8 @@ __all__ = [
     "format_resources",
     "is_ended",
     "is_failure",
+    "is_transient",
+    "list_ports",
     "load_credentials",
     "make_group",
     "match_gang",

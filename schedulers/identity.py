@@ -99,7 +99,7 @@ class Framework:
 
         Without these variables, the stored context applies. `fields` override all of them.
 
-        Raises: QuorateError if the credentials file or the context cannot be read.
+        Raises: ValueError for an unusable credentials file, or QuorateError for such a context.
         """
         masters = os.environ.get("QUORATE_MASTERS", "")
         path = os.environ.get("QUORATE_CREDENTIALS", "")
