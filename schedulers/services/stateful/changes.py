@@ -27,11 +27,16 @@ def define(
             if definition.id in service_ids:
                 raise Invalid("/id", "a service has this id; remove it, or choose another id")
             check_size(definition)
-            specs.check_specs(definition, sets.roles)
+            revision = specs.revision_of(specs.check_specs(definition, sets.roles))
             _check_dependencies(definition, known)
             if (old := sets.records.get(definition.id)) is not None:
                 _check_update(old, definition, sets.roles)
-        records[path] = replace(old, definition=definition) if old else StatefulSet(definition)
+        if old is None:
+            records[path] = StatefulSet(definition, revision)
+        elif revision == specs.revision_of(specs.base_spec(old.definition, sets.roles)):
+            records[path] = replace(old, definition=definition)
+        else:
+            records[path] = replace(old, definition=definition, revision=revision)
     return records
 
 
@@ -131,7 +136,7 @@ def _check_update(old: StatefulSet, definition: SetDefinition, roles: Sequence[s
     for path, subject, is_same in (
         ("/container/volumes", "persistent volumes", before.volumes == after.volumes),
         ("/portDefinitions", "ports", ports[0] == ports[1]),
-        ("/role", "role", old.role(roles) == StatefulSet(definition).role(roles)),
+        ("/role", "role", old.role(roles) == replace(old, definition=definition).role(roles)),
     ):
         if not is_same:
             reason = f"the {subject} of a stateful set cannot change; choose another id"

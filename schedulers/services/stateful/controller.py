@@ -11,7 +11,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from protocol.messages.values import TaskDescription, Variable
-from schedulers.sdk import Instance, Instances, InstanceSpec, Term
+from schedulers.sdk import Instance, Instances, Term
 from schedulers.services.stateful import specs
 from schedulers.services.stateful.addresses import choose_address, member_variables
 from schedulers.services.stateful.records import GROUP_PREFIX, Member, StatefulSet
@@ -44,7 +44,7 @@ class StatefulSets:
 
     def states(self, stateful: StatefulSet) -> list[MemberState]:
         """Return the states of all members, including those that scaling down has stopped."""
-        version = self._version(stateful, specs.base_spec(stateful.definition, self.roles))
+        version = self._version(stateful)
         return [self._state(stateful, index, version) for index in range(len(stateful.members))]
 
     def step(self, stateful: StatefulSet) -> Step:
@@ -116,15 +116,15 @@ class StatefulSets:
             if index >= stateful.definition.instances:
                 if not member.is_placed:
                     self.instances.remove(name)
-                elif instance and instance.version == specs.PLACEHOLDER_VERSION:
+                elif instance and not member.version:  # It may still have its placeholder.
                     self.instances.stop(name)
                 continue
             if member.is_placed or (instance and instance.goal == "remove"):
                 continue
             spec = specs.placeholder_spec(stateful.definition, self.roles)
-            if instance is None or instance.launch is None:
+            if instance is None or instance.version != spec.version:
                 self.instances.declare(name, spec, stateful.group)
-            elif instance.launch.started_at:
+            elif instance.launch and instance.launch.started_at and not instance.is_stopping:
                 sets = {**self.records, stateful.id: stateful}.values()
                 others = filter(None, (each.address for one in sets for each in one.members))
                 hosts = self._term.agents.hosts or ()
@@ -145,10 +145,15 @@ class StatefulSets:
 
     def _perform(self, stateful: StatefulSet, step: Step) -> StatefulSet:
         base = specs.base_spec(stateful.definition, self.roles)
+        for instance in self.instances.in_group(stateful.group):
+            spec = self.instances.spec_of(instance.spec_id)
+            if instance.goal == "run" and spec.backoff != base.backoff:  # This restarts nothing.
+                spec = replace(spec, backoff=base.backoff)
+                self.instances.declare(instance.name, spec, stateful.group)
         for index in step.starts:
             member = stateful.members[index]
             assert member.address is not None
-            version = f"{self._version(stateful, base)}.{member.restarts}"
+            version = f"{self._version(stateful)}.{member.restarts}"
             spec = specs.member_spec(base, member.address, version)
             self.instances.declare(stateful.instance_name(index), spec, stateful.group)
             stateful = with_member(stateful, index, version=version, is_proven=False)
@@ -166,11 +171,12 @@ class StatefulSets:
             del self.records[stateful.id]
             self.on_change(stateful.id)
 
-    def _version(self, stateful: StatefulSet, base: InstanceSpec) -> str:
+    def _version(self, stateful: StatefulSet) -> str:
+        if not stateful.definition.restart_on_member_change:
+            return stateful.revision
         watched = [stateful, *self._dependencies(stateful)]
-        addresses = [[member.address for member in each.active] for each in watched]
-        restarts = stateful.definition.restart_on_member_change
-        return specs.version_of(base, addresses if restarts else None)
+        addresses = [member.address for each in watched for member in each.active if member.address]
+        return f"{stateful.revision}.{specs.digest(addresses)}"
 
     def _state(self, stateful: StatefulSet, index: int, version: str) -> MemberState:
         member, instance = stateful.members[index], self.instance_of(stateful, index)

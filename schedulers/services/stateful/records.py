@@ -56,6 +56,7 @@ class StatefulSet(Record, frozen=True):
     """A definition and its members. Members beyond `instances` are stopped and keep their data."""
 
     definition: SetDefinition
+    revision: str  # It changes with the definition's tasks, but not with a release of Quorate.
     members: tuple[Member, ...] = ()
     run: Run | None = None  # The latest command.
     is_forced: bool = False  # The running update restarts members that are not ready at once.

@@ -16,7 +16,6 @@ from schedulers.services.stateful.records import Address
 from schedulers.services.translation.app import translate_app
 from schedulers.services.translation.task_parts import nanoseconds
 
-PLACEHOLDER_VERSION = "placeholder"
 PLACEHOLDER_COMMAND = "exec sleep 2147483647"
 
 
@@ -49,7 +48,8 @@ def placeholder_spec(definition: SetDefinition, roles: Sequence[str]) -> Instanc
         readiness_checks=(),
         task_kill_grace_period_seconds=1,
     )
-    return replace(base_spec(idle, roles), version=PLACEHOLDER_VERSION)
+    spec = base_spec(idle, roles)
+    return replace(spec, version=spec.digest())
 
 
 def member_spec(spec: InstanceSpec, address: Address, version: str) -> InstanceSpec:
@@ -58,9 +58,14 @@ def member_spec(spec: InstanceSpec, address: Address, version: str) -> InstanceS
     return replace(spec, ports=ports, version=version)
 
 
-def version_of(spec: InstanceSpec, addresses: object) -> str:
-    """Return a hash of everything whose change restarts the members."""
-    content = msgspec.msgpack.encode((spec.tasks, addresses), order="deterministic")
+def revision_of(spec: InstanceSpec) -> str:
+    """Return a hash of the parts of a base spec whose change restarts the members."""
+    return digest((spec.tasks, spec.ports))
+
+
+def digest(value: object) -> str:
+    """Return a short hash of a value that can be stored."""
+    content = msgspec.msgpack.encode(value, order="deterministic")
     return hashlib.sha256(content).hexdigest()[:12]
 
 

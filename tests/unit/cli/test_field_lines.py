@@ -5,7 +5,7 @@ import pytest
 from quorate.cli.commands.frameworks.definitions import read_definition
 
 FILES = {
-    "list.yaml": "# Two sets\n- &a\n  id: a\n  checks:\n    - path: /\n    - port: 1\n- <<: *a\n  id: b\n",
+    "list.yaml": "#\n- &a\n  id: a\n  checks:\n  - path: /\n  - port: 1\n- <<: *a\n  id: b\n",
     "documents.yaml": "---\nid: a\n---\n---\nid: b\nmem: 1\n",
     "tabs.json": '{\n\t"id": "a",\n\t"checks": [\n\t\t{},\n\t\t{"port": 1}\n\t]\n}',
     "tables.toml": (

@@ -1,4 +1,4 @@
-"""`write SERVERS FILE` produces numbers and logs the acknowledged ones. `read SERVERS` prints all."""
+"""`write SERVERS FILE` stores numbers and logs each acknowledged one. `read SERVERS` lists them."""
 
 import itertools
 import sys

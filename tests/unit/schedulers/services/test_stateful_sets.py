@@ -167,6 +167,18 @@ async def test_bad_update_stops_at_one_member_and_the_old_definition_repairs_it(
 
 
 @scenario(agents=3)
+async def test_settings_that_do_not_change_the_task_restart_nothing(cluster):
+    api = await deployed(cluster)
+    before = members(cluster)
+    await api.call("POST", SETS, set_of(quorum=1, commands=[], backoffSeconds=100))
+    await asyncio.sleep(10)
+    assert members(cluster) == before
+    before["db-0"].exit(1)
+    await asyncio.sleep(50)
+    assert "db-0" not in members(cluster)
+
+
+@scenario(agents=3)
 async def test_force_updates_a_set_that_has_lost_its_quorum(cluster):
     api = await deployed(cluster, backoffSeconds=3600, maxLaunchDelaySeconds=3600)
     for name in ("db-0", "db-1"):
