@@ -116,7 +116,7 @@ class Mirror:
         """Follow the log until cancelled, and start again from a snapshot after a gap."""
         while True:
             try:
-                await self._follow(await self._connections.local())
+                await self._follow()
             except (QuorateError, CommandError, Compacted) as error:
                 reason = str(error) or "it was compacted during the read"
                 text = f"the gateway cannot read its master's log: {reason}"
@@ -125,9 +125,12 @@ class Mirror:
                 self.error = text
                 await asyncio.sleep(RETRY_S)
 
-    async def _follow(self, client: OperatorClient) -> None:
-        replay = self._replay if self.index else await load_snapshot(client)
+    async def _follow(self) -> None:
+        replay = self._replay
+        if not self.index:
+            replay = await load_snapshot(await self._connections.local())
         while True:
+            client = await self._connections.local()  # The pool closes a client that looks idle.
             wait_ns = 0 if self.error else WAIT_NS
             request = ReadEntries(first=replay.index + 1, last=INDEX_MAX, wait_ns=wait_ns)
             part = await client.ask(request)
