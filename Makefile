@@ -4,7 +4,7 @@ SHELL := /bin/bash
 PYTHON ?= python3.11
 VENV := .venv
 BIN := $(VENV)/bin
-CODE := quorate protocol rlog master agent schedulers observability tests
+CODE := quorate protocol rlog master agent schedulers observability examples/frameworks tests
 # Cached bytecode shortens the start of each process by a quarter.
 export PYTHONDONTWRITEBYTECODE :=
 # Three workers keep two cores busy. Slow test files run first, and a hanging test ends the run.

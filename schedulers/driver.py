@@ -337,6 +337,7 @@ class Driver:
         self._updates = UpdateTracker(self._callbacks, self._send_best_effort, self._end)
         self._refusals: dict[str, tuple[str, str]] = {}
         self._is_stopping = False
+        self._stop_error: Exception | None = None
         self._ended: asyncio.Future[None] | None = None
 
     @property
@@ -381,16 +382,17 @@ class Driver:
         self._call(Leave(0))
         asyncio.get_running_loop().call_later(STOP_S_MAX, self._end)
 
-    def stop(self, *, failover: bool = False) -> None:
+    def stop(self, *, failover: bool = False, error: Exception | None = None) -> None:
         """Stop the driver. Further calls of this method have no effect.
 
         By default the driver removes the framework and kills its tasks. `run` returns when the
         masters have committed this, or after 10 seconds. With `failover=True`, `run` returns at
-        once, and another scheduler can take over the framework within the failover timeout.
+        once, and another scheduler can take over the framework within the failover timeout. If
+        `error` is given, `run` raises it instead of returning.
         """
         if self._is_stopping:
             return
-        self._is_stopping = True
+        self._is_stopping, self._stop_error = True, error
         if failover or (self._peer is None and not self.framework_id):
             self._end()
             return
@@ -816,6 +818,7 @@ class Driver:
         self._is_stopping = True
         if self._ended is None or self._ended.done():
             return
+        error = self._stop_error if error is None else error
         if error is None:
             self._ended.set_result(None)
         else:
