@@ -12,6 +12,7 @@ from protocol.model.access import DENIED
 from protocol.model.task import is_ended
 from schedulers.driver import Driver, Scheduler
 from schedulers.matching import Demand, explain_shortage, match_offers, want_all
+from schedulers.refusals import is_transient
 from schedulers.run.job import Job
 
 if TYPE_CHECKING:  # Only durable jobs need this import, which slows start-up.
@@ -19,18 +20,6 @@ if TYPE_CHECKING:  # Only durable jobs need this import, which slows start-up.
 
 REFUSE_S = 5.0  # An offer that is too small now may be large enough after this time.
 REFUSE_LEFT_S = 3600.0  # The decline filter once all instances are placed.
-# After these refusals the instance is placed again. Any other refusal would recur.
-TRANSIENT_REASONS = frozenset(
-    {
-        "UNKNOWN_OFFER",
-        "OFFER_TAKEN",
-        "LOST_OFFER",
-        "OVERLOADED",
-        "AGENT_NOT_LINKED",
-        "UNKNOWN_AGENT",
-        "INTERNAL",
-    }
-)
 DEPOSED = frozenset({"REPLACED", "FENCED"})
 TASKS_PER_CALL_MAX = 1000  # The masters' limit on the tasks in one call.
 SIGKILL = 9
@@ -174,7 +163,7 @@ class JobScheduler(Scheduler):
         if self._is_killing:
             self.waiting.clear()
             self._check_end()
-        elif reason in TRANSIENT_REASONS:
+        elif is_transient(reason):
             self._request(driver)
             driver.revive()
         else:

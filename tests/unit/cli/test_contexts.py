@@ -81,6 +81,24 @@ def test_framework_uses_the_context_only_if_it_names_neither_masters_nor_credent
         assert (found.masters, found.credentials.is_insecure) == (DEFAULT_MASTERS, True)
 
 
+@pytest.mark.parametrize(
+    ("variables", "masters", "owner"),
+    [
+        ({}, PRODUCTION.masters, PRODUCTION),
+        ({"QUORATE_MASTERS": "c:1"}, STAGING.masters, STAGING),
+        ({"QUORATE_MASTERS": "d:1"}, ("d:1",), None),
+        ({"QUORATE_MASTERS": "d:1", "QUORATE_CREDENTIALS": STAGING}, ("d:1",), STAGING),
+        ({"QUORATE_CREDENTIALS": STAGING}, PRODUCTION.masters, STAGING),
+    ],
+)
+def test_framework_from_the_environment_prefers_variables_to_contexts(variables, masters, owner):
+    os.environ.update({key: getattr(its, "credentials", its) for key, its in variables.items()})
+    found = Framework.from_environment("f", roles=("web",))
+    assert (found.addresses, found.roles) == (masters, ("web",))
+    assert found.credentials.secret_of("web-team") == (owner and f"secret-of-{owner.name}")
+    assert Framework.from_environment("f", masters="e:1").credentials.is_insecure
+
+
 def test_only_the_owner_can_read_a_context():
     path = Path(PRODUCTION.credentials)
     assert [stat.S_IMODE(each.stat().st_mode) for each in (path.parent, path)] == [0o700, 0o600]
