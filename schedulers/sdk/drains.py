@@ -15,6 +15,11 @@ class Drains:
         self._offers: dict[str, InverseOffer] = {}
         self._listed: set[str] = set()  # The tasks that conflict with a booking.
 
+    @property
+    def is_active(self) -> bool:
+        """Whether an inverse offer is open."""
+        return bool(self._offers)
+
     def is_draining(self, instance: Instance) -> bool:
         """Return whether the instance should move. One with volumes cannot."""
         launch = instance.launch

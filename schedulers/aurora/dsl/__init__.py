@@ -1,0 +1,1 @@
+"""Evaluate `.aurora` files. They are Python programs, so only the client imports this package."""
