@@ -28,6 +28,7 @@ COMMANDS = {
     ),
     "cron": _entry("cron.commands:app", WORK, "Run jobs on a schedule or after other jobs."),
     "batch": _entry("batch.commands:app", WORK, "Queue jobs and share the cluster between users."),
+    "aurora": _entry("aurora.commands:app", WORK, "Run the jobs in .aurora files."),
     "elastic": _entry("elastic.commands:app", WORK, "Run YARN, Dask and build agents on demand."),
     "spark-submit": _entry("spark:app", WORK, "Run a Spark application and wait for it."),
     "mpirun": _entry("mpi.commands:app", WORK, "Run an MPI program in the cluster."),
