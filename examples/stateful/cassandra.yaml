@@ -16,7 +16,8 @@ mem: 1536
 resourceLimits: {cpus: unlimited}
 env:
   CASSANDRA_HOME: /opt/cassandra
-  JAVA_OPTS: -Xmx512m
+  JAVA_OPTS: -Xmx512m -XX:+ExitOnOutOfMemoryError
+  SETTINGS: ""  # More lines for cassandra.yaml.
 portDefinitions:
   - {name: cql}  # Some drivers need the same port on all nodes. For them, add `port: 9042`.
   - {name: storage}
@@ -53,6 +54,7 @@ cmd: |
   seed_provider:
     - class_name: org.apache.cassandra.locator.SimpleSeedProvider
       parameters: [{seeds: "$seeds"}]
+  $SETTINGS
   END
   cat > logback.xml <<END
   <configuration>

@@ -19,6 +19,7 @@ env:
   KAFKA_HOME: /opt/kafka
   CLUSTER_ID: cXVvcmF0ZS1leGFtcGxlMQ  # `kafka-storage.sh random-uuid` makes another one.
   JAVA_OPTS: -Xmx384m
+  SETTINGS: ""  # More lines for server.properties.
 portDefinitions:
   - {name: client}
   - {name: controller}
@@ -46,6 +47,7 @@ cmd: |
   default.replication.factor=3
   min.insync.replicas=2
   log.cleaner.dedupe.buffer.size=16777216
+  $SETTINGS
   END
   cat > log4j.properties <<END
   log4j.rootLogger=INFO,out

@@ -67,6 +67,7 @@
   env: &settings
     STORM_HOME: /opt/storm
     JAVA_OPTS: -Xmx256m  # for the daemons and the workers
+    SETTINGS: ""  # More lines for storm.yaml.
   portDefinitions: [{name: thrift}]
   container: &volume
     volumes:
@@ -96,6 +97,7 @@
     storm.metricstore.rocksdb.location: "$PWD/data/metrics"
     worker.childopts: "$JAVA_OPTS"
     topology.worker.logwriter.childopts: "$JAVA_OPTS -Xmx32m"
+    $SETTINGS
     END
     daemon=org.apache.storm.daemon.nimbus.Nimbus
     if [ -n "$PORT_WORKER1" ]; then

@@ -3,9 +3,9 @@
 Definitions are stored, so a field is never renamed and a new field has a default.
 """
 
-from typing import Annotated, Literal
+import re
+from typing import Literal
 
-from msgspec import Meta
 from msgspec.structs import asdict, replace
 
 from schedulers.services.definitions.app import App
@@ -19,6 +19,7 @@ from schedulers.services.translation.labels import PREFIX
 MEMBERS_MAX = 100  # Every member's environment lists all members.
 SETS_MAX = 100  # in one request
 DEPENDENCIES_MAX = 8
+_COMMAND_NAME = re.compile(r"[A-Za-z0-9][-_A-Za-z0-9]{0,62}")
 # The fields of an app that have no meaning for a set, with the remedy.
 REFUSED = {
     "upgradeStrategy": "members restart one at a time; use quorum",
@@ -31,7 +32,7 @@ REFUSED = {
 class Command(Part, frozen=True):
     """A maintenance command, which runs as a task on one member's agent at a time."""
 
-    name: Annotated[str, Meta(pattern=r"^[a-z0-9][-a-z0-9]{0,62}\Z")]
+    name: str
     cmd: str
     cpus: Amount = 0.1
     mem: Amount = 256
@@ -100,6 +101,9 @@ def _read_set(fields: Json) -> SetDefinition:
         raise Invalid(f"/labels/{label[:80]}", f"the {PREFIX}* labels apply only to services")
     names: set[str] = set()
     for index, command in enumerate(definition.commands):
+        if not _COMMAND_NAME.fullmatch(command.name):
+            reason = "use up to 63 ASCII letters, digits, hyphens and underscores"
+            raise Invalid(f"/commands({index})/name", f"{reason}, starting with a letter or digit")
         if command.name in names:
             raise Invalid(f"/commands({index})/name", f"{command.name} is defined twice")
         names.add(command.name)

@@ -9,7 +9,10 @@ import time
 from contextlib import contextmanager
 from pathlib import Path
 
+from quorate.cli.commands.frameworks.client import SchedulerClient
 from quorate.cli.commands.frameworks.definitions import load_definition
+from quorate.cli.commands.frameworks.options import SchedulerTarget
+from quorate.cli.commands.stateful.paths import set_path
 from quorate.cli.dev.processes import Child, free_ports, stop_all
 from tests.support.secure_cluster import secure_cluster
 from tests.support.stateful_systems import SMALL_JVM
@@ -41,6 +44,12 @@ def await_more(path, count=20):
 class Sets:
     def __init__(self, cluster):
         self.cluster, self.directory, self.clients = cluster, cluster.embedded.directory, []
+        target = cluster.embedded.target
+        masters = ",".join(target.masters)
+        # Polling through the command would start a process each time.
+        self._client = SchedulerClient(
+            SchedulerTarget("service", "services", "", masters, target.credentials)
+        )
 
     def do(self, *arguments, status=0):
         ran = subprocess.run(
@@ -66,7 +75,7 @@ class Sets:
         self.do("apply", path)
 
     def members(self, name):
-        return json.loads(self.do("status", name, "-o", "json"))["members"]
+        return self._client.get(set_path(name))["members"]
 
     def addresses(self, name, port):
         return ",".join(f"{each['host']}:{each['ports'][port]}" for each in self.members(name))

@@ -11,6 +11,28 @@ from tests.support import stateful_systems as systems
 
 pytestmark = pytest.mark.long
 
+# On a busy machine, the systems' own timeouts would take slow members for dead ones.
+KAFKA_SETTINGS = """
+controller.quorum.election.timeout.ms=5000
+controller.quorum.fetch.timeout.ms=10000
+controller.quorum.request.timeout.ms=10000
+initial.broker.registration.timeout.ms=300000
+"""
+CASSANDRA_SETTINGS = """
+request_timeout: 60s
+range_request_timeout: 60s
+read_request_timeout: 30s
+write_request_timeout: 30s
+"""
+STORM_SETTINGS = """
+storm.zookeeper.session.timeout: 40000
+storm.zookeeper.connection.timeout: 40000
+supervisor.worker.start.timeout.secs: 400
+supervisor.worker.timeout.secs: 90
+nimbus.task.launch.secs: 400
+nimbus.task.timeout.secs: 90
+"""
+
 
 # These fixtures come before `sets`, because its private network cannot reach the registries.
 @pytest.fixture
@@ -55,7 +77,7 @@ def disturb(sets, name, acknowledged):
 
 def test_kafka_keeps_every_acknowledged_message(kafka, sets, tmp_path):
     (home, client), acknowledged = kafka, tmp_path / "acknowledged"
-    sets.apply_example("kafka.yaml", KAFKA_HOME=home)
+    sets.apply_example("kafka.yaml", KAFKA_HOME=home, SETTINGS=KAFKA_SETTINGS)
     topics = ("run", "kafka", "topics", "--member", 0, "--")
     assert "Created topic numbers" in sets.do(*topics, "--create", "--topic", "numbers")
     writer = sets.start_client(*client, "write", sets.addresses("kafka", "client"), acknowledged)
@@ -72,8 +94,13 @@ def test_kafka_keeps_every_acknowledged_message(kafka, sets, tmp_path):
 
 def test_cassandra_keeps_every_acknowledged_row(cassandra, sets, tmp_path):
     (home, client), acknowledged = cassandra, tmp_path / "acknowledged"
-    shorter_waits = "-Dcassandra.ring_delay_ms=10000 -Dcassandra.broadcast_interval_ms=5000"
-    sets.apply_example("cassandra.yaml", shorter_waits, CASSANDRA_HOME=home)
+    shorter_waits = (
+        "-Dcassandra.ring_delay_ms=10000 -Dcassandra.broadcast_interval_ms=5000 "
+        "-Dcassandra.skip_wait_for_gossip_to_settle=0"
+    )
+    sets.apply_example(
+        "cassandra.yaml", shorter_waits, CASSANDRA_HOME=home, SETTINGS=CASSANDRA_SETTINGS
+    )
     sets.run_client(*client, "create", sets.addresses("cassandra", "cql"))
     writer = sets.start_client(*client, "write", sets.addresses("cassandra", "cql"), acknowledged)
     disturb(sets, "cassandra", acknowledged)
@@ -93,7 +120,9 @@ def test_storm_topology_survives_a_killed_supervisor(storm, shared_directory, se
     acknowledged = shared_directory / "acknowledged"
     acknowledged.touch()
     acknowledged.chmod(0o666)
-    sets.apply_example("storm.yaml", STORM_HOME=home, ZOOKEEPER_HOME=zookeeper_home)
+    sets.apply_example(
+        "storm.yaml", STORM_HOME=home, ZOOKEEPER_HOME=zookeeper_home, SETTINGS=STORM_SETTINGS
+    )
     [nimbus] = sets.members("storm/nimbus")
     (sets.directory / "storm.yaml").write_text(
         f"nimbus.seeds: [{nimbus['host']}]\nnimbus.thrift.port: {nimbus['ports']['thrift']}\n"

@@ -287,6 +287,7 @@ async def test_bad_definitions_name_the_field_and_change_nothing(cluster):
         (set_of(portDefinitions=[{"name": "other"}]), "portDefinitions", "cannot change"),
         (set_of(role="other"), "role", "add one with --role"),
         (set_of(commands=[{"name": "a", "cmd": " "}]), "commands(0)/cmd", "is empty"),
+        (set_of(commands=[{"name": "a b", "cmd": "true"}]), "commands(0)/name", "ASCII letters"),
         (set_of(commands=COMMANDS[:1] * 2), "commands(1)/name", "defined twice"),
         (set_of(dependencies=["absent"]), "dependencies(0)", "does not exist"),
         (set_of(dependencies=["db"]), "dependencies", "cycle"),
