@@ -20,6 +20,7 @@ PART_BYTES = 128 << 10  # half of the largest record that a space accepts
 SNAPSHOT_AFTER_BYTES = 1 << 20  # of compressed records
 SNAPSHOT_AFTER_RECORDS = 2000  # bounds the replay at a takeover
 FULL_BYTES = 5 << 20  # a space of 16 MiB must hold two snapshots and the journal
+FREED_BYTES = 64 << 10  # A full store measures its size again after deletions of this much.
 # The first byte of a record. A large commit has several parts, and counts only with its last.
 WHOLE, FIRST, MIDDLE, LAST = b"W", b"F", b"M", b"L"
 
@@ -81,6 +82,7 @@ class Store:
         self._has_work = asyncio.Event()
         self._error: BaseException | None = None
         self._snapshot_bytes = self._journal_bytes = self._journal_records = 0
+        self._freed_bytes = 0
 
     @property
     def is_full(self) -> bool:
@@ -173,6 +175,7 @@ class Store:
                 if (
                     self._journal_bytes > SNAPSHOT_AFTER_BYTES
                     or self._journal_records > SNAPSHOT_AFTER_RECORDS
+                    or (self.is_full and self._freed_bytes > FREED_BYTES)
                 ):
                     await self._take_snapshot()
         finally:
@@ -207,7 +210,7 @@ class Store:
         for table, key, value in changes:
             rows = self._committed.setdefault(table, {})
             if value is None:
-                rows.pop(key, None)
+                self._freed_bytes += len(rows.pop(key, b""))
             else:
                 rows[key] = value
 
@@ -218,6 +221,7 @@ class Store:
         if position > previous and await self._snapshots.save(position, content, version):
             await self._writer.truncate(position)
         self._snapshot_bytes, self._journal_bytes, self._journal_records = len(content), 0, 0
+        self._freed_bytes = 0
 
 
 class LeadershipLostError(Unavailable):
