@@ -53,7 +53,7 @@ def choose_victims(need: Need, host: Host, candidates: Iterable[Victim]) -> list
     """Return victims that make room on a host, lowest rank first, or none if that is impossible."""
 
     def rank(victim: Victim) -> tuple[bool, int, float]:
-        size = dominant_share(victim.spec.resources, host.total)
+        size, _ = dominant_share(victim.spec.resources, host.total)
         return victim.job.effective_tier == "preferred", victim.spec.tasks[0].priority, -size
 
     def fits(victims: Iterable[Victim]) -> bool:

@@ -125,7 +125,11 @@ def _plan(job: Job, ports: dict[str, int]) -> Plan:
     is_checked = check.health_checker.shell is not None or "health" in names
     is_called = lifecycle.http is not None and lifecycle.http.port in names
     return Plan(
-        job.task, ports, check if is_checked else None, lifecycle.http if is_called else None
+        job.task,
+        ports,
+        check if is_checked else None,
+        lifecycle.http if is_called else None,
+        containers.sandbox_links(job),
     )
 
 

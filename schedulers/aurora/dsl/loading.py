@@ -24,7 +24,7 @@ UNUSED_FIELDS = ("task.name", "task_links")  # Their templates need no values.
 TEMPLATE_ERRORS = (MustacheParser.Error, ValueError, TypeError, RecursionError, Ref.InvalidRefError)
 _IMAGE = re.compile(r"\{\{docker\.image\[([^\]]+)\]\[([^\]]+)\]\}\}")
 _LATE_FIELD = re.compile(r".*\.(cmdline|shell_command|endpoint|expected_response)|container.*value")
-_LAST_PART = re.compile(r"(\.[^.\[]*|\[[^\[]*|^[^.\[]*)$")
+_LAST_PART = re.compile(r"(\.[^.\[]*|\[[^.\[]*|^[^.\[]*)$")
 
 
 @dataclass(frozen=True, slots=True)

@@ -140,3 +140,4 @@ class Plan(Section, frozen=True):
     ports: dict[str, int]
     health: HealthCheck | None = None
     lifecycle: HttpLifecycle | None = None
+    links: dict[str, str] = msgspec.field(default_factory=dict)  # targets, by path in the sandbox

@@ -136,4 +136,7 @@ def main() -> int:
     plan = msgspec.json.decode(os.environ.pop(plans.PLAN_VARIABLE), type=plans.Plan)
     os.environ.pop("__PYVENV_LAUNCHER__", None)  # It would redirect a process's own Python.
     os.chdir(os.environ["QUORATE_SANDBOX"])
+    for path, target in plan.links.items():
+        os.makedirs(os.path.dirname(path) or ".", exist_ok=True)
+        os.symlink(target, path)
     return Runner(plan).run()
