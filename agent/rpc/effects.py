@@ -79,7 +79,7 @@ class EffectRunner:
         self._containerizer = containerizer
         self._paths = paths
         self._hooks = hooks
-        self.check_runner = CheckRunner(containerizer, hooks)
+        self.check_runner = CheckRunner(containerizer, hooks, self._find_host)
         self._starts: dict[int, PendingLaunch] = {}
         self._executor_resizes: dict[
             int, bool
@@ -88,6 +88,9 @@ class EffectRunner:
         self._cleanup_pool = ThreadPoolExecutor(CLEANUP_THREADS, "clear")
         self._tasks: set[asyncio.Task[object]] = set()
         self._is_stopping = False
+
+    def _find_host(self) -> str:
+        return self._starter.find_host()  # The agent replaces this function after construction.
 
     def perform(self, effect: Effect) -> None:
         """Start an effect without blocking."""

@@ -5,7 +5,9 @@ import errno
 import os
 import socket
 import ssl
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from typing import Any
 from weakref import WeakValueDictionary
 
 import structlog
@@ -40,11 +42,17 @@ class CheckRunner:
     """Runs checks. A result is an error message, or "" if the check passed.
 
     Checks wait until the owner calls `open`. During recovery, a healthy task whose container is not
-    adopted yet would otherwise fail them.
+    adopted yet would otherwise fail them. `find_host` returns the agent's advertised host.
     """
 
-    def __init__(self, containerizer: Containerizer, hooks: AgentHooks) -> None:
+    def __init__(
+        self,
+        containerizer: Containerizer,
+        hooks: AgentHooks,
+        find_host: Callable[[], str] = lambda: LOOPBACK,
+    ) -> None:
         self._containerizer = containerizer
+        self._find_host = find_host
         self._hooks = hooks
         self._opened = asyncio.Event()
         self._running: set[tuple[int, int]] = set()
@@ -113,18 +121,42 @@ class CheckRunner:
         port = check.port or _first_port(record)
         if not port:
             return "the task has no port"
-        loop = asyncio.get_running_loop()
-        connection = await loop.run_in_executor(self._thread, open_socket, record.newest.pid)
+        loop, pid = asyncio.get_running_loop(), record.newest.pid
+        connection = await loop.run_in_executor(self._thread, open_socket, pid)
         async with asyncio.timeout(timeout_s):
             try:
-                await loop.sock_connect(connection, (LOOPBACK, port))
-            except BaseException:
-                connection.close()
-                raise
+                await _connect(connection, (LOOPBACK, port))
+            except ConnectionRefusedError:
+                if (advertised := await self._connect_advertised(pid, port)) is None:
+                    raise
+                connection = advertised
             if check.kind is not CheckKind.TCP:
                 return await self._check_http(connection, check, port)
         connection.close()
         return ""
+
+    async def _connect_advertised(self, pid: int, port: int) -> socket.socket | None:
+        """Connect to a task that listens only on the agent's advertised host, or return None.
+
+        Only addresses in the task's own network are tried, so a check never leaves the machine.
+        """
+        loop, host = asyncio.get_running_loop(), self._find_host()
+        if host == LOOPBACK:
+            return None
+        try:
+            found = await loop.getaddrinfo(host, port, type=socket.SOCK_STREAM)
+        except socket.gaierror:
+            return None
+        for family, *_, address in found:
+            try:
+                connection = await loop.run_in_executor(self._thread, open_socket, pid, family)
+                if _bind_or_close(connection, address):
+                    await _connect(connection, address)
+                    return connection
+            except OSError as error:
+                if error.errno in EXHAUSTION_ERRNOS:
+                    raise
+        return None
 
     async def _check_command(self, record: TaskRecord, check: Check, timeout_s: float) -> str:
         """Run a command check. Its timeout starts when the command starts."""
@@ -197,26 +229,46 @@ class OutputTail:
             asyncio.get_running_loop().remove_reader(output)
 
 
-def open_socket(pid: int) -> socket.socket:
+def open_socket(pid: int, family: int = socket.AF_INET) -> socket.socket:
     """Create a socket in the network namespace of a process. Any thread may use the socket.
 
     Raises: OSError.
     """
     ours, theirs = (os.stat(f"/proc/{each}/ns/net").st_ino for each in ("self", pid))
     if ours == theirs:
-        return _make_socket()
+        return _make_socket(family)
     with open("/proc/thread-self/ns/net") as back, open(f"/proc/{pid}/ns/net") as inside:
         join_namespaces(inside.fileno(), CLONE_NEWNET)  # Affects only this thread.
         try:
-            return _make_socket()
+            return _make_socket(family)
         finally:
             join_namespaces(back.fileno(), CLONE_NEWNET)
 
 
-def _make_socket() -> socket.socket:
-    connection = socket.socket(socket.AF_INET, socket.SOCK_STREAM | socket.SOCK_CLOEXEC)
+def _make_socket(family: int) -> socket.socket:
+    connection = socket.socket(family, socket.SOCK_STREAM | socket.SOCK_CLOEXEC)
     connection.setblocking(False)
     return connection
+
+
+def _bind_or_close(connection: socket.socket, address: tuple[Any, ...]) -> bool:
+    """Make the address's host the socket's source. That fails unless the host is local."""
+    try:
+        connection.setsockopt(socket.IPPROTO_IP, socket.IP_BIND_ADDRESS_NO_PORT, 1)
+        connection.bind((address[0], 0, *address[2:]))
+    except OSError:
+        connection.close()
+        return False
+    return True
+
+
+async def _connect(connection: socket.socket, address: tuple[Any, ...]) -> None:
+    """Connect the socket, or close it. Raises: OSError."""
+    try:
+        await asyncio.get_running_loop().sock_connect(connection, address)
+    except BaseException:
+        connection.close()
+        raise
 
 
 def _first_port(record: TaskRecord) -> int:

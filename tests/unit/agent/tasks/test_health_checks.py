@@ -50,10 +50,38 @@ def record_of(*checks: Check) -> TaskRecord:
     return life.state.tasks[1]
 
 
-def make_check_runner(work_dir: Path) -> CheckRunner:
-    return CheckRunner(
-        NativeContainerizer(str(work_dir), time.time_ns, "process"), NullAgentHooks()
-    )
+def make_check_runner(work_dir: Path, host: str = "127.0.0.1") -> CheckRunner:
+    containerizer = NativeContainerizer(str(work_dir), time.time_ns, "process")
+    return CheckRunner(containerizer, NullAgentHooks(), lambda: host)
+
+
+@pytest.mark.parametrize("kind", [CheckKind.TCP, CheckKind.HTTP])
+@pytest.mark.parametrize(
+    ("listening", "advertised", "passes"),
+    [
+        ("127.0.0.1", "127.0.0.2", True),
+        ("127.0.0.2", "127.0.0.2", True),
+        ("127.0.0.3", "127.0.0.2", False),
+        ("127.0.0.2", "127.0.0.1", False),
+    ],
+)
+def test_a_port_check_tries_loopback_and_then_the_advertised_host(
+    tmp_path, kind, listening, advertised, passes
+):
+    async def answer(reader, writer):
+        await reader.read(4096)
+        writer.write(b"HTTP/1.1 200 OK\r\n\r\n")
+        writer.close()
+
+    async def check():
+        async with await asyncio.start_server(answer, listening, 0) as server:
+            check_runner = make_check_runner(tmp_path, advertised)
+            check_runner.open()
+            port = server.sockets[0].getsockname()[1]
+            return await check_runner.run(record_of(Check(kind, port=port)), 0)
+
+    error = asyncio.run(check())
+    assert error == "" if passes else "127.0.0.1" in error
 
 
 def test_questions_wait_until_containers_are_taken_back(tmp_path: Path) -> None:
