@@ -1,10 +1,12 @@
 """Refuse clusters and nodes that can never run, before anything is stored."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from typing import Any
 
 from protocol.messages.values import Constraint
+from protocol.model.ranges import merge_ranges
+from protocol.resources import Resources, format_resources
 from schedulers.elastic.adapters.adapter import Adapter, AdapterError
 from schedulers.elastic.definition import Definition, read_constraints, require_profile
 from schedulers.elastic.policy.scaling import explain_no_agent
@@ -37,9 +39,28 @@ def check_cluster(
     except (AdapterError, ValueError) as error:
         raise HttpError(400, str(error)) from None
     state = ClusterState(definition, constraints=read_constraints(definition.constraints))
-    if hosts and not state.suitable(hosts, head.size):
+    if not hosts:
+        return
+    if not (suitable := state.suitable(hosts, head.size)):
         text = f"the head needs {head.size}, and no suitable agent is that large"
         raise HttpError(400, text, field="settings")
+    _check_fixed_ports(head.fixed_ports.values(), suitable)
+
+
+def _check_fixed_ports(numbers: Iterable[int], hosts: Sequence[Host]) -> None:
+    """Raises: HttpError unless one host has all of the ports. A number of 0 is any port."""
+    spans = merge_ranges((each, each) for each in numbers if each)
+    wanted = Resources(ranges={"ports": spans} if spans else {})
+    if any(host.total.contains(wanted) for host in hosts):
+        return
+    ports = hosts[0].total.ranges.get("ports")
+    available = format_resources(Resources(ranges={"ports": ports})) if ports else "no ports"
+    text = (
+        f"the head needs {format_resources(wanted)}, but agent {hosts[0].hostname} has {available} "
+        "and no other suitable agent has them either; omit the fixed ports, choose others, or add "
+        "them to an agent's resources"
+    )
+    raise HttpError(400, text, field="settings")
 
 
 def check_node(

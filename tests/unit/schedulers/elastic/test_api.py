@@ -26,6 +26,8 @@ REFUSED = [
     ({"constraints": "rack=r9"}, "no agent meets the constraints"),
     ({"constraints": ["rack LIKE ("]}, "constraints[0]: "),
     ({"settings": {"scheduler": {"mem": 10**6}}}, "settings: the head needs"),
+    ({"settings": {"port": 8786}}, "needs ports:[8786-8786], but agent a1 has ports:[31000-"),
+    ({"kind": "yarn", "settings": {"ports": {"web": 8088}}}, "the head needs ports:[8088-8088]"),
     ({"kind": "jenkins", "settings": JENKINS | {"url": "ci"}}, "url must be the server's address"),
     ({"kind": "jenkins", "settings": JENKINS | {"labels": {"x": "y"}}}, "there is no profile 'x'"),
 ]
