@@ -38,7 +38,7 @@ class MpiRunner:
         warn: Callable[[str], None],
     ) -> None:
         """Raises: ValueError if an address or the credentials are not valid."""
-        self._framework, self._stdin, self._warn = framework, stdin, warn
+        self._job, self._framework, self._stdin, self._warn = job, framework, stdin, warn
         self._scheduler = MpiScheduler(job, self)
         self._driver = Driver(framework, self._scheduler)
         self._output, self._input = TaskOutput(framework, warn), TaskInput(framework)
@@ -117,7 +117,7 @@ class MpiRunner:
             return bool(self._statuses)
 
         if text := await watch_wait(
-            self._framework, self._driver, is_launched, timeout_s, self._warn
+            self._job, self._framework, self._driver, is_launched, timeout_s, self._warn
         ):
             self.abort(text)
 

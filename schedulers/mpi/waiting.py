@@ -3,17 +3,19 @@
 import asyncio
 from collections.abc import Callable
 
+from protocol.constraints import format_constraint
 from schedulers.driver import Driver
 from schedulers.identity import Framework
+from schedulers.mpi.job import MpiJob
 from schedulers.task_io.queries import find_findings, identify_reader
 
 POLL_S = 1.0
 QUIET_S = 3.0  # A healthy cluster with room starts a job within this time.
 REPEAT_S = 60.0  # The interval between repetitions of a message.
-SMALLER = "lower -n, --per-agent, --cpus or --mem; `quorate agent list` shows the agents"
 
 
 async def watch_wait(
+    job: MpiJob,
     framework: Framework,
     driver: Driver,
     is_launched: Callable[[], bool],
@@ -35,7 +37,7 @@ async def watch_wait(
             return ""
         too_large = findings.get("GANG_TOO_LARGE")
         if too_large and not timeout_s:
-            return f"the job can never fit: {too_large}; {SMALLER}"
+            return f"the job can never fit: {too_large}; {_remedy(job)}"
         reason = too_large or findings.get("QUOTA_BLOCKS") or findings.get("GANG_WAITING", "")
         reason = reason if driver.is_subscribed else _explain_masters(framework, driver)
         waited_s = loop.time() - started_s
@@ -45,6 +47,13 @@ async def watch_wait(
         if reason and waited_s >= QUIET_S and is_due:
             reported, reported_s = reason, waited_s
             warn(f"waiting {waited_s:.0f} s: {reason}")
+
+
+def _remedy(job: MpiJob) -> str:
+    remedy = "lower -n, --per-agent, --cpus or --mem"
+    if rules := ", ".join(map(format_constraint, job.rank.constraints)):
+        remedy = f"it may use only agents with {rules}; change --hosts or --constraint, or {remedy}"
+    return f"{remedy}; `quorate agent list` shows the agents"
 
 
 def _explain_masters(framework: Framework, driver: Driver) -> str:

@@ -120,6 +120,13 @@ def test_a_job_that_can_never_fit_fails(mpich):
     assert "on at least 3 agents) does not fit on the cluster's 2 agents; lower -n" in ran.stderr
 
 
+@long
+def test_a_host_list_that_matches_no_agent_is_named(mpich):
+    ran = mpich.run("--hosts", "absent", "true")
+    assert ran.returncode == 1
+    assert "it may use only agents with hostname=absent; change --hosts" in ran.stderr
+
+
 def test_a_missing_installation_is_named(mpich):
     ran = mpich.run("-n", 6, "--home", "/opt/no-mpi", "true")
     assert ran.returncode == 127

@@ -41,6 +41,10 @@ def test_options_of_the_implementation_are_passed_on():
     assert job.programs == (Program(1, ("a",)), Program(2, ("b", "x")), Program(1, ("c",)))
 
 
+def test_the_prefix_option_of_open_mpi_names_the_installation():
+    assert job_of("--prefix /opt/mpi solve").home == "/opt/mpi"
+
+
 def test_a_host_list_becomes_a_constraint():
     job = job_of("-n 4 -H a:2,b:2 solve")
     assert (job.per_agent, job.rank.constraints[0].values) == (2, ("a", "b"))

@@ -16,6 +16,7 @@ SYNONYMS = {
     **dict.fromkeys(("ppn", "npernode", "N"), "--per-agent"),
     **dict.fromkeys(("host", "H"), "--hosts"),
     **dict.fromkeys(("l", "prepend-rank"), "--tag-output"),
+    "prefix": "--home",
     "wd": "--wdir",
     "x": "--env",
 }
