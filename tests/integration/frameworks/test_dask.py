@@ -13,6 +13,7 @@ from tests.support.dask import dask_home
 from tests.support.secure_cluster import add_user, quorate_as, secure_cluster
 
 EXAMPLE = Path(__file__).parents[3] / "examples/elastic/dask.yaml"
+HOST = "127.0.0.2"  # As on a real agent, Dask does not listen on 127.0.0.1.
 # Scattered data cannot be computed again, so it survives only if a leaving worker hands it over.
 # The tasks keep arriving until the test closes standard input.
 LOAD = """
@@ -42,7 +43,8 @@ print(client.submit(sum, client.map(abs, range(100))).result())
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory):
-    with secure_cluster(tmp_path_factory.mktemp("dask")) as up:
+    settings = (f"agents.listen={HOST}:0", f"agents.advertise={HOST}")
+    with secure_cluster(tmp_path_factory.mktemp("dask"), settings=settings) as up:
         flags = ("--listen", "127.0.0.1:0", "--principal", "scheduler", "--role", "data")
         up.start("elastic", "serve", "--lease", "30", *flags)
         wait_for(lambda: up.quorate("elastic", "list").returncode == 0, "the control plane")
@@ -93,7 +95,7 @@ def test_no_result_is_lost_when_dask_is_flexed_down_under_load(cluster, tmp_path
 def test_workers_start_for_waiting_tasks_and_leave_when_idle(cluster, tmp_path):
     fields = {"home": str(dask_home()), "scaling": {"starve_s": 0, "idle_s": "2s"}}
     elastic(cluster, "create", definition_file(tmp_path, "auto", **fields))
-    assert elastic(cluster, "address", "auto").startswith("tcp://127.0.0.1:")
+    assert elastic(cluster, "address", "auto").startswith(f"tcp://{HOST}:")
     elastic(cluster, "config", "auto", str(tmp_path / "client"))
     with start_client(FIRST_RESULT, DASK_CONFIG=str(tmp_path / "client")) as client:
         try:
