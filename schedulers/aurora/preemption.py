@@ -93,14 +93,14 @@ class Preemptor:
 
     def instance_changed(self, name: str, instance: Instance | None) -> None:
         """Track the instances that wait, and end the hold of one that no longer does."""
+        if instance is None or not instance.is_stopping:
+            self.preempted.pop(name, None)
         if instance is not None and instance.goal == "run" and instance.launch is None:
             start = max(self._term.now(), instance.not_before)
             self._due_at[name] = start + self._delay_s
             return
         self._due_at.pop(name, None)
         self.holds.pop(name, None)
-        if instance is None or not instance.is_stopping:
-            self.preempted.pop(name, None)
 
     def held_against(self, job: Job) -> tuple[str, ...]:
         """Return the agents that are held for instances that outrank a job."""

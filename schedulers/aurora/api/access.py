@@ -66,7 +66,7 @@ async def admit_job(
     scheduler: AuroraScheduler, request: Request, *, is_cron: bool
 ) -> tuple[Job, list[int] | None]:
     """Return the valid job of a request, and the selected instances. Raises: HttpError."""
-    submission = read_json(request, Submission)
+    submission: Submission = read_json(request, Submission)
     try:
         job = read_job(submission.job, scheduler.now())
         task = make_spec(job, scheduler.term.framework.roles).tasks[0]

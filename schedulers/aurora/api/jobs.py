@@ -46,7 +46,8 @@ async def create_job(scheduler: AuroraScheduler, request: Request) -> Json:
 def kill_instances(scheduler: AuroraScheduler, request: Request) -> Json:
     """Stop and forget the selected instances. A cron job keeps its schedule."""
     key = access.find_job(scheduler, request, "kill")
-    selected, members = read_json(request, Selection).instances, scheduler.jobs.members(key)
+    body: Selection = read_json(request, Selection)
+    selected, members = body.instances, scheduler.jobs.members(key)
     access.require_no_update(scheduler, key)
     numbers = sorted(members.keys() & set(members if selected is None else selected))
     if selected and not numbers:

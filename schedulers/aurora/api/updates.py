@@ -31,13 +31,14 @@ async def start_update(scheduler: AuroraScheduler, request: Request) -> Json | N
         raise HttpError(422, f"instance {unknown[0]} is neither running nor in the new definition")
     update = scheduler.updates.start(job, selected and sorted(set(selected)))
     access.audit(scheduler, request, "run", job.key, f"update to the version {job.version()}")
-    return update and view_update(update, scheduler.now())
+    return view_update(update, scheduler.now()) if update else None
 
 
 def restart_instances(scheduler: AuroraScheduler, request: Request) -> Json:
     """Restart instances in batches."""
     key = access.find_job(scheduler, request, "kill")
-    body, active = read_json(request, Restart), scheduler.jobs.active(key)
+    body: Restart = read_json(request, Restart)
+    active = scheduler.jobs.active(key)
     require_no_schedule(scheduler, key)
     access.require_no_update(scheduler, key)
     numbers = sorted(set(body.instances or active))

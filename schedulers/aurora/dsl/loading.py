@@ -21,7 +21,14 @@ from schedulers.aurora.validation import read_job
 KEY_FIELDS = ("cluster", "role", "environment", "name")
 ALIASES = {"mesos.role": "{{role}}", "mesos.cluster": "{{cluster}}", "thermos.user": "{{role}}"}
 UNUSED_FIELDS = ("task.name", "task_links")  # Their templates need no values.
-TEMPLATE_ERRORS = (MustacheParser.Error, ValueError, TypeError, RecursionError, Ref.InvalidRefError)
+TEMPLATE_ERRORS = (
+    MustacheParser.Error,
+    Ref.InvalidRefError,
+    ValueError,
+    TypeError,
+    OverflowError,
+    RecursionError,
+)
 _IMAGE = re.compile(r"\{\{docker\.image\[([^\]]+)\]\[([^\]]+)\]\}\}")
 _LATE_FIELD = re.compile(r".*\.(cmdline|shell_command|endpoint|expected_response)|container.*value")
 _LAST_PART = re.compile(r"(\.[^.\[]*|\[[^.\[]*|^[^.\[]*)$")
@@ -150,6 +157,7 @@ def _convert_simple(value: Any, path: str) -> Any:
         return f"{image[1]}:{image[2]}"
     try:
         result, unbound = value.interpolate()
+        str(result.get()).encode()  # JSON cannot hold a lone surrogate.
     except TEMPLATE_ERRORS as error:
         problem = str(error)[:200]
         raise FieldError(path, problem[:1].lower() + problem[1:]) from None

@@ -34,7 +34,7 @@ jobs = [
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory):
     directory = tmp_path_factory.mktemp("aurora")
-    with secure_cluster(directory, resources="cpus:4;mem:2GiB;disk:1GiB;ports:[24700-24799]") as up:
+    with secure_cluster(directory, task_ports_from=24_700) as up:
         flags = ("--listen", "127.0.0.1:0", "--principal", "scheduler", "--role", "web-team")
         up.start("aurora", "serve", "--lease", "30", "--preemption-delay", "1", *flags)
         wait_for(lambda: up.quorate("aurora", "job", "list").returncode == 0, "the scheduler")

@@ -129,6 +129,8 @@ OTHER = "[main, main(name='b'{})], constraints=order({})"
         ("  cmdline = 'serve',\n", "", "1: task.processes[0].cmdline: this field is required"),
         ("'serve'", "'{{flag}}'", "3: task.processes[0].cmdline: {{flag}} has no value"),
         ("'serve'", "'{{a b}}'", "3: task.processes[0].cmdline: "),
+        ("'serve'", r"'\ud800'", "3: task.processes[0].cmdline: 'utf-8' codec can't encode"),
+        ("ram = 8*MB", "ram = float('inf')", "8: task.resources.ram: "),
         ("'serve'", "None", "3: task.processes[0].cmdline: None is not a value"),
         ("'serve'", "serve", "3: NameError: name 'serve' is not defined"),
         ("'serve'", "'serve", "3: unterminated string literal"),
@@ -169,5 +171,5 @@ def test_a_bad_definition_is_refused_with_its_file_line_and_field(load, old, new
 def test_a_key_can_select_instances():
     assert parse_key(f"{KEY}/5,0-2") == (KEY, [0, 1, 2, 5])
     for text in ("a/b/c", "a/b/c/d e", f"{KEY}/3-1", f"{KEY}/0-999999999", "a/../c/d"):
-        with pytest.raises(ValueError, match="expected|not valid"):
+        with pytest.raises(ValueError, match=r"expected|not valid"):
             parse_key(text)

@@ -47,6 +47,7 @@ def test_a_priority_preempts_only_within_its_role_and_takes_the_lowest_first():
         await aurora.call("POST", "/v1/jobs/c/data-team/prod/far/kill", {})
         await aurora.create(job("high", "high", cpu=2, priority=3))
         assert aurora.running() == ["high 0", "middle 0"]
+        assert await aurora.states("low") == ["PENDING"]
 
     simulate(scenario, agents=1)
 
