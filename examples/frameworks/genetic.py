@@ -40,7 +40,7 @@ def evolve(tours: list[Tour], seed: str) -> list[Tour]:
         tours = sorted(tours, key=length)[: TOURS // 2]
         for first, second in [rng.sample(tours, 2) for _ in range(TOURS // 2)]:
             start, end = sorted(rng.sample(range(len(first) + 1), 2))
-            child = first[:start] + [city for city in second if city not in first[:start]]
+            child = list(dict.fromkeys(first[:start] + second))  # Each city appears once.
             child[start:end] = reversed(child[start:end])  # This is the mutation.
             tours.append(child)
     return sorted(tours, key=length)

@@ -104,7 +104,7 @@ class Job(quorate.Scheduler):
         hosts = {offer.agent_id: offer.address.rpartition(":")[0].strip("[]") for offer in offers}
         slots = [(agent, each.resources) for agent, its in placements.items() for each in its]
         peers = [(hosts[agent], quorate.list_ports(resources)[0]) for agent, resources in slots]
-        launches = defaultdict(list)
+        launches: dict[str, list[TaskDescription]] = defaultdict(list)
         for rank, (agent, resources) in enumerate(slots):
             executor = TaskDescription(
                 f"peer-{rank}",

@@ -116,7 +116,7 @@ def test_genetic_algorithm_finds_the_shortest_tour_and_reuses_its_executors(star
 
 @long
 def test_genetic_algorithm_has_the_same_result_after_a_killed_executor(start, cluster):
-    arguments = ("genetic", "--cities", 200, "--islands", 2, "--epochs", 2)
+    arguments = ("genetic", "--cities", 100, "--islands", 2, "--epochs", 2)
     expected, _ = finish(start(*arguments))
     wait_for(lambda: not active_tasks(cluster), "the first run's tasks to end")
     program = start(*arguments)

@@ -286,6 +286,19 @@ def test_driver_leaves_its_framework_behind_at_failover() -> None:
     assert stage.master.all_of(Teardown) == []
 
 
+def test_run_raises_the_error_of_the_first_stop_after_the_teardown() -> None:
+    stages = []
+
+    def stop_twice(stage: Stage) -> None:
+        stages.append(stage)
+        stage.driver.stop(error=ValueError("first"))
+        stage.driver.stop(error=ValueError("second"))
+
+    with pytest.raises(ValueError, match="first"):
+        run_to_the_end(stop_twice)
+    assert len(stages[0].master.all_of(Teardown)) == 1
+
+
 def run_to_the_end(change: Callable[[Stage], None], wait: bool = True) -> Stage:
     """Run a driver until it ends by itself."""
 
