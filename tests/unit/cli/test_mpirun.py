@@ -23,6 +23,7 @@ def job_of(line):
         "-np 5 -ppn 2 -genv A b=c -l -wdir /w",
         "--np=5 -npernode 2 -x A=b=c -tag-output -wd /w --oversubscribe",
         "-n5 -N 2 -env A=b=c -prepend-rank --wdir=/w --allow-run-as-root --",
+        "-np 5 --map-by ppr:2:node -x A -l -wdir /w",
         "-c 5 --per-agent=2 -x A -l -wdir /w",
     ],
 )
@@ -39,6 +40,11 @@ def test_options_of_the_implementation_are_passed_on():
     job = job_of("--mca btl ^openib -bind-to core --mpi-option=-v a : -np 2 b x : c")
     assert job.options == ("--mca", "btl", "^openib", "-bind-to", "core", "-v")
     assert job.programs == (Program(1, ("a",)), Program(2, ("b", "x")), Program(1, ("c",)))
+
+
+def test_a_mapping_with_modifiers_sets_the_ranks_per_agent_and_is_passed_on():
+    job = job_of("-n 4 --map-by=ppr:2:node:PE=2 solve")
+    assert (job.per_agent, job.options) == (2, ("--map-by", "ppr:2:node:PE=2"))
 
 
 def test_the_prefix_option_of_open_mpi_names_the_installation():

@@ -1,6 +1,7 @@
 """Translates the spellings of MPICH's and Open MPI's mpirun to the options of `quorate mpirun`."""
 
 import os
+import re
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -25,9 +26,12 @@ PASSED_ON = {
     **dict.fromkeys(("mca", "gmca", "prtemca", "pmixmca"), 2),
     **dict.fromkeys(("bind-to", "map-by", "rank-by", "iface"), 1),
     **dict.fromkeys(("report-bindings", "display-map", "print-all-exitcodes"), 0),
+    "use-hwthread-cpus": 0,
 }
 IGNORED = ("oversubscribe", "allow-run-as-root")
 HOST_FILES = ("f", "hostfile", "machinefile")
+# Open MPI's spelling of --per-agent. The cluster must know it in order to choose the agents.
+PER_NODE = re.compile(r"ppr:(?P<ranks>[0-9]+):node(?P<modifiers>:.*)?", re.IGNORECASE)
 
 
 class MpirunCommand(TyperCommand):
@@ -52,6 +56,11 @@ def translate(arguments: Sequence[str], value_counts: Mapping[str, int]) -> list
                 f"{flag} is not supported, because the cluster chooses the agents; "
                 "restrict them with --hosts or --constraint"
             )
+        if name == "map-by" and rest and (mapping := PER_NODE.fullmatch(rest[0])):
+            translated += ["--per-agent", mapping["ranks"]]
+            if not mapping["modifiers"]:
+                rest.pop(0)
+                continue
         if name == "genv" or flag == "-env":
             words = _take(rest, flag, 1 if rest and "=" in rest[0] else 2)
             translated += ["--env", "=".join(words)]
