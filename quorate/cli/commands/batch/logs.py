@@ -2,7 +2,8 @@
 
 import time
 
-from quorate.cli.commands.batch.listings import ENDED, get_job, is_whole_array
+from protocol.support.text import escape
+from quorate.cli.commands.batch.listings import ENDED, Json, get_job, is_whole_array
 from quorate.cli.commands.frameworks.client import SchedulerClient
 from quorate.cli.commands.frameworks.options import SchedulerTarget
 from quorate.cli.commands.task.logs import LogOptions, print_log
@@ -28,7 +29,7 @@ def print_job_log(
         ]
         chosen = [each for each in attempts if number in (None, each["number"])]
         if chosen:
-            print_log(client.target, chosen[-1]["taskId"], options)
+            _print_attempt(client, job_id, chosen[-1], options)
             return
         is_past = attempts and (number or 0) < attempts[-1]["number"]
         if options.is_followed and job["state"] not in ENDED and not is_past:
@@ -44,3 +45,17 @@ def print_job_log(
             )
         else:
             raise CommandError(f"job {job_id} has not started; --follow waits for its output")
+
+
+def _print_attempt(
+    client: SchedulerClient, job_id: str, attempt: Json, options: LogOptions
+) -> None:
+    try:
+        print_log(client.target, attempt["taskId"], options)
+    except CommandError as error:
+        if not attempt["endedAt"] or not str(error).startswith("no task "):
+            raise
+        raise CommandError(
+            f"the masters no longer list the task {attempt['taskId']} of job {job_id}; its output "
+            f"may still be in its sandbox on {escape(attempt['hostname'])}"
+        ) from None
