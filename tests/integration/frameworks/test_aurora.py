@@ -1,8 +1,10 @@
 """`quorate aurora` with real tasks, on a cluster with TLS and access rules."""
 
 import json
+import os
 import re
 import socket
+import tempfile
 import urllib.request
 from pathlib import Path
 
@@ -12,10 +14,19 @@ import dns.query
 import pytest
 
 from tests.support.clusters import wait_for
+from tests.support.images import build, files_of
+from tests.support.rootfs import make_root
 from tests.support.secure_cluster import add_user, quorate_as, secure_cluster
 
 EXAMPLE = str(Path(__file__).parents[3] / "examples/aurora/hello.aurora")
 PROD = "devcluster/web-team/prod"
+IMAGE_JOB = """
+jobs = [Job(cluster='devcluster', role='web-team', environment='prod',
+            task=SimpleTask('image', 'cat /marker; echo $GREETING')(
+                resources=Resources(cpu=1, ram=MB, disk=MB)),
+            container=Docker(image='oci:{{layout}}:1', parameters=[
+                Parameter(name='env', value='GREETING=instance {{mesos.instance}}')]))]
+"""
 SLEEPERS = """
 def service(name, command, cpu, **fields):
     task = SimpleTask('main', command)(resources=Resources(cpu=cpu, ram=MB, disk=MB))
@@ -157,3 +168,18 @@ def test_a_production_job_preempts_a_development_job(cluster, sleepers):
     assert sorted(each["state"] for each in instances(cluster, keys[0])) == ["PENDING", "RUNNING"]
     for key in keys:
         aurora(cluster, "job", "kill", key)
+
+
+@pytest.mark.long
+@pytest.mark.skipif(os.geteuid() != 0, reason="images need root")
+def test_the_executor_runs_in_an_image_without_python(cluster, tmp_path):
+    files = files_of(make_root(tmp_path / "root")) | {"marker": b"inside the image\n"}
+    (tmp_path / "image.aurora").write_text(IMAGE_JOB)
+    key, path = f"{PROD}/image", str(tmp_path / "image.aurora")
+    with tempfile.TemporaryDirectory() as layout:
+        os.chmod(layout, 0o755)  # The task's user must be able to read the image.
+        build(Path(layout), [files])
+        binding = f"layout={layout}"
+        aurora(cluster, "job", "create", key, path, "--bind", binding, "--wait-until", "FINISHED")
+    output = cluster.quorate("logs", instances(cluster, key)[0]["task_id"]).stdout
+    assert output == "inside the image\ninstance 0\n"

@@ -107,6 +107,7 @@ def test_a_daemon_runs_again_and_an_ephemeral_process_does_not_keep_the_task_ali
     assert (tmp_path / "ended").exists()
 
 
+@pytest.mark.long
 def test_a_process_that_ignores_sigterm_is_killed_in_time_for_the_final_ones(tmp_path):
     processes = [
         process("deaf", "trap '' TERM; touch up; exec sleep 600", ephemeral=True),

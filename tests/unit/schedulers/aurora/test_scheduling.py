@@ -188,7 +188,10 @@ def test_a_batch_job_retries_failures_but_does_not_count_a_lost_agent():
     simulate(scenario)
 
 
-@pytest.mark.parametrize(("policy", "launches"), [("KILL_EXISTING", 3), ("CANCEL_NEW", 2)])
+@pytest.mark.parametrize(
+    ("policy", "launches"),
+    [("KILL_EXISTING", 3), pytest.param("CANCEL_NEW", 2, marks=pytest.mark.long)],
+)
 def test_a_cron_job_follows_its_schedule_and_collision_policy(policy, launches):
     async def scenario(cluster):
         aurora = await Aurora(cluster).start()

@@ -27,7 +27,7 @@ async def start(cluster, instances=3):
     return aurora
 
 
-@pytest.mark.parametrize("fails_over", [False, True])
+@pytest.mark.parametrize("fails_over", [False, pytest.param(True, marks=pytest.mark.long)])
 def test_an_update_of_nine_that_fails_at_the_eighth_rolls_back_in_reverse_order(fails_over):
     async def scenario(cluster):
         aurora = await start(cluster, 9)
