@@ -18,6 +18,7 @@ from schedulers.sdk.specs import Record
 
 RESIZABLE = ("cpus", "mem")
 RETRY_S = 2.0
+LEAST = Resources(dict.fromkeys(RESIZABLE, 1))  # The masters refuse a request that lacks either.
 
 
 class Resize(Record, frozen=True):
@@ -85,7 +86,7 @@ class Resizer:
             role = self._instances.spec_of(instance.spec_id).role or self._term.framework.roles[0]
             here = Constraint("agent", (instance.launch.agent_id,))
             if missing := known.wanted - (known.wanted & known.granted):
-                yield role, Need(missing, 0, (here,))
+                yield role, Need(missing + (LEAST - (LEAST & missing)), 0, (here,))
 
     def subscribed(self) -> None:
         """Internal: repeat the resizes whose outcome is not known."""

@@ -10,7 +10,7 @@ from quorate.testing import simulate
 from schedulers.sdk.http import make_app
 from schedulers.services.api.routes import ROUTES
 from schedulers.services.scheduler import ServicesScheduler
-from tests.unit.schedulers.elastic.harness import Elastic, count_tasks, start_service
+from tests.unit.schedulers.elastic.harness import PROFILES, Elastic, count_tasks, start_service
 
 
 async def busy_cluster(cluster, containers=6, **scaling):
@@ -98,6 +98,22 @@ def test_starving_work_preempts_in_order_to_grow_a_node():
         assert [t.status.reason for t in cluster.launches if not t.is_running] == [
             TaskReason.PREEMPTED
         ]
+
+    simulate(scenario, agents=1)
+
+
+def test_starving_work_preempts_when_a_node_lacks_only_cpus():
+    async def scenario(cluster):
+        assert isinstance(await cluster.ask(SetPolicy(role="yarn", reclaims=True)), Done)
+        elastic = await Elastic(cluster, roles=("yarn",)).start()
+        await elastic.create(profiles={"memory": {"cpus": 0, "mem": 512}, **PROFILES})
+        await elastic.flex("up", profile="memory")
+        await cluster.until(elastic.nodes)
+        (await start_service(cluster, "batch", "batch", is_preemptible=True))(3)
+        await cluster.until(lambda: count_tasks(cluster, "batch") == 3)
+        elastic.system.waiting = 1
+        await cluster.until(lambda: elastic.system.running == 1)
+        assert count_tasks(cluster, "batch") == 2
 
     simulate(scenario, agents=1)
 
