@@ -25,11 +25,7 @@ apps:
       volumes:
         - {containerPath: data, persistent: {size: 512}}
     healthChecks: &alive
-      - protocol: COMMAND  # A TCP check connects to 127.0.0.1, but the daemons listen only on $HOST.
-        command: {value: "bash -c ': < /dev/tcp/$HOST/$PORT_RPC'"}
-        intervalSeconds: 2
-        gracePeriodSeconds: 600
-        maxConsecutiveFailures: 30
+      - {protocol: TCP, portIndex: 0, intervalSeconds: 2, gracePeriodSeconds: 600, maxConsecutiveFailures: 30}
     taskKillGracePeriodSeconds: 30
     cmd: &start |
       set -e

@@ -208,17 +208,18 @@ def test_word_count_from_hdfs_finishes_although_a_service_takes_its_room(hadoop,
     full = hadoop.await_status(lambda status: status["used"]["cpus"] == 1, "a full cluster")
     tasks = sorted(each["taskId"] for each in full["nodes"])
 
-    def await_capacity(cpus):
-        status = hadoop.await_status(
-            lambda status: status["capacity"]["cpus"] == status["used"]["cpus"] == cpus,
-            f"YARN to have and to use {cpus} CPUs",
-        )
+    def await_cores(count):
+        def is_reached(status):  # A node may also hold a remainder that is less than one core.
+            cores = sum(int(each["capacity"]["cpus"] * 4) for each in status["nodes"])
+            return cores == status["used"]["cpus"] * 4 == count
+
+        status = hadoop.await_status(is_reached, f"YARN to have and to use {count} virtual cores")
         assert sorted(each["taskId"] for each in status["nodes"]) == tasks
 
     hadoop.do("service", "scale", "web", 2)
-    await_capacity(0.5)
+    await_cores(2)
     hadoop.do("service", "scale", "web", 1)
-    await_capacity(0.75)
+    await_cores(3)
     with socket.create_server(("127.0.0.1", GATE_PORT)):
         hadoop.finish(job)
     assert int(re.search(r"Launched map tasks=(\d+)", hadoop.client_log())[1]) > MAPS

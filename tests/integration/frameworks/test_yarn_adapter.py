@@ -4,7 +4,6 @@ import asyncio
 import dataclasses
 import os
 import signal
-import socket
 import subprocess
 
 import httpx
@@ -26,7 +25,6 @@ from tests.support.hadoop import (
 
 pytestmark = pytest.mark.long
 
-HOST = "127.0.0.2"  # As on a real agent, readiness checks use another address than clients.
 SETTINGS = YarnSettings(
     java_options=tuple(SMALL_JVM.split()),
     properties={"yarn.nodemanager.pmem-check-enabled": False},
@@ -54,11 +52,11 @@ class Yarn:
         sandbox = self.directory / name
         sandbox.mkdir()
         environment = {f"PORT_{port.upper()}": str(number) for port, number in ports.items()}
-        environment |= {"PATH": os.environ["PATH"], "HOST": HOST, **program.environment}
+        environment |= {"PATH": os.environ["PATH"], "HOST": "127.0.0.1", **program.environment}
         environment |= {"QUORATE_SANDBOX": str(sandbox)}
         with open(sandbox / "stdout", "w") as log:
             self.daemons.append(subprocess.Popen(program.command, env=environment, stdout=log))
-        return Endpoint(HOST, ports)
+        return Endpoint("127.0.0.1", ports)
 
     def add_node(self, name, capacity):
         node = Node(name, "small", capacity, LARGEST)
@@ -130,8 +128,6 @@ def test_node_grows_from_zero_shrinks_around_protected_containers_and_drains(yar
         lambda report, _: report.capacity == WORKER, "the registration with the minimum size"
     )
     resize(Size())
-    for port in (yarn.head.ports["client"], node.endpoint.ports["web"]):
-        socket.create_connection(("127.0.0.1", port)).close()
     yarn.submit(*shell_job(blocked, 3))
     assert await_report(lambda _, pending: pending, "the job").pending == [Pending(MASTER, 1)]
     resize(MASTER)

@@ -17,10 +17,6 @@ from schedulers.elastic.adapters.yarn.settings import YarnSettings
 from schedulers.elastic.sizes import Size
 
 HEAP_FRACTION = 0.5  # The rest is for classes, compiled code, threads and network buffers.
-BIND_HOSTS = {
-    f"{daemon}.bind-host": "${env.HADOOP_BIND_HOST:-}"
-    for daemon in ("yarn.resourcemanager", "yarn.nodemanager", "mapreduce.jobhistory")
-}
 
 # The first argument is the installation, and the others are Java's.
 SCRIPT = r"""
@@ -60,8 +56,6 @@ home=$(cd "$home" && pwd)
 export JAVA_HOME="${java%/bin/java}" HADOOP_HOME="$home" HADOOP_COMMON_HOME="$home" \
   HADOOP_HDFS_HOME="$home" HADOOP_YARN_HOME="$home" HADOOP_MAPRED_HOME="$home" \
   HADOOP_CONF_DIR="$QUORATE_SANDBOX/hadoop-conf"
-# The agent's readiness check connects to 127.0.0.1, and clients connect to $HOST.
-[ "$HOST" = 127.0.0.1 ] || export HADOOP_BIND_HOST=0.0.0.0
 mkdir -p "$HADOOP_CONF_DIR"
 for name in $HADOOP_SITE_FILES; do printf %s "$HADOOP_SITE" > "$HADOOP_CONF_DIR/$name"; done
 printf %s "$HADOOP_LOGGING" > "$HADOOP_CONF_DIR/log4j.properties"
@@ -88,7 +82,7 @@ def daemon_program(
     """Return the program of a daemon. It is ready once its first port accepts connections."""
     java = (f"-Xmx{int(size.mem_mib * HEAP_FRACTION)}m", *settings.java_options, main_class)
     environment = {
-        "HADOOP_SITE": render_site({**BIND_HOSTS, **properties}),
+        "HADOOP_SITE": render_site(properties),
         "HADOOP_SITE_FILES": " ".join([*SITE_FILES, "capacity-scheduler.xml"]),
         "HADOOP_LOGGING": DAEMON_LOGGING,
         "MALLOC_ARENA_MAX": "4",  # Hadoop's scripts set this to bound glibc's memory per thread.
