@@ -11,6 +11,7 @@ from starlette.requests import Request
 from starlette.responses import Response, StreamingResponse
 
 from schedulers.sdk.http.errors import HttpError
+from schedulers.sdk.http.misspellings import suggest_field
 
 BODY_BYTES_MAX = 4 << 20  # a few thousand definitions
 BODY_S_MAX = 30.0
@@ -77,6 +78,8 @@ def convert(value: Any, kind: type[T] | Any, *, status: int = 400, field: str = 
         if named := _NAMED_FIELD.fullmatch(message):
             is_unknown = named[1] == "contains unknown"
             message = "this field is not known" if is_unknown else "this field is required"
+            if is_unknown and (similar := suggest_field(kind, path, named[2])):
+                message += f"; did you mean {similar}?"
             path += f".{named[2]}"
         message = message[0].lower() + message[1:]
         raise HttpError(status, message, field=(field + path).lstrip(".")) from None
