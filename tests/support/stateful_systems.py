@@ -15,6 +15,7 @@ CASSANDRA = ("org.apache.cassandra:cassandra-all:5.0.5",)
 STORM = ("org.apache.storm:storm-server:2.8.2", "org.apache.storm:storm-client:2.8.2")
 ZOOKEEPER = (
     "org.apache.zookeeper:zookeeper:3.9.3",
+    "ch.qos.logback:logback-classic:1.2.13",
     "io.dropwizard.metrics:metrics-core:4.1.12.1",
     "org.xerial.snappy:snappy-java:1.1.10.5",
 )

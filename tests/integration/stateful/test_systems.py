@@ -1,9 +1,5 @@
 """The definitions in examples/stateful, with the real Kafka, Cassandra and Storm."""
 
-import shutil
-import tempfile
-from pathlib import Path
-
 import pytest
 
 from tests.integration.stateful.harness import PROGRAMS, await_more, numbers_in, until
@@ -49,15 +45,6 @@ def cassandra():
 def storm():
     jar = systems.topology_jar(PROGRAMS / "Numbers.java")
     return systems.storm_home(), systems.zookeeper_home(), jar
-
-
-@pytest.fixture
-def shared_directory():
-    """A directory in which tasks of any user can write."""
-    path = Path(tempfile.mkdtemp(dir="/var/tmp"))
-    path.chmod(0o777)
-    yield path
-    shutil.rmtree(path)
 
 
 def disturb(sets, name, acknowledged):
@@ -115,11 +102,8 @@ def test_cassandra_keeps_every_acknowledged_row(cassandra, sets, tmp_path):
     assert set(numbers_in(acknowledged)) - set(map(int, stored.split())) == set()
 
 
-def test_storm_topology_survives_a_killed_supervisor(storm, shared_directory, sets):
+def test_storm_topology_survives_a_killed_supervisor(storm, sets):
     home, zookeeper_home, jar = storm
-    acknowledged = shared_directory / "acknowledged"
-    acknowledged.touch()
-    acknowledged.chmod(0o666)
     sets.apply_example(
         "storm.yaml", STORM_HOME=home, ZOOKEEPER_HOME=zookeeper_home, SETTINGS=STORM_SETTINGS
     )
@@ -129,20 +113,21 @@ def test_storm_topology_survives_a_killed_supervisor(storm, shared_directory, se
     )
     sets.run_client(
         *("java", "-Xmx128m", *systems.SMALL_JVM.split(), f"-Dstorm.jar={jar}"),
-        *("-cp", f"{sets.directory}:{jar}:{home}/lib/*", "Numbers", shared_directory),
+        *("-cp", f"{sets.directory}:{jar}:{home}/lib/*", "Numbers"),
     )
-    await_more(acknowledged)
+
+    def logged(name):
+        files = sets.directory.glob(f"*/volumes/**/{name}")
+        return [number for each in files for number in numbers_in(each)]
 
     def has_worker(member):
-        files = (shared_directory / f"processed-{each}" for each in member["ports"].values())
-        return any(map(numbers_in, files))
+        return any(logged(f"processed-{port}") for port in member["ports"].values())
 
-    busy = until(
-        lambda: next(filter(has_worker, sets.members("storm/supervisor")), None), "a worker"
-    )
+    until(lambda: len(logged("acknowledged")) >= 20, "the first tuples")
+    busy = next(filter(has_worker, sets.members("storm/supervisor")))
     sets.kill_and_await_restart("storm/supervisor", busy["index"])
-    await_more(acknowledged, 50)
+    before = max(logged("acknowledged"))
+    until(lambda: max(logged("acknowledged")) >= before + 50, "more tuples")
 
-    done = numbers_in(acknowledged)
-    processed = {each for file in shared_directory.glob("processed-*") for each in numbers_in(file)}
-    assert processed >= set(range(max(done) + 1))
+    last = max(logged("acknowledged"))
+    assert set(logged("processed-*")) >= set(range(last + 1))

@@ -18,7 +18,7 @@ import org.apache.storm.tuple.Tuple;
 import org.apache.storm.tuple.Values;
 import org.apache.storm.utils.Utils;
 
-/** Submits a topology with two workers that counts upwards and logs to the given directory. */
+/** Submits a topology with two workers that counts upwards and logs to the supervisors' volumes. */
 public class Numbers {
     /** Emits each number until it is acknowledged, and continues from its log after a restart. */
     public static class Source extends BaseRichSpout {
@@ -29,9 +29,9 @@ public class Numbers {
         @Override
         public void open(Map<String, Object> conf, TopologyContext context, SpoutOutputCollector out) {
             collector = out;
-            acknowledged = Path.of((String) conf.get("numbers.directory"), "acknowledged");
+            acknowledged = Path.of((String) conf.get(Config.STORM_LOCAL_DIR), "acknowledged");
             try {
-                next = Files.readAllLines(acknowledged).size();
+                next = Files.exists(acknowledged) ? Files.readAllLines(acknowledged).size() : 0;
             } catch (IOException error) {
                 throw new UncheckedIOException(error);
             }
@@ -63,7 +63,7 @@ public class Numbers {
         @Override
         public void prepare(Map<String, Object> conf, TopologyContext context) {
             String name = "processed-" + context.getThisWorkerPort();
-            processed = Path.of((String) conf.get("numbers.directory"), name);
+            processed = Path.of((String) conf.get(Config.STORM_LOCAL_DIR), name);
         }
 
         @Override
@@ -88,7 +88,6 @@ public class Numbers {
         builder.setSpout("source", new Source());
         builder.setBolt("sink", new Sink(), 2).fieldsGrouping("source", new Fields("number"));
         Config conf = new Config();
-        conf.put("numbers.directory", arguments[0]);
         conf.put(Config.TOPOLOGY_BOLT_WAIT_PROGRESSIVE_LEVEL3_SLEEP_MILLIS, 20);
         conf.put(Config.TOPOLOGY_SPOUT_WAIT_PROGRESSIVE_LEVEL3_SLEEP_MILLIS, 20);
         conf.setNumWorkers(2);
