@@ -149,6 +149,13 @@ def test_files_are_browsed_read_and_downloaded(admin, scheduler):
     assert admin.json("/files/read", path=virtual, offset=0)["data"] == "hello\n"
 
 
+def test_sandbox_is_found_by_its_executor_id_and_container_id(admin, container):
+    listed = admin.json("/files/debug")
+    (path,) = (each for each in listed if TASK_ID in each and container["value"] in each)
+    assert listed[path] == admin.executor(TASK_ID)["directory"]
+    assert admin.json("/files/read", path=f"{path}/stdout", offset=0)["data"] == "hello\n"
+
+
 @pytest.mark.parametrize(
     ("path", "offset", "status"),
     [
@@ -262,6 +269,7 @@ def test_access_rules_apply(cluster, admin, nested):
     other = log_in(cluster, add_user(cluster, "data-team", "developer", "data"), "data-team")
     assert (other.json("/state")["frameworks"], other.json("/monitor/statistics")) == ([], [])
     assert other.get("/files/read", path=stdout)[0] == 404
+    assert other.json("/files/debug") == {}
     assert other.send("LAUNCH_NESTED_CONTAINER_SESSION", **launch)[0] == 404
     with admin.session(nested, "cat"):
         assert other.send_input(nested, b"text") == 404

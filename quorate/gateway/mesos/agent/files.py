@@ -17,6 +17,7 @@ from protocol.messages.operator import FileChunk, FileList, FileView, ListFiles,
 from protocol.model.ids import check_id
 from quorate.cli.target import RefusedError
 from quorate.gateway.mesos.agent.call import AgentCall
+from quorate.gateway.mesos.agent.inventory import list_executors
 from quorate.gateway.mesos.translation.statuses import container_id_of
 from quorate.gateway.mesos.translation.tasks import task_id_of
 from quorate.gateway.mesos.translation.values import SECOND_NS, write_bytes
@@ -59,6 +60,18 @@ class _Location:
             if not page.is_more:
                 return files
         raise HttpError(400, f"the directory has more than {ENTRIES_MAX} entries")
+
+
+async def list_sandboxes(call: AgentCall) -> dict[str, str]:
+    """Map each path that names a visible sandbox to its directory, for `/files/debug`."""
+    directories = {}
+    for executor in await list_executors(call, is_all=True):
+        status = executor.view.status
+        directory = call.gateway.paths.sandbox(status.framework_id, status.task_id, status.launch)
+        runs = f"/frameworks/{status.framework_id}/executors/{executor.id}/runs"
+        for path in (f"{runs}/{executor.container_id}", f"{runs}/latest", str(directory)):
+            directories[path] = str(directory)
+    return directories
 
 
 async def browse(call: AgentCall) -> list[Message]:

@@ -34,6 +34,7 @@ ROUTES: dict[str, Route[AgentCall]] = {
     "/monitor/statistics": _route(statistics.show_statistics),
     "/metrics/snapshot": _route(statistics.take_snapshot),
     "/files/browse": _route(files.browse),
+    "/files/debug": _route(files.list_sandboxes),
     "/files/read": _route(files.read),
     "/files/download": _route(files.download),
     "/api/v1": _route(operator_api.handle, ("POST",), has_subpaths=True, streams_body=True),
@@ -43,7 +44,6 @@ ROUTES: dict[str, Route[AgentCall]] = {
     "/api/v1/resource_provider": unsupported(
         "/api/v1/resource_provider", operator_api.NO_PROVIDERS
     ),
-    "/files/debug": unsupported("/files/debug", "`/state` lists the directory of each executor"),
     "/logging/toggle": unsupported(
         "/logging/toggle", operator_api.UNSUPPORTED["SET_LOGGING_LEVEL"]
     ),
