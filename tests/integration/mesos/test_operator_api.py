@@ -166,13 +166,13 @@ def test_reservation_and_volume_are_created_resized_and_released(admin, agent):
     volume = scalar("disk", 40, disk=disk, **reserved)
     assert admin.call("CREATE_VOLUMES", agent_id=agent_id, volumes=[volume]) == 202
     growth = {"agent_id": agent_id, "volume": volume, "addition": scalar("disk", 20, **reserved)}
-    wait_for(lambda: admin.send_call("GROW_VOLUME", **growth).is_success, "the volume")
+    assert admin.call("GROW_VOLUME", **growth) == 202
     listed = admin.read("/slaves")["slaves"][0]["reserved_resources_full"]["db"]
     assert [(each["scalar"]["value"], "disk" in each) for each in listed] == [(40, 0), (60, 1)]
     assert admin.post("/unreserve", data=form).status_code == 409
     removal = {"slaveId": agent["id"], "volumes": json.dumps(listed[1:])}
-    wait_for(lambda: admin.post("/destroy-volumes", data=removal).is_success, "the resize")
-    wait_for(lambda: admin.post("/unreserve", data=form).status_code == 202, "the removal")
+    assert admin.post("/destroy-volumes", data=removal).status_code == 202
+    assert admin.post("/unreserve", data=form).status_code == 202
     assert admin.read("/state")["slaves"][0]["reserved_resources"] == {}
 
 

@@ -177,6 +177,31 @@ def test_a_framework_reserves_resources_and_keeps_data_in_a_volume(cluster):
     assert cluster.ask("reservation", "list") == []
 
 
+def test_one_call_destroys_a_volume_and_unreserves_its_space(cluster):
+    reserved = {"role": "cache", "reservation": {}}
+    cpus, disk = scalar("cpus", 1, **reserved), scalar("disk", 20, **reserved)
+    mount = {"container_path": "data", "mode": "RW"}
+    volume = disk | {"disk": {"persistence": {"id": "cache"}, "volume": mount}}
+
+    def has_volume_and_cpus(offer):
+        return sum(each["role"] == "cache" for each in offer["resources"]) == 2
+
+    with Scheduler(cluster.gateways[0], role="cache") as scheduler:
+        scheduler.accept(
+            scheduler.offer(lambda offer: len(offer["resources"]) == 4),
+            {"type": "RESERVE", "reserve": {"resources": [cpus, disk]}},
+            {"type": "CREATE", "create": {"volumes": [volume]}},
+        )
+        scheduler.accept(
+            scheduler.offer(has_volume_and_cpus),
+            {"type": "DESTROY", "destroy": {"volumes": [volume]}},
+            {"type": "UNRESERVE", "id": {"value": "u"}, "unreserve": {"resources": [cpus, disk]}},
+        )
+        status = scheduler.event("UPDATE_OPERATION_STATUS")["status"]
+        assert (status["operation_id"], status["state"]) == ({"value": "u"}, "OPERATION_FINISHED")
+        assert cluster.ask("reservation", "list") == []
+
+
 def test_roles_can_start_suppressed_and_be_changed(cluster):
     info = {"roles": ["a"], "capabilities": [{"type": "MULTI_ROLE"}]}
     with Scheduler(cluster.gateways[0], subscribe={"suppressed_roles": ["a"]}, **info) as scheduler:

@@ -1,14 +1,17 @@
 """The operator calls that change reservations and persistent volumes."""
 
+import contextlib
 from collections.abc import Sequence
 from dataclasses import replace
 
 from master.core.records import Agent
 from master.core.reservations.records import Reservation, Volume
 from master.core.state import idle_of
+from protocol.errors import QuorateError
 from protocol.messages.operator import ChangeVolume, Done, ReserveByOperator, UnreserveByOperator
 from protocol.model.ids import AgentId
 from protocol.resources import Resources, format_resources
+from quorate.cli.target import CommandError
 from quorate.gateway.call import Call, Json
 from quorate.gateway.mesos.translation.reservations import (
     ReservationKey,
@@ -24,7 +27,10 @@ from quorate.gateway.mesos.translation.resources import (
     read_volume,
 )
 from quorate.gateway.mesos.translation.values import read_id
+from quorate.gateway.mesos.volume_changes import wait_until_settled
 from schedulers.sdk.http.errors import HttpError
+
+CONFIRMATION_S_MAX = 5.0  # Some clients give up on a request after 10 s.
 
 Stack = tuple[ReservationKey, ...]
 
@@ -91,13 +97,13 @@ async def create_volumes(call: Call, arguments: Json) -> None:
                 disk="" if volume.disk == "disk" else volume.disk,
             )
         )
-    await _apply(call, requests)
+    await _change_volumes(call, requests)
 
 
 async def destroy_volumes(call: Call, arguments: Json) -> None:
     agent = _find_agent(call, arguments)
     volumes = [_find_volume(call, agent, each) for each in _listed(arguments, "volumes")]
-    await _apply(
+    await _change_volumes(
         call, [ChangeVolume(agent_id=agent.id, volume=each.id, verb="destroy") for each in volumes]
     )
 
@@ -118,7 +124,15 @@ async def _resize(call: Call, arguments: Json, change_bytes: int) -> None:
     request = ChangeVolume(
         agent_id=agent.id, volume=volume.id, verb="resize", size_bytes=size_bytes
     )
-    await call.ask_leader(request, Done)
+    await _change_volumes(call, [request])
+
+
+async def _change_volumes(call: Call, requests: Sequence[ChangeVolume]) -> None:
+    """Apply the changes, and wait briefly for the agent so that the next call can build on them."""
+    await _apply(call, requests)
+    agent_id, volumes = requests[0].agent_id, [each.volume for each in requests]
+    with contextlib.suppress(QuorateError, CommandError, HttpError):  # The changes are committed.
+        await wait_until_settled(call.gateway.mirror, agent_id, volumes, CONFIRMATION_S_MAX)
 
 
 async def _apply(

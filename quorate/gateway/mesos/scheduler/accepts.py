@@ -22,6 +22,7 @@ from protocol.messages.framework import (
 )
 from protocol.messages.operator import Permission
 from protocol.model.access import os_user_of
+from quorate.gateway.errors import to_http_error
 from quorate.gateway.mesos.scheduler.backend import Backend
 from quorate.gateway.mesos.scheduler.client import Client
 from quorate.gateway.mesos.scheduler.launch_plan import (
@@ -68,6 +69,7 @@ class Accepts:
         self._client, self._link, self._table = client, link, table
         self._updates, self._backend = updates, backend
         self.running: set[asyncio.Task[None]] = set()
+        self._releasing: set[asyncio.Task[None]] = set()  # They may outlast the session.
         self._by_agent: dict[str, asyncio.Task[None]] = {}  # The latest accept.
         self._by_task: dict[str, asyncio.Task[None]] = {}  # By Mesos task id.
 
@@ -128,6 +130,20 @@ class Accepts:
         for name in {step.executor.description.task_id for step in planned if step.executor}:
             if name not in started and (entry := self._table.get(name)):
                 self._table.remove(entry)
+        for step in kept:
+            if step.releases:
+                releasing = asyncio.ensure_future(self._release(step, offers[0].agent_id))
+                self._releasing.add(releasing)
+                releasing.add_done_callback(self._releasing.discard)
+
+    async def _release(self, step: Step, agent_id: str) -> None:
+        """Complete an UNRESERVE that includes the space of volumes that its call has destroyed."""
+        try:
+            await self._backend.release_space(agent_id, step.releases)
+        except Exception as error:
+            self._report_operation(step, "OPERATION_FAILED", str(to_http_error(error)), agent_id)
+        else:
+            self._report_operation(step, "OPERATION_FINISHED", "", agent_id)
 
     def _plan(self, offers: list[Offer], steps: list[Step]) -> list[Step]:
         plan, planned = LaunchPlan(self._client, self._table, offers, self._backend.state()), []
@@ -194,13 +210,16 @@ class Accepts:
         for task in step.tasks:
             name, agent = read_id(task, "task_id"), read_id(task, "agent_id")
             self._updates.report(name, agent, state, reason, text)
-        if step.tasks:
-            return
+        if not step.tasks:
+            self._report_operation(step, "OPERATION_ERROR", text, agent_id)
+
+    def _report_operation(self, step: Step, state: str, text: str, agent_id: str) -> None:
         if "id" in step.operation:
-            status = {"operation_id": step.operation["id"], "state": "OPERATION_ERROR"}
-            status |= {"message": text} | ({"agent_id": write_id(agent_id)} if agent_id else {})
+            status = {"operation_id": step.operation["id"], "state": state}
+            status |= {"message": text} if text else {}
+            status |= {"agent_id": write_id(agent_id)} if agent_id else {}
             self._client.send("UPDATE_OPERATION_STATUS", {"status": status})
-        else:  # Mesos has no event for this case.
+        elif state != "OPERATION_FINISHED":  # Mesos has no event for this case.
             kind, framework = step.operation["type"], self._table.framework_id
             log.warning("dropped an operation", framework=framework, operation=kind, reason=text)
 

@@ -12,6 +12,7 @@ from quorate.gateway.mesos.scheduler.calls import CALLS, OPTIONAL_ARGUMENTS
 from quorate.gateway.mesos.scheduler.session import Session, find_native_id
 from quorate.gateway.mesos.translation.agents import split_address, write_master_info
 from quorate.gateway.mesos.translation.values import Message, read_id
+from quorate.gateway.mesos.volume_changes import release_space
 from quorate.gateway.mesos.wire.negotiation import accepted_type, arguments_of, read_call
 from quorate.gateway.mesos.wire.streams import RecordStream
 from schedulers.sdk.http.errors import HttpError, unavailable
@@ -52,7 +53,8 @@ async def _subscribe(call: Call, framework_id: str, arguments: Message) -> Respo
     stream = RecordStream(media_type, "scheduler.Event")
     identity = gateway.connections.identity_for(call.principal, LinkRole.FRAMEWORK)
     rights = partial(gateway.rights_of, call.principal)
-    backend = Backend(gateway.config.name, identity, lambda: gateway.mirror.state, rights)
+    release = partial(release_space, gateway.mirror, gateway.connections, call.principal)
+    backend = Backend(gateway.config.name, identity, lambda: gateway.mirror.state, rights, release)
     try:
         session = Session(arguments, stream, backend, _master_info(call))
     except ValueError as error:

@@ -24,6 +24,7 @@ from quorate.gateway.mesos.translation.tasks import (
     read_mounts,
 )
 from quorate.gateway.mesos.translation.values import Message, read_id, write_id
+from quorate.gateway.mesos.volume_changes import Release
 
 MESOS_ID_CHARACTERS_MAX = 255
 NATIVE_OPERATIONS_MAX = OPERATIONS_MAX - 1  # A dry run adds one operation.
@@ -41,6 +42,7 @@ class Step:
     native: Sequence[Operation] = ()
     executor: LaunchTask | None = None  # A new executor, which other steps may need too.
     entries: list[TaskEntry] = field(default_factory=list)
+    releases: Sequence[Release] = ()  # The part of an UNRESERVE that follows after the accept.
 
     @property
     def tasks(self) -> Sequence[Message]:
@@ -88,7 +90,7 @@ class LaunchPlan:
     def add(self, step: Step) -> None:
         """Raises: ValueError, and then the plan is unchanged."""
         if step.operation["type"] not in ("LAUNCH", "LAUNCH_GROUP"):
-            step.native = self._storage.translate(step.operation)
+            step.native, step.releases = self._storage.translate(step.operation)
             self._count(len(step.native), 0)
             return
         self._check_tasks(step.tasks)

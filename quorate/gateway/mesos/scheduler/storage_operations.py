@@ -34,6 +34,7 @@ from quorate.gateway.mesos.translation.resources import (
     read_volume,
 )
 from quorate.gateway.mesos.translation.values import Message, read_id
+from quorate.gateway.mesos.volume_changes import Release
 
 STORAGE_OPERATIONS = (
     *("RESERVE", "UNRESERVE", "CREATE", "DESTROY", "GROW_VOLUME", "SHRINK_VOLUME"),
@@ -51,13 +52,20 @@ class Storage:
         self._known: dict[str, NativeReservation] = {}
         self._parts: dict[str, Resources] = {}
         self.volumes = [each.id for offer in offers for each in offer.volumes]
+        self._offered = {each.id: each for offer in offers for each in offer.volumes}
+        self._freed: dict[str, Release] = {}  # The space of destroyed volumes, by reservation.
+        self._releases: list[Release] = []  # Those of the current operation.
         for offer in offers:
             self._known |= reservations_of(offer, state)
             for each in offer.reserved:
                 self._parts[each.id] = self._parts.get(each.id, EMPTY) + each.resources
 
-    def translate(self, operation: Message) -> list[NamedOperation]:
-        """Return the native operations. The last one has the id, if the operation has one."""
+    def translate(self, operation: Message) -> tuple[list[NamedOperation], list[Release]]:
+        """Return the native operations, and the space to unreserve after the accept.
+
+        If the operation has an id and no space follows, the last native operation has that id.
+        """
+        self._releases = []
         name = operation["type"].lower()
         arguments = operation.get(name, {})
         translators = {
@@ -67,13 +75,13 @@ class Storage:
             "destroy": self._destroy,
         }
         native: list[NamedOperation] = list(translators.get(name, self._resize)(arguments))
-        if not native:
+        if not native and not self._releases:
             raise ValueError(f"the field `{name}` lists no resources")
-        if "id" in operation:
+        if "id" in operation and not self._releases:
             if is_shortened(native_id := encode_id(read_id(operation, "id"))):
                 raise ValueError("the operation id is too long; use at most 100 plain characters")
             native[-1] = replace(native[-1], operation_id=native_id)
-        return native
+        return native, self._releases
 
     def reservations_for(self, resources: Sequence[Message]) -> tuple[str, ...]:
         """Return the reservations from which a task with these resources draws."""
@@ -120,6 +128,10 @@ class Storage:
                     self._parts[name] -= part
                     rest -= part
                     yield Unreserve("", name, part)
+                if (freed := self._freed.get(name)) and (part := freed.resources & rest):
+                    self._freed[name] = replace(freed, resources=freed.resources - part)
+                    rest -= part
+                    self._releases.append(replace(freed, resources=part))
             if rest:
                 raise ValueError("the offers do not contain all of the resources to unreserve")
 
@@ -138,7 +150,15 @@ class Storage:
 
     def _destroy(self, arguments: Message) -> Iterator[NamedOperation]:
         for each in arguments.get("volumes", ()):
-            yield DestroyVolume("", self._find_volume(each))
+            name = self._find_volume(each)
+            if volume := self._offered.pop(name, None):
+                source = volume.reservation
+                size = Resources({volume.disk or "disk": volume.size_bytes})
+                freed = self._freed.get(source, Release(source, EMPTY, ()))
+                self._freed[source] = Release(
+                    source, freed.resources + size, (*freed.volumes, name)
+                )
+            yield DestroyVolume("", name)
 
     def _resize(self, arguments: Message) -> Iterator[NamedOperation]:
         if "volume" not in arguments:
