@@ -20,7 +20,7 @@ env:
   SETTINGS: ""  # More lines for cassandra.yaml.
 portDefinitions:
   - {name: cql}  # Some drivers need the same port on all nodes. For them, add `port: 9042`.
-  - {name: storage}
+  - {name: storage}  # To replace a member on another agent, add the same `port` for all nodes.
   - {name: jmx}
 container:
   volumes:

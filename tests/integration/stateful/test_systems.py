@@ -48,7 +48,7 @@ def storm():
 
 
 def disturb(sets, name, acknowledged):
-    """Restart all members, kill one and replace another, while a client keeps writing."""
+    """Restart all members and then kill one, while a client keeps writing."""
     await_more(acknowledged)
     before = sets.members(name)
     sets.do("restart", name)
@@ -57,8 +57,6 @@ def disturb(sets, name, acknowledged):
         assert (new["hostname"], new["ports"]) == (old["hostname"], old["ports"])
     await_more(acknowledged)
     sets.kill_and_await_restart(name, 1)
-    await_more(acknowledged)
-    sets.lose_and_replace(name, 0)
     await_more(acknowledged)
 
 
@@ -69,6 +67,8 @@ def test_kafka_keeps_every_acknowledged_message(kafka, sets, tmp_path):
     assert "Created topic numbers" in sets.do(*topics, "--create", "--topic", "numbers")
     writer = sets.start_client(*client, "write", sets.addresses("kafka", "client"), acknowledged)
     disturb(sets, "kafka", acknowledged)
+    sets.lose_and_replace("kafka", 0)
+    await_more(acknowledged)
     writer.kill()
     writer.wait()
 
@@ -81,10 +81,7 @@ def test_kafka_keeps_every_acknowledged_message(kafka, sets, tmp_path):
 
 def test_cassandra_keeps_every_acknowledged_row(cassandra, sets, tmp_path):
     (home, client), acknowledged = cassandra, tmp_path / "acknowledged"
-    shorter_waits = (
-        "-Dcassandra.ring_delay_ms=10000 -Dcassandra.broadcast_interval_ms=5000 "
-        "-Dcassandra.skip_wait_for_gossip_to_settle=0"
-    )
+    shorter_waits = "-Dcassandra.ring_delay_ms=10000 -Dcassandra.skip_wait_for_gossip_to_settle=0"
     sets.apply_example(
         "cassandra.yaml", shorter_waits, CASSANDRA_HOME=home, SETTINGS=CASSANDRA_SETTINGS
     )

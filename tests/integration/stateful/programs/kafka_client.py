@@ -24,13 +24,14 @@ def write(servers, path):
 
 
 def read(servers):
-    consumer = KafkaConsumer(bootstrap_servers=servers, auto_offset_reset="earliest")
+    consumer = KafkaConsumer(bootstrap_servers=servers, consumer_timeout_ms=120_000)
     partitions = [TopicPartition(TOPIC, each) for each in range(PARTITIONS)]
     consumer.assign(partitions)
+    consumer.seek_to_beginning()
     ends = consumer.end_offsets(partitions)
-    while any(consumer.position(each) < end for each, end in ends.items()):
-        for records in consumer.poll(1000).values():
-            print(*(each.value.decode() for each in records))
+    unread = sum(ends.values())  # The topic has no transactions, so its offsets have no gaps.
+    for record in itertools.islice(consumer, unread):
+        print(record.value.decode())
 
 
 if __name__ == "__main__":
