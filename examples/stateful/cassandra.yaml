@@ -18,6 +18,19 @@ env:
   CASSANDRA_HOME: /opt/cassandra
   JAVA_OPTS: -Xmx512m -XX:+ExitOnOutOfMemoryError
   SETTINGS: ""  # More lines for cassandra.yaml.
+  MODULE_OPTS: >-  # The server and nodetool use these internal packages of Java.
+    --add-opens=java.base/java.io=ALL-UNNAMED --add-opens=java.base/java.lang=ALL-UNNAMED
+    --add-opens=java.base/java.lang.reflect=ALL-UNNAMED --add-opens=java.base/java.math=ALL-UNNAMED
+    --add-opens=java.base/java.net=ALL-UNNAMED --add-opens=java.base/java.nio=ALL-UNNAMED
+    --add-opens=java.base/java.util=ALL-UNNAMED --add-opens=java.base/java.util.concurrent=ALL-UNNAMED
+    --add-opens=java.base/java.util.concurrent.atomic=ALL-UNNAMED
+    --add-opens=java.base/jdk.internal.misc=ALL-UNNAMED --add-opens=java.base/jdk.internal.ref=ALL-UNNAMED
+    --add-opens=java.base/sun.nio.ch=ALL-UNNAMED
+    --add-opens=java.management.rmi/com.sun.jmx.remote.internal.rmi=ALL-UNNAMED
+    --add-opens=java.management/com.sun.jmx.remote.security=ALL-UNNAMED
+    --add-opens=java.rmi/sun.rmi.registry=ALL-UNNAMED --add-opens=java.rmi/sun.rmi.server=ALL-UNNAMED
+    --add-opens=jdk.management/com.sun.management.internal=ALL-UNNAMED
+    --add-opens=jdk.unsupported/sun.misc=ALL-UNNAMED
 portDefinitions:
   - {name: cql}  # Some drivers need the same port on all nodes. For them, add `port: 9042`.
   - {name: storage}  # To replace a member on another agent, add the same `port` for all nodes.
@@ -64,15 +77,7 @@ cmd: |
     <root level="INFO"><appender-ref ref="out"/></root>
   </configuration>
   END
-  for package in java.base/java.io java.base/java.lang java.base/java.lang.reflect java.base/java.math \
-      java.base/java.net java.base/java.nio java.base/java.util java.base/java.util.concurrent \
-      java.base/java.util.concurrent.atomic java.base/jdk.internal.misc java.base/jdk.internal.ref \
-      java.base/sun.nio.ch java.management.rmi/com.sun.jmx.remote.internal.rmi \
-      java.management/com.sun.jmx.remote.security java.rmi/sun.rmi.registry java.rmi/sun.rmi.server \
-      jdk.management/com.sun.management.internal jdk.unsupported/sun.misc; do
-    JAVA_OPTS="$JAVA_OPTS --add-opens=$package=ALL-UNNAMED"
-  done
-  exec java $JAVA_OPTS -javaagent:"$(ls "$CASSANDRA_HOME"/lib/jamm-*.jar)" -cp "$CASSANDRA_HOME/lib/*" \
+  exec java $JAVA_OPTS $MODULE_OPTS -javaagent:"$(ls "$CASSANDRA_HOME"/lib/jamm-*.jar)" -cp "$CASSANDRA_HOME/lib/*" \
     -Dcassandra-foreground=yes -Dcassandra.config="file://$PWD/cassandra.yaml" \
     -Dcassandra.storagedir="$PWD/data" -Dcassandra.triggers_dir="$PWD/triggers" \
     -Dcassandra.jmx.local.port="$PORT_JMX" -Dlogback.configurationFile=logback.xml \
@@ -91,15 +96,15 @@ commands:
   - name: nodetool
     mem: 512
     cmd: |
-      exec java $JAVA_OPTS -Xmx128m -cp "$CASSANDRA_HOME/lib/*" -Duser.home="$PWD" \
+      exec java $JAVA_OPTS $MODULE_OPTS -Xmx128m -cp "$CASSANDRA_HOME/lib/*" -Duser.home="$PWD" \
         org.apache.cassandra.tools.NodeTool -p "$PORT_JMX" --print-port "$@"
   - name: repair
     mem: 512
     cmd: |
-      exec java $JAVA_OPTS -Xmx128m -cp "$CASSANDRA_HOME/lib/*" -Duser.home="$PWD" \
+      exec java $JAVA_OPTS $MODULE_OPTS -Xmx128m -cp "$CASSANDRA_HOME/lib/*" -Duser.home="$PWD" \
         org.apache.cassandra.tools.NodeTool -p "$PORT_JMX" repair --full --partitioner-range "$@"
   - name: cleanup
     mem: 512
     cmd: |
-      exec java $JAVA_OPTS -Xmx128m -cp "$CASSANDRA_HOME/lib/*" -Duser.home="$PWD" \
+      exec java $JAVA_OPTS $MODULE_OPTS -Xmx128m -cp "$CASSANDRA_HOME/lib/*" -Duser.home="$PWD" \
         org.apache.cassandra.tools.NodeTool -p "$PORT_JMX" cleanup "$@"
