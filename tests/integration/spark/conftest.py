@@ -1,3 +1,5 @@
+"""Fixtures of the Spark tests."""
+
 import pytest
 
 from quorate.cli.dev.processes import free_ports
