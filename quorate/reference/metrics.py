@@ -32,7 +32,7 @@ def render() -> Iterator[str]:
     yield table(HEADER, (row for row in master if row not in log))
     yield "## Agents"
     yield table(HEADER, _rows(AgentMetrics))
-    yield "## Service and cron schedulers"
+    yield "## Schedulers"
     yield "Only the leading replica exports the metrics of services and jobs."
     yield table(HEADER, _rows(lambda registry: SchedulerMetrics(registry, "", tuple)))
 
