@@ -29,7 +29,7 @@ public class Numbers {
         @Override
         public void open(Map<String, Object> conf, TopologyContext context, SpoutOutputCollector out) {
             collector = out;
-            acknowledged = Path.of((String) conf.get(Config.STORM_LOCAL_DIR), "acknowledged");
+            acknowledged = inVolume("acknowledged");
             try {
                 next = Files.exists(acknowledged) ? Files.readAllLines(acknowledged).size() : 0;
             } catch (IOException error) {
@@ -63,7 +63,7 @@ public class Numbers {
         @Override
         public void prepare(Map<String, Object> conf, TopologyContext context) {
             String name = "processed-" + context.getThisWorkerPort();
-            processed = Path.of((String) conf.get(Config.STORM_LOCAL_DIR), name);
+            processed = inVolume(name);
         }
 
         @Override
@@ -73,6 +73,11 @@ public class Numbers {
 
         @Override
         public void declareOutputFields(OutputFieldsDeclarer declarer) {}
+    }
+
+    /** The topology's configuration names Nimbus' directory, so this reads the supervisor's. */
+    static Path inVolume(String name) {
+        return Path.of((String) Utils.readStormConfig().get(Config.STORM_LOCAL_DIR), name);
     }
 
     static void append(Path file, int number) {
