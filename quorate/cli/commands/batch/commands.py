@@ -95,7 +95,8 @@ def submit(
         int | None, _option(QUEUE, "N", "The most elements that run at a time.", "no limit")
     ] = None,
     priority: Annotated[
-        int | None, _option(QUEUE, "N", "0 to 100. Your jobs with a higher one start first.", "50")
+        int | None,
+        _option(QUEUE, "N", "From 0 to 100. Your jobs with a higher one start first.", "50"),
     ] = None,
     retries: Annotated[
         int | None, _option(QUEUE, "N", "Retries after the job's own failures.", "0")
