@@ -75,16 +75,20 @@ class ExecutorApi:
             return None
         self._strangers += 1
         try:
-            request = await asyncio.wait_for(connection.read_head(), STRANGER_TIMEOUT_S)
+            return await asyncio.wait_for(self._check_token(connection), STRANGER_TIMEOUT_S)
         finally:
             self._strangers -= 1
-        if request is None:
+
+    async def _check_token(self, connection: Connection) -> Request | None:
+        """Return the first request if it has the executor's token, and otherwise refuse it."""
+        if (request := await connection.read_head()) is None:
             return None
         given = request.headers.get("authorization", "").rpartition(" ")[2]
         if hmac.compare_digest(given.encode(), self.token.encode()):
             return request
         text = b"only the executor may call; send MESOS_EXECUTOR_AUTHENTICATION_TOKEN as a bearer"
-        connection.respond(403, text + b" token")
+        connection.respond(403, text + b" token", is_last=True)
+        await connection.wait_closed()  # Closing with an unread body would discard the response.
         return None
 
     async def _respond(self, connection: Connection, request: Request, body: bytes) -> None:

@@ -64,8 +64,16 @@ class Connection:
                 raise RequestError(413, f"the body exceeds the limit of {BODY_BYTES_MAX} bytes")
         return bytes(body)
 
-    def respond(self, status: int, body: bytes = b"", media_type: str = "text/plain") -> None:
+    def respond(
+        self,
+        status: int,
+        body: bytes = b"",
+        media_type: str = "text/plain",
+        *,
+        is_last: bool = False,
+    ) -> None:
         headers = [("Content-Length", str(len(body)))]
+        headers += [("Connection", "close")] if is_last else []
         headers += [("Content-Type", media_type)] if body else []
         headers += [("Allow", "POST")] if status == HTTPStatus.METHOD_NOT_ALLOWED else []
         head = h11.Response(status_code=status, headers=headers, reason=HTTPStatus(status).phrase)
