@@ -17,6 +17,7 @@ import structlog
 from agent.agent import Agent
 from agent.config import AgentConfig
 from agent.metrics_hooks import NullAgentHooks
+from agent.rpc.master_session import ID_IN_USE
 from master.config import MasterConfig
 from master.master import Master
 from quorate.testing.loop import Process, VirtualLoop
@@ -248,7 +249,8 @@ def listen_to_logs(failures: list[str]) -> None:
     """Daemons log to nobody here, but an error of our own is a finding."""
 
     def record(_: object, level: str, event: MutableMapping[str, Any]) -> MutableMapping[str, Any]:
-        is_expected = event.get("event") in EXPECTED or event.get("reason") == GONE
+        # A restarted agent is refused until the master sees its old connection end, and retries.
+        is_expected = event.get("event") in EXPECTED or event.get("reason") in (GONE, ID_IN_USE)
         if level in ("error", "critical") and not is_expected:
             error = event.pop("exc_info", None)
             error = sys.exc_info()[1] if error is True else error
