@@ -75,6 +75,7 @@ def test_killed_leader_loses_and_repeats_nothing(
     play(scene())
 
 
+@pytest.mark.long
 def test_all_masters_killed_at_once_forget_nothing(
     cluster: EmbeddedCluster, tmp_path: Path
 ) -> None:

@@ -13,6 +13,7 @@ from quorate.cli.dev.processes import stop_all
 from rlog.client import StateClient
 from tests.faults.harness.cluster import until
 from tests.faults.harness.shim import failing_disk
+from tests.support.effort import effort
 from tests.support.standalone_log import LoneLog
 
 MEMBERS = 3
@@ -66,7 +67,7 @@ class Counter:
 
 
 @pytest.mark.parametrize("is_leading", [True, False], ids=["leader", "follower"])
-@pytest.mark.parametrize("call", ["fdatasync", "pwrite", "short"])
+@pytest.mark.parametrize("call", effort(["fdatasync"], ["fdatasync", "pwrite", "short"]))
 def test_member_whose_disk_fails_ends_and_the_others_go_on(
     frail: Frail, call: str, is_leading: bool
 ) -> None:

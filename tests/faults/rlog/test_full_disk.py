@@ -39,6 +39,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EmbeddedCluste
         yield started
 
 
+@pytest.mark.long
 def test_follower_with_a_full_disk_stands_aside_alone(
     cluster: EmbeddedCluster, tmp_path: Path
 ) -> None:
@@ -93,6 +94,7 @@ def test_agent_with_a_full_disk_keeps_its_tasks_and_ends_what_it_cannot_begin(
     play(scene())
 
 
+@pytest.mark.long
 def test_operators_are_told_whose_disk_is_full(tmp_path: Path) -> None:
     log = LoneLog(3, tmp_path / "log")
     full = log.addresses[0]

@@ -127,6 +127,7 @@ def test_woken_leader_reads_nothing_of_the_past(net: Net, tmp_path: Path) -> Non
     play(scene())
 
 
+@pytest.mark.long
 def test_stopped_follower_holds_nobody_up_and_catches_up(net: Net, tmp_path: Path) -> None:
     async def scene() -> None:
         async with running(net, tmp_path) as trio:
@@ -145,6 +146,7 @@ def test_stopped_follower_holds_nobody_up_and_catches_up(net: Net, tmp_path: Pat
     play(scene())
 
 
+@pytest.mark.long
 def test_followers_killed_in_turn_stop_nothing(net: Net, tmp_path: Path) -> None:
     async def scene() -> None:
         async with running(net, tmp_path) as trio:

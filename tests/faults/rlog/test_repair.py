@@ -162,6 +162,7 @@ def make_newcomer(cluster: EmbeddedCluster) -> tuple[Child, str]:
     return Child("newcomer", "master", words, cluster.directory / "newcomer.log"), address
 
 
+@pytest.mark.long
 def test_two_damaged_of_three_elect_nobody_and_lose_nothing(cluster: EmbeddedCluster) -> None:
     async def scene() -> None:
         await until_all_hold_all(cluster)

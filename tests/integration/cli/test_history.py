@@ -56,6 +56,7 @@ def test_events_of_a_task_are_told_in_order_and_by_words(cluster: Cluster) -> No
     assert events(cluster, *before) == launched[:1]
 
 
+@pytest.mark.long
 def test_follower_misses_nothing_and_repeats_nothing_when_the_leader_dies(
     cluster: Cluster, tmp_path: Path
 ) -> None:

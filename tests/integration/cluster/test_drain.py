@@ -69,6 +69,7 @@ def test_task_runs_elsewhere_while_an_agent_is_deactivated(cluster: Cluster) -> 
     assert agent_of(cluster, "a1")["duty"] == "active"
 
 
+@pytest.mark.long
 def test_last_agent_stays_unless_the_operator_insists(cluster: Cluster) -> None:
     cluster.run("needed", SLEEPER)
     host = cluster.running("needed-0")["agent_hostname"]

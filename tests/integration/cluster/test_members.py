@@ -131,6 +131,7 @@ def test_killed_master_is_replaced(cluster: Cluster) -> None:
     assert voters(cluster) == {*cluster.embedded.addresses, new} - {killed}
 
 
+@pytest.mark.long
 def test_master_is_replaced_though_nobody_reads_how_far_that_is(cluster: Cluster) -> None:
     old, new = cluster.embedded.addresses[0], start_newcomer(cluster, "m4")
     replacing = cluster.start("masters", "replace", old, new, "--wait", "20")
@@ -300,6 +301,7 @@ def test_survivor_of_a_lost_majority_goes_on(cluster: Cluster) -> None:
     assert voters(cluster) == {address, new}
 
 
+@pytest.mark.long
 def test_master_is_added_while_the_leader_is_killed(cluster: Cluster) -> None:
     new = start_newcomer(cluster, "m4")
     old = child_of(cluster, leader(cluster))

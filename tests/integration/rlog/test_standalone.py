@@ -199,6 +199,7 @@ def test_backup_of_the_largest_entries_is_restored(one: LoneLog, tmp_path: Path)
         assert "KeysStored" in one.do("log", "export", "--data-dir", str(restored))
 
 
+@pytest.mark.long
 def test_masters_tools_look_into_copy_and_bring_back_a_log(one: LoneLog, tmp_path: Path) -> None:
     one.do("state", "put", "shop", "a", "apples")
     (status,) = one.ask("log", "status")
