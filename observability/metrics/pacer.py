@@ -12,8 +12,8 @@ T = TypeVar("T")
 
 SLICE_S = 0.0001  # A commit waits for a few slices, which is short next to its fsync.
 BUSY_SHARE = 0.2  # On a busy loop, a slice may take this share of the time that other work took.
-HURRY_S = 0.15  # After this long, a slice may take as long as the other work, so that it ends.
-SLICE_S_MAX = 0.01
+HURRY_S = 0.5  # After this long, a slice may take as long as the other work, so that it finishes.
+SLICE_S_MAX = 0.005
 BACKGROUND_SHARE = 0.05  # The share of the loop's time that a background computation takes.
 BACKGROUND_PAUSE_S_MAX = 0.01
 
