@@ -9,8 +9,10 @@ EXPORTS = {
     "schedulers.sdk": (
         "Backoff DeclarativeScheduler Home Instance InstanceSpec Instances Launch "
         "LeadershipLostError PlacementRule PortSpec Record Replica ReplicaSet ReplicaSets "
-        "Resizer Revision Store Table Term Timers UpdatePolicy VolumeSpec is_failure run_replica"
+        "Resizer Revision Store StoreFullError Table Term Timers UnstorableError UpdatePolicy "
+        "VolumeSpec is_failure run_replica stored_size"
     ),
+    "schedulers.ends": "TaskEnd classify_end describe_end",
     "quorate.testing": "SimulatedAgent SimulatedCluster SimulatedReplica SimulatedTask simulate",
     "quorate.events.stream": "EventStream",
     "quorate.events.changes": "AgentChanged ClusterSnapshot FrameworkChanged TaskAdded TaskChanged",

@@ -91,6 +91,7 @@ from rlog.client import (
 )
 from rlog.objects import ObjectReplica, ReplicationError
 from schedulers.driver import Driver, Scheduler
+from schedulers.ends import TaskEnd, classify_end, describe_end
 from schedulers.executor import Executor, TaskResult, serve
 from schedulers.gangs import match_gang
 from schedulers.groups import make_group
@@ -119,13 +120,16 @@ from schedulers.sdk import (
     Resizer,
     Revision,
     Store,
+    StoreFullError,
     Table,
     Term,
     Timers,
+    UnstorableError,
     UpdatePolicy,
     VolumeSpec,
     is_failure,
     run_replica,
+    stored_size,
 )
 
 EXPORTS: dict[str, str]
@@ -220,10 +224,12 @@ __all__ = [
     "SimulatedTask",
     "StateClient",
     "Store",
+    "StoreFullError",
     "Table",
     "TaskAdded",
     "TaskChanged",
     "TaskDescription",
+    "TaskEnd",
     "TaskInput",
     "TaskOutput",
     "TaskReason",
@@ -236,6 +242,7 @@ __all__ = [
     "Transacted",
     "Unavailable",
     "Unreserve",
+    "UnstorableError",
     "UpdatePolicy",
     "Uri",
     "Variable",
@@ -245,7 +252,9 @@ __all__ = [
     "VolumeState",
     "Want",
     "Writer",
+    "classify_end",
     "connect",
+    "describe_end",
     "format_resources",
     "is_ended",
     "is_failure",
@@ -260,5 +269,6 @@ __all__ = [
     "run_replica",
     "serve",
     "simulate",
+    "stored_size",
     "want_all",
 ]

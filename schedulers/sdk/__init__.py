@@ -6,6 +6,7 @@ from schedulers.sdk.instances import Instances, is_failure
 from schedulers.sdk.replica import Replica, run_replica
 from schedulers.sdk.replica_sets import ReplicaSet, ReplicaSets, Revision
 from schedulers.sdk.resizer import Resizer
+from schedulers.sdk.room import StoreFullError, UnstorableError, stored_size
 from schedulers.sdk.scheduler import DeclarativeScheduler
 from schedulers.sdk.specs import Backoff, InstanceSpec, PlacementRule, PortSpec, Record, VolumeSpec
 from schedulers.sdk.store import LeadershipLostError, Store, Table
@@ -30,11 +31,14 @@ __all__ = [
     "Resizer",
     "Revision",
     "Store",
+    "StoreFullError",
     "Table",
     "Term",
     "Timers",
+    "UnstorableError",
     "UpdatePolicy",
     "VolumeSpec",
     "is_failure",
     "run_replica",
+    "stored_size",
 ]

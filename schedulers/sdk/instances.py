@@ -11,16 +11,16 @@ from msgspec.structs import replace
 from protocol.messages.values import TaskReason, TaskState, TaskStatus, Verdict
 from protocol.model.task import is_ended
 from protocol.support.text import count_of
+from schedulers.ends import TaskEnd, classify_end
 from schedulers.sdk.context import Term
 from schedulers.sdk.instance import Home, Instance, Launch
 from schedulers.sdk.reconciliation import Reconciliation
 from schedulers.sdk.specs import InstanceSpec
 from schedulers.sdk.validation import check_name, checked_spec
 
-# Ends that say nothing about the instance's own health, and so cause no back-off.
-BLAMELESS = frozenset({TaskState.GONE, TaskState.DROPPED, TaskState.UNREACHABLE, TaskState.KILLED})
-# Reasons that count as a failure in any state, since the next launch would probably end likewise.
-AT_FAULT = frozenset({TaskReason.UNHEALTHY, TaskReason.LAUNCH_FAILED})
+# After these ends the next launch would probably end likewise. An instance that restarts is not
+# meant to finish, so a success is one of them.
+AT_FAULT = frozenset({TaskEnd.FAILED, TaskEnd.INVALID, TaskEnd.SUCCEEDED})
 
 
 class InstanceListener(Protocol):
@@ -38,8 +38,16 @@ class Instances(Mapping[str, Instance]):
 
     def __init__(self, term: Term) -> None:
         self._term = term
-        self._instances = term.store.table("sdk.instances", Instance, is_checked=False)
-        self._specs = term.store.table("sdk.specs", InstanceSpec, is_checked=False)
+        self._implicit_role = term.implicit_role
+        self._instances = term.store.table(
+            "sdk.instances",
+            Instance,
+            is_checked=False,
+            role_of=lambda name, instance: self.role_of(instance.spec_id),
+        )
+        self._specs = term.store.table(
+            "sdk.specs", InstanceSpec, is_checked=False, role_of=lambda key, _: self.role_of(key)
+        )
         self._groups: dict[str, dict[str, None]] = {}
         self._by_task: dict[str, str] = {}
         self._changes: deque[tuple[Instance | None, Instance | None]] = deque()
@@ -71,6 +79,10 @@ class Instances(Mapping[str, Instance]):
         """Return the spec that an instance or a replica set refers to."""
         return self._specs[spec_id]
 
+    def role_of(self, spec_id: str) -> str:
+        """Return the role in which the instances of a spec run."""
+        return self._specs[spec_id].role or self._implicit_role
+
     def why_pending(self, name: str) -> str:
         """Return why an instance is not launched yet, or "" if it is not waiting."""
         instance = self._instances[name]
@@ -96,6 +108,7 @@ class Instances(Mapping[str, Instance]):
         if group != "":
             check_name(group, "a group")
         spec, old = checked_spec(spec, self._term.framework.roles), self._instances.get(name)
+        spec = self.with_role(spec, old.spec_id if old and old.goal != "remove" else "")
         has_volumes = old is not None and old.home is not None and old.goal != "remove"
         if old and has_volumes and self._specs[old.spec_id].volumes != spec.volumes:
             raise ValueError(f"the volumes of {name} cannot change; remove it, or use a new name")
@@ -120,6 +133,16 @@ class Instances(Mapping[str, Instance]):
         self._put(replace(self._instances[name], failures=0, not_before=0))
 
     # The rest of the SDK calls the following methods. A scheduler does not.
+
+    def with_role(self, spec: InstanceSpec, current_spec_id: str) -> InstanceSpec:
+        """Internal: give a spec without a role that of its workload, or the first role if new.
+
+        The implicit role stays empty, because the spec's digest must not change.
+        """
+        if spec.role:
+            return spec
+        role = self.role_of(current_spec_id) if current_spec_id else self._term.framework.roles[0]
+        return spec if role == self._implicit_role else replace(spec, role=role)
 
     def assign(self, name: str, spec_id: str, group: str) -> None:
         """Internal: declare an instance with a stored spec."""
@@ -318,7 +341,8 @@ def is_failure(launch: Launch) -> bool:
     status = launch.status
     if launch.kill_at or status is None:
         return False
-    return status.state not in BLAMELESS or status.reason in AT_FAULT
+    # An agent that drops a launch, for example because it is full, would drop the next one too.
+    return classify_end(status) in AT_FAULT or status.reason == TaskReason.LAUNCH_FAILED
 
 
 def _is_repeated(status: TaskStatus, known: TaskStatus) -> bool:

@@ -51,7 +51,7 @@ class PendingQueue:
         """Return the role whose offers the instance uses. Volumes keep their reservation's role."""
         if instance.home is not None:
             return instance.home.role
-        return self._instances.spec_of(instance.spec_id).role or self._term.framework.roles[0]
+        return self._instances.role_of(instance.spec_id)
 
     def need_of(self, instance: Instance) -> Need:
         """Return the instance's requirements, given the instances that are placed by now."""

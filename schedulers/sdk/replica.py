@@ -22,7 +22,7 @@ from rlog.client.election import TTL_S
 from schedulers.identity import Framework
 from schedulers.keeper import StateClient
 from schedulers.sdk.agents import AgentDirectory
-from schedulers.sdk.context import Term
+from schedulers.sdk.context import IDENTITY_TABLE, Term
 from schedulers.sdk.scheduler import DeclarativeScheduler
 from schedulers.sdk.session import Session
 from schedulers.sdk.store import Store
@@ -154,9 +154,10 @@ class Replica(Generic[S]):
         await store.load()
         if leadership.lost.is_set():
             return
-        identity = store.table("sdk.identity", str)
+        identity = store.table(IDENTITY_TABLE, str)
         if identity.get("token", self._removed_token) == self._removed_token:
             identity["token"] = f"{self._rng.getrandbits(128):032x}"
+        identity.setdefault("role", self.framework.roles[0])
         self._token = identity["token"]
         framework = replace(self.framework, token=self._token, epoch=leadership.token)
         timers, agents = Timers(self._now), AgentDirectory(framework, self._rng)

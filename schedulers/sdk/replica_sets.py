@@ -103,6 +103,8 @@ class ReplicaSets(Mapping[str, ReplicaSet]):
         if not spec.restarts:
             raise ValueError(f"the spec of {name} must restart; use instances.declare to run once")
         old, policy = self._sets.get(name), checked_policy(policy)
+        current = old.target.spec_id if old and not old.is_removed else ""
+        spec = self._instances.with_role(spec, current)
         if old and not old.is_removed and self._spec(old).volumes != spec.volumes:
             raise ValueError(f"the volumes of {name} cannot change; remove it, or use a new name")
         spec_id = self._instances.store_spec(spec)

@@ -83,7 +83,7 @@ class Resizer:
             instance, known = self._instances.of_task(task_id), self._resizes[task_id]
             assert instance is not None
             assert instance.launch is not None
-            role = self._instances.spec_of(instance.spec_id).role or self._term.framework.roles[0]
+            role = self._instances.role_of(instance.spec_id)
             here = Constraint("agent", (instance.launch.agent_id,))
             if missing := known.wanted - (known.wanted & known.granted):
                 yield role, Need(missing + (LEAST - (LEAST & missing)), 0, (here,))

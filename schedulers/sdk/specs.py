@@ -71,7 +71,8 @@ class InstanceSpec(Record, frozen=True):
     volumes: tuple[VolumeSpec, ...] = ()
     constraints: tuple[Constraint, ...] = ()
     rules: tuple[PlacementRule, ...] = ()
-    role: str = ""  # One of the framework's roles. Empty: its first role.
+    # One of the framework's roles. Empty: its first role when the workload is first declared.
+    role: str = ""
     # False runs the instance at most once, and keeps it with its result until it is removed.
     restarts: bool = True
     backoff: Backoff = Backoff()

@@ -6,7 +6,7 @@ journal's records from time to time.
 
 import asyncio
 import zlib
-from collections.abc import Callable, Iterator, MutableMapping
+from collections.abc import Callable, Iterator, Mapping, MutableMapping
 from typing import Any, Generic, TypeVar
 
 import msgspec
@@ -14,6 +14,7 @@ import msgspec
 from protocol.errors import Unavailable
 from rlog.client import Journal, StateClient, Writer
 from rlog.objects.snapshots import SnapshotStore
+from schedulers.sdk.room import Room, UnstorableError, stored_size
 
 JOURNAL = "state"
 PART_BYTES = 128 << 10  # half of the largest record that a space accepts
@@ -83,6 +84,32 @@ class Store:
         self._error: BaseException | None = None
         self._snapshot_bytes = self._journal_bytes = self._journal_records = 0
         self._freed_bytes = 0
+        self._room = Room()
+        self._role_finders: dict[str, Callable[[str, Any], str]] = {}
+        self._unmeasured: dict[tuple[str, str], None] = {}
+
+    def free_bytes(self, role: str) -> int:
+        """Return the bytes that a role may still add. Trim history while this is small."""
+        self._measure()
+        return self._room.free_bytes(role)
+
+    def require_room(self, added_bytes: Mapping[str, int]) -> None:
+        """Check that each role may add these bytes. Call it before the first change of a request.
+
+        Raises: StoreFullError, which the HTTP server turns into a 409.
+        """
+        self._measure()
+        self._room.require(added_bytes)
+
+    def _measure(self) -> None:
+        unmeasured, self._unmeasured = self._unmeasured, {}
+        for table, key in unmeasured:
+            if key in (rows := self._tables[table]):
+                role_of = self._role_finders.get(table)
+                role = role_of(key, rows[key]) if role_of else ""
+                self._room.charge(table, key, role, len(key) + stored_size(rows[key]))
+            else:
+                self._room.charge(table, key, "", 0)
 
     @property
     def is_full(self) -> bool:
@@ -108,12 +135,22 @@ class Store:
             if kind in (WHOLE, LAST):
                 self._apply(msgspec.msgpack.decode(zlib.decompress(b"".join(parts)), type=Changes))
 
-    def table(self, name: str, kind: type[V], *, is_checked: bool = True) -> Table[V]:
+    def table(
+        self,
+        name: str,
+        kind: type[V],
+        *,
+        is_checked: bool = True,
+        role_of: Callable[[str, V], str] | None = None,
+    ) -> Table[V]:
         """Return the table with this name. `kind` is any type that msgspec can encode.
 
         Field names are stored, so never rename one, and give each new field a default. An
         assignment raises TypeError if the next leader could not read it back as `kind`.
         `is_checked=False` saves that encoding and decoding for values that are known to be valid.
+
+        `role_of(key, value)` returns the role against whose room a row counts. It is called some
+        time after the assignment, and never before the scheduler's constructor has returned.
         """
         if not isinstance(name, str):
             raise TypeError(f"the name of a table must be a str, not a {type(name).__name__}")
@@ -121,9 +158,12 @@ class Store:
         if name not in self._tables:
             stored = self._committed.get(name, {})
             self._tables[name] = {key: decode(value) for key, value in stored.items()}
+            self._unmeasured.update(((name, key), None) for key in stored)
+        if role_of is not None:
+            self._role_finders[name] = role_of
 
         def mark_dirty(key: str) -> None:
-            self._dirty[name, key] = None
+            self._dirty[name, key] = self._unmeasured[name, key] = None
             self._has_work.set()
 
         def check(key: str, value: V) -> None:
@@ -131,7 +171,7 @@ class Store:
                 str.encode(key)
                 decode(msgspec.msgpack.encode(value))
             except (msgspec.MsgspecError, TypeError, ValueError, OverflowError) as error:
-                raise TypeError(
+                raise UnstorableError(
                     f"cannot store {key!r} in the table {name}, which maps str to "
                     f"{getattr(kind, '__name__', kind)}: {error}"
                 ) from None
@@ -191,6 +231,7 @@ class Store:
         dirty, self._dirty = self._dirty, {}
         if not dirty:
             return
+        self._measure()
         changes: Changes = []
         for table, key in dirty:
             rows = self._tables[table]

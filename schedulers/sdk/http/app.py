@@ -22,6 +22,7 @@ from schedulers.sdk.http.errors import HttpError, unavailable
 from schedulers.sdk.http.forwarding import FORWARDED_HEADER, Forwarder
 from schedulers.sdk.http.routes import LocalRoute, Route, S
 from schedulers.sdk.replica import Replica
+from schedulers.sdk.room import StoreFullError, UnstorableError
 from schedulers.sdk.scheduler import DeclarativeScheduler
 from schedulers.sdk.store import LeadershipLostError
 
@@ -224,6 +225,10 @@ class App:
             except HttpError as error:
                 caller.forget_changes()
                 return error.response()
+            except (StoreFullError, UnstorableError) as error:
+                caller.forget_changes()
+                status = 409 if isinstance(error, StoreFullError) else 400
+                return HttpError(status, str(error)).response()
         if not is_read and not route.checks_access:
             caller.audit("run", roles[0], f"{request.method} {request.scope['path']}")
         if result is None:
