@@ -2,7 +2,7 @@
 
 import contextlib
 from collections import deque
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
 from typing import Literal, Protocol
 
@@ -104,15 +104,40 @@ class Instances(Mapping[str, Instance]):
         Raises: TypeError or ValueError if an argument is not valid, or if the volumes differ from
         those that the instance has. Nothing is stored then.
         """
-        check_name(name, "an instance")
+        self.declare_all((name,), spec, group)
+
+    def declare_all(
+        self,
+        names: Sequence[str],
+        spec: InstanceSpec,
+        group: str = "",
+        *,
+        allows_any_role: bool = False,
+    ) -> None:
+        """Declare several instances, and check and encode their spec only once.
+
+        With `allows_any_role`, they wait for a role that the framework lacks, which suits
+        definitions that were stored with other roles. Raises: as `declare`.
+        """
         if group != "":
             check_name(group, "a group")
-        spec, old = checked_spec(spec, self._term.framework.roles), self._instances.get(name)
-        spec = self.with_role(spec, old.spec_id if old and old.goal != "remove" else "")
-        has_volumes = old is not None and old.home is not None and old.goal != "remove"
-        if old and has_volumes and self._specs[old.spec_id].volumes != spec.volumes:
-            raise ValueError(f"the volumes of {name} cannot change; remove it, or use a new name")
-        self.assign(name, self.store_spec(spec), group)
+        spec = checked_spec(spec, None if allows_any_role else self._term.framework.roles)
+        current_ids = {}
+        for name in names:
+            check_name(name, "an instance")
+            old = self._instances.get(name)
+            current_ids[name] = old.spec_id if old and old.goal != "remove" else ""
+            has_volumes = old is not None and old.home is not None and old.goal != "remove"
+            if has_volumes and self._specs[current_ids[name]].volumes != spec.volumes:
+                raise ValueError(
+                    f"the volumes of {name} cannot change; remove it, or use a new name"
+                )
+        new_ids = {
+            each: self.store_spec(self.with_role(spec, each))
+            for each in dict.fromkeys(current_ids.values())
+        }
+        for name, current_id in current_ids.items():
+            self.assign(name, new_ids[current_id], group)
 
     def restart(self, name: str) -> None:
         """Stop the current launch. The instance then launches again, if its spec restarts."""
