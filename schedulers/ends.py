@@ -20,6 +20,9 @@ class TaskEnd(StrEnum):
     NOT_STARTED = "not_started"  # The agent dropped the launch.
 
 
+# The ends that the task's own program or description caused.
+OWN_ENDS = frozenset({TaskEnd.SUCCEEDED, TaskEnd.FAILED, TaskEnd.INVALID})
+
 # None marks a reason that does not name the cause of an end. The task's state then decides.
 END_BY_REASON: dict[TaskReason, TaskEnd | None] = {
     TaskReason.NONE: None,

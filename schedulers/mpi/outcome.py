@@ -3,6 +3,7 @@
 from dataclasses import dataclass, field
 
 from protocol.messages.values import TaskReason, TaskState, TaskStatus
+from schedulers.ends import describe_end
 from schedulers.mpi.job import Node
 from schedulers.mpi.scripts import NOT_FOUND
 
@@ -54,7 +55,7 @@ class Outcome:
         if status.state == TaskState.UNREACHABLE:
             self.outside.append(Failure(1, f"{_name(node)} was lost"))
         elif not is_exit:
-            why = status.message or status.reason.name.lower().replace("_", " ")
+            why = describe_end(status)
             text = f"task {node.task_id} on {_name(node)} is {status.state.name}: {why}"
             self.outside.append(Failure(code or 1, text))
         elif is_first:

@@ -12,7 +12,7 @@ from schedulers.gangs import match_gang
 from schedulers.matching import want_all
 from schedulers.mpi.job import MpiJob, Node
 from schedulers.mpi.scripts import default_variables, first_node_script, other_node_script
-from schedulers.offers import VOID_OFFER
+from schedulers.refusals import is_transient
 
 
 class Listener(Protocol):
@@ -65,7 +65,7 @@ class MpiScheduler(Scheduler):
                 self._listener.changed(node, status)
 
     def refused(self, driver: Driver, call: int, reason: str, text: str) -> None:
-        if call == self._launch_call and reason in VOID_OFFER:
+        if call == self._launch_call and is_transient(reason):
             self.nodes = []
             self._request(driver)
         elif call == self._launch_call or not self.nodes:

@@ -9,11 +9,12 @@ from functools import partial
 from protocol.messages.values import TaskState, TaskStatus
 from protocol.parsing.addresses import parse_address
 from schedulers import is_ended
+from schedulers.ends import describe_end
 from schedulers.matching import list_ports
 from schedulers.output import TaskOutput
 from schedulers.spark.errors import SparkError
 from schedulers.spark.messages import LINE_BYTES_MAX, digest_of, read_lines
-from schedulers.spark.scheduler import DriverTask, describe_end
+from schedulers.spark.scheduler import DriverTask
 from schedulers.spark.tasks import TaskOptions, describe_driver, driver_demand
 from schedulers.spark.upload import Upload
 from schedulers.task_io.log_follower import write_stderr, write_stdout

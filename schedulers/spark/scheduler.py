@@ -5,10 +5,12 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
 from protocol.messages.framework import Offer
-from protocol.messages.values import TaskDescription, TaskReason, TaskState, TaskStatus
+from protocol.messages.values import TaskDescription, TaskState, TaskStatus
 from protocol.resources import Resources
 from schedulers import Driver, Scheduler, is_ended
+from schedulers.ends import OWN_ENDS, classify_end, describe_end
 from schedulers.matching import Demand, Placement, match_offers, want_all
+from schedulers.refusals import is_transient
 from schedulers.sdk import Backoff
 from schedulers.spark.errors import SparkError
 from schedulers.spark.messages import Loss, Registered, Release, Request, Start, Stop, Target
@@ -23,8 +25,6 @@ from schedulers.spark.tasks import (
 START_FAILURES_MAX = 3  # In a row, while no executor is registered.
 BACKOFF = Backoff(initial_s=1.0, max_s=30.0)
 DEMANDS_MAX = 1000  # Spark asks for an executor for each pending task, which may be millions.
-# A launch that is refused for one of these reasons can succeed with another offer.
-OFFER_REFUSALS = frozenset({"LOST_OFFER", "UNKNOWN_OFFER", "OVER_CLAIMED", "OVERLOADED"})
 
 
 class ExecutorsFailed(SparkError):
@@ -114,7 +114,7 @@ class SparkScheduler(Scheduler):
     def refused(self, driver: Driver, call: int, reason: str, text: str) -> None:
         if (tasks := self._launches.pop(call, None)) is None:
             return
-        if reason not in OFFER_REFUSALS:
+        if not is_transient(reason):
             self.errors.put_nowait(SparkError(f"the masters refused to launch {tasks[0]}: {text}"))
             return
         for task_id in tasks:
@@ -135,7 +135,7 @@ class SparkScheduler(Scheduler):
         if (number := self._released.pop(status.task_id, None)) is not None:
             self.report_loss(Loss(number, 0, False, "the executor was released"))
         elif executor := self._executors.pop(status.task_id, None):
-            is_own_failure = status.state in (TaskState.FAILED, TaskState.FINISHED, TaskState.ERROR)
+            is_own_failure = classify_end(status) in OWN_ENDS
             reason = describe_end(status)
             self.report_loss(Loss(executor.number, status.exit_code, is_own_failure, reason))
             if is_own_failure and not executor.is_registered:
@@ -184,9 +184,3 @@ class SparkScheduler(Scheduler):
         if known := [task_id for task_id in tasks if task_id in self._executors]:
             self._released.update((each, self._executors.pop(each).number) for each in known)
             driver.kill(known)
-
-
-def describe_end(status: TaskStatus) -> str:
-    """Return why a task ended."""
-    reason = status.state if status.reason == TaskReason.NONE else status.reason
-    return status.message or reason.name.lower().replace("_", " ")
