@@ -6,12 +6,14 @@ from schedulers.sdk import Store
 from schedulers.services.definitions import ids
 from schedulers.services.history import History
 from schedulers.services.records import Group, Service, seconds_of, timestamp
+from schedulers.services.roles import Roles
 
 
 class Catalog:
     """The target state. A deployment changes it at its start, and then makes the cluster match."""
 
-    def __init__(self, store: Store) -> None:
+    def __init__(self, store: Store, roles: Roles) -> None:
+        self.roles = roles
         self.on_change: Callable[[str], None] = lambda service_id: None
         self.history = History(store)
         self.instance_count = 0  # the sum over all services
@@ -40,6 +42,10 @@ class Catalog:
     def port_owners(self) -> Mapping[int, set[str]]:
         """The apps that have each service port."""
         return self._port_owners
+
+    def role_of(self, service: Service) -> str:
+        """Return the role of a present or an earlier version of a service."""
+        return self.roles.of(service.definition)
 
     def children(self, group_id: str) -> list[str]:
         """Return the ids of a group's direct members."""

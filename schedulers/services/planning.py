@@ -1,11 +1,12 @@
 """Validate a change and turn it into the steps of a deployment. Nothing here changes any state."""
 
-from collections.abc import Callable, Iterable, Sequence
+import dataclasses
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 
 from msgspec.structs import replace
 
-from schedulers.sdk import InstanceSpec
+from schedulers.sdk import InstanceSpec, ReplicaSets
 from schedulers.sdk.validation import checked_spec
 from schedulers.services.catalog import Catalog
 from schedulers.services.change import Change, scaled
@@ -58,12 +59,21 @@ def translate(definition: App | Pod, roles: Sequence[str]) -> Blueprint:
 
 
 class Planner:
-    """Plans against the catalog. `is_interrupted` says if a service's last update was given up."""
+    """Plans against the catalog and the replica sets."""
 
-    def __init__(
-        self, catalog: Catalog, roles: Sequence[str], is_interrupted: Callable[[str], bool]
-    ) -> None:
-        self._catalog, self._roles, self._is_interrupted = catalog, roles, is_interrupted
+    def __init__(self, catalog: Catalog, sets: ReplicaSets) -> None:
+        self._catalog, self._sets, self._roles = catalog, sets, [catalog.roles.implicit]
+
+    def blueprint_of(self, service: Service) -> Blueprint:
+        """Return the blueprint with which to apply a stored service to its replica set."""
+        blueprint = translate(service.definition, self._roles)
+        current = self._sets.get(service.id)
+        running = self._sets.spec_of(service.id) if current and not current.is_removed else None
+        if running is not None and running.volumes != blueprint.spec.volumes:
+            running = None  # It belongs to a deleted service, and is about to be removed.
+        return dataclasses.replace(
+            blueprint, spec=self._catalog.roles.for_sdk(blueprint.spec, running)
+        )
 
     def plan(self, change: Change, version: str) -> Plan:
         """Return the plan for a requested change. Raises: Invalid, Conflict."""
@@ -82,7 +92,7 @@ class Planner:
                 is_same = old is not None and old.definition == definition
                 if is_restart or not is_same or self._is_interrupted(service_id):
                     blueprint = plan.blueprints[service_id] = translate(definition, self._roles)
-                    self._check_role(blueprint.spec.role)
+                    self._catalog.roles.require_current(self._catalog.roles.of(definition))
                     _check_spec(blueprint.spec)
                     new = self._next(old, definition, blueprint, version, is_restart=is_restart)
                     plan.services[service_id] = new
@@ -160,11 +170,10 @@ class Planner:
     def _runs(self, service: Service, blueprint: Blueprint) -> bool:
         return translate(service.definition, self._roles).runs_same_tasks(blueprint)
 
-    def _check_role(self, role: str) -> None:
-        """Translation does not check this, since stored services outlive a change of the roles."""
-        if role and role not in self._roles:
-            reason = f"the scheduler's roles are {', '.join(self._roles)}; add one with --role"
-            raise Invalid("/role", reason)
+    def _is_interrupted(self, service_id: str) -> bool:
+        """Return whether the service's last update was given up."""
+        replica_set = self._sets.get(service_id)
+        return replica_set is not None and replica_set.state in ("paused", "failed")
 
     def _check_total(self, plan: Plan) -> None:
         growth = sum(

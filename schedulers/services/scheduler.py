@@ -16,6 +16,7 @@ from schedulers.services.feasibility import UNCHECKED, find_obstacles
 from schedulers.services.marathon_names import state_of
 from schedulers.services.planning import Plan, Planner
 from schedulers.services.records import Deployment, TaskFailure
+from schedulers.services.roles import Roles
 from schedulers.services.stateful.controller import StatefulSets, is_stateful
 from schedulers.services.translation.variables import describe_launch
 
@@ -32,8 +33,8 @@ class ServicesScheduler(DeclarativeScheduler):
     def __init__(self, term: Term) -> None:
         super().__init__(term)
         roles = term.framework.roles
-        self.catalog = Catalog(self.store)
-        self.planner = Planner(self.catalog, roles, self._is_interrupted)
+        self.catalog = Catalog(self.store, Roles(term))
+        self.planner = Planner(self.catalog, self.replica_sets)
         self.deployments = Deployments(term, self.catalog, self.replica_sets, self.planner)
         self.endpoints = Endpoints(self.catalog, self.instances, roles)
         self.events = EventBus(term)
@@ -172,10 +173,6 @@ class ServicesScheduler(DeclarativeScheduler):
         if obstacle := next(find_obstacles(self, plan), None):
             reason = f"the deployment cannot finish: {obstacle.reason}; force=true starts it anyway"
             raise Invalid(obstacle.path, reason, obstacle.service_id)
-
-    def _is_interrupted(self, service_id: str) -> bool:
-        replica_set = self.replica_sets.get(service_id)
-        return replica_set is not None and replica_set.state in ("paused", "failed")
 
     def _deployment_progressed(self, deployment: Deployment, moment: Moment) -> None:
         if moment == "ended" and deployment.outcome:
