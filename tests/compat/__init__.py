@@ -16,3 +16,8 @@ packages and not those of the working tree.
 from pathlib import Path
 
 RELEASES = sorted(path.parent for path in Path(__file__).parent.glob("releases/*/roots.toml"))
+
+
+def releases_with(name):
+    """Return the directories of the releases whose recording includes this file."""
+    return sorted(path.parent for path in Path(__file__).parent.glob(f"releases/*/{name}"))

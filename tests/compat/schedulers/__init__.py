@@ -1,0 +1,1 @@
+"""Runs the shipped schedulers of the installed release in a simulated cluster."""
