@@ -10,13 +10,11 @@ from msgspec.structs import replace
 from protocol.support.library_logging import log
 from schedulers.sdk import ReplicaSets, Term
 from schedulers.services.catalog import Catalog
+from schedulers.services.ended_deployments import EndedDeployments
 from schedulers.services.errors import Conflict
-from schedulers.services.planning import Plan, Planner, translate
+from schedulers.services.planning import Plan, Planner
 from schedulers.services.records import Action, Deployment, Outcome, Service
 from schedulers.services.translation.variables import describe_service
-
-ENDED_MAX = 1000  # ended deployments on record
-ENDED_ACTIONS_MAX = 20_000  # in all of them together
 
 Moment = Literal["step_started", "step_finished", "ended"]
 
@@ -31,13 +29,16 @@ class Deployments:
     def __init__(self, term: Term, catalog: Catalog, sets: ReplicaSets, planner: Planner) -> None:
         self.on_progress: Callable[[Deployment, Moment], None] = lambda *_: None
         self._term, self._catalog, self._sets, self._planner = term, catalog, sets, planner
-        self._running = term.store.table("services.deployments", Deployment)
-        self._ended = term.store.table("services.ended_deployments", Deployment)
+        self._ended = EndedDeployments(term.store, catalog.roles.implicit)
+        self._running = term.store.table(
+            "services.deployments", Deployment, role_of=lambda _, each: self._ended.role_of(each)
+        )
         # The records that a rollback restores. A locked service without one is new.
-        self._originals = term.store.table("services.originals", Service)
+        self._originals = term.store.table(
+            "services.originals", Service, role_of=lambda _, each: catalog.role_of(each)
+        )
         self._locks: dict[str, str] = {}  # deployment ids by service id
         self._waiting: dict[str, dict[str, Action]] = {}  # the unfinished part of each running step
-        self._ended_actions = sum(len(each.actions) for each in self._ended.values())
         for deployment in self._running.values():
             self._locks |= {each.service_id: deployment.id for each in deployment.actions}
             self._watch(deployment)
@@ -48,7 +49,7 @@ class Deployments:
         return self._running
 
     @property
-    def ended(self) -> Mapping[str, Deployment]:
+    def ended(self) -> EndedDeployments:
         """The latest ended deployments by id, oldest first."""
         return self._ended
 
@@ -80,9 +81,7 @@ class Deployments:
             rolls_back=plan.rolls_back and not rollback_of,
             rollback_of=rollback_of,
             groups_before={each: self._catalog.groups.get(each) for each in plan.groups},
-            roles=tuple(
-                sorted({each.role(self._term.framework.roles) for each in touched if each})
-            ),
+            roles=tuple(sorted({self._catalog.role_of(each) for each in touched if each})),
         )
         # A rollback must not return to a definition that never finished deploying.
         originals = {each: self._last_deployed(each) for each in plan.services}
@@ -189,7 +188,7 @@ class Deployments:
                 self._sets.remove(service_id)
             return
         definition = service.definition
-        blueprint = translate(definition, self._term.framework.roles)
+        blueprint = self._planner.blueprint_of(service)
         spec = describe_service(blueprint.spec, definition, service.revision)
         if current is not None and self._sets.spec_of(service_id).volumes != spec.volumes:
             self._sets.remove(service_id)  # The id was deleted and reused before its stop began.
@@ -295,12 +294,7 @@ class Deployments:
         ended = replace(
             deployment, outcome=outcome, reason=reason, ended_at=self._term.now(), groups_before={}
         )
-        self._ended[ended.id] = ended
-        self._ended_actions += len(ended.actions)
-        while len(self._ended) > ENDED_MAX or (
-            self._ended_actions > ENDED_ACTIONS_MAX and len(self._ended) > 1
-        ):
-            self._ended_actions -= len(self._ended.pop(next(iter(self._ended))).actions)
+        self._ended.add(ended)
         if outcome != "succeeded":
             log.warning("a deployment did not finish", deployment=ended.id, reason=reason)
         self.on_progress(ended, "ended")

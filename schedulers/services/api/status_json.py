@@ -91,7 +91,7 @@ def service_summary(scheduler: ServicesScheduler, service: Service) -> Json:
     return {
         "id": service.id,
         "kind": "app" if service.app else "pod",
-        "role": service.role(scheduler.term.framework.roles),
+        "role": scheduler.catalog.role_of(service),
         "version": service.version,
         "state": state,
         "deploymentId": deployment.id if deployment else None,
