@@ -12,6 +12,8 @@ TERMINAL = frozenset(
         TaskState.GONE,
     }
 )
+# The start of the message that distinguishes a booking's preemption from one for a fair share.
+BOOKING_CAUSE = "its resources are needed for the booking"
 
 
 def is_ended(state: TaskState) -> bool:

@@ -4,7 +4,7 @@ import json
 import sys
 
 from protocol.messages.values import TaskReason, TaskState, TaskStatus
-from protocol.model.task import HEALTH, READINESS, describe_checks
+from protocol.model.task import BOOKING_CAUSE, HEALTH, READINESS, describe_checks
 from protocol.support.colors import paint, supports_colors
 from protocol.support.stdout import print_line
 from protocol.support.text import escape
@@ -94,7 +94,7 @@ def describe_status(status: TaskStatus) -> str:
         return ", ".join(filter(None, (*parts, describe_checks(status))))
     if status.state == TaskState.UNREACHABLE:
         return f": agent {status.agent_id} is not responding; waiting (press ctrl-C to stop)"
-    if status.reason == TaskReason.PREEMPTED:
+    if status.reason == TaskReason.PREEMPTED and not status.message.startswith(BOOKING_CAUSE):
         return ": preempted for a role below its fair share"
     if status.reason == TaskReason.REVOKED:
         return ": its revocable resources were revoked"

@@ -281,7 +281,7 @@ class _AgentUpdate:
     def _kill(self, role: str, rest: Resources) -> None:
         for task in victims_of(self._state, self._agent, role, rest):
             if task.kill is None:
-                request_kill(self._builder, self._state, task, TaskReason.KILLED_BY_OPERATOR, 0)
+                request_kill(self._builder, self._state, task, TaskReason.PREEMPTED, 0)
 
 
 def _find_broken(state: State, booking: Booking, agents: list[Agent]) -> str:

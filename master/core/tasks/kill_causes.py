@@ -12,6 +12,7 @@ from master.core.reservations.booking_amounts import (
 )
 from master.core.state import State, wall_time_of
 from protocol.messages.values import TaskReason, TaskStatus
+from protocol.model.task import BOOKING_CAUSE
 
 
 def describe_kill(state: State, task: Task, status: TaskStatus, now_ns: int) -> str:
@@ -21,7 +22,7 @@ def describe_kill(state: State, task: Task, status: TaskStatus, now_ns: int) -> 
     cause = ""
     if status.reason is TaskReason.AGENT_DRAINING:
         cause = _drain_of(state, task)
-    elif status.reason is TaskReason.KILLED_BY_OPERATOR:
+    elif status.reason is TaskReason.PREEMPTED:
         cause = _booking_of(state, task, wall_time_of(state, now_ns))
     return f"{cause} ({status.message})" if cause and status.message else cause or status.message
 
@@ -42,5 +43,5 @@ def _booking_of(state: State, task: Task, wall_ns: int) -> str:
         if not is_killing or is_within(task.role, booking.role) or not concerns(booking, agent):
             continue
         if not booked_of(agent, name_of(booking)).contains(wanted_of(booking, agent)):
-            return f"its resources are needed for the booking {booking.id} of role {booking.role}"
+            return f"{BOOKING_CAUSE} {booking.id} of role {booking.role}"
     return ""

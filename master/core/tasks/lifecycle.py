@@ -1,6 +1,6 @@
 """Task launches, kills and reconciliation."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from master.core.decision_builder import DecisionBuilder, Outcome, put
 from master.core.effects import ContinueReconciliation
@@ -153,6 +153,10 @@ def status_of(state: State, framework: Framework, task_id: str, now_ns: int) -> 
     """Return the reconciliation result for one task."""
     task = find_task(state, framework, task_id)
     if task is not None:
+        if task.pending and task.status.state in (TaskState.FAILED, TaskState.KILLED):
+            # The answer may overtake the unacknowledged update. Only the reason tells the framework
+            # whether the task failed, was cancelled or was interrupted.
+            return replace(task.status, sequence=0)
         return reconciliation_status(task.status)
     return TaskStatus(
         framework_id=framework.id,

@@ -66,6 +66,8 @@ class Updates:
         else:
             if queue and queue.waiting:  # The answer must not be ahead of the updates.
                 status = replace(queue.waiting[0], sequence=0, reason=TaskReason.RECONCILIATION)
+            elif status.state in (TaskState.FAILED, TaskState.KILLED):  # It may carry the cause.
+                status = replace(status, reason=TaskReason.RECONCILIATION)
             self._send(status, entry)
         if status.sequence:
             self._track_agent(status)

@@ -14,6 +14,7 @@ from master.core.settings import SECOND_NS
 from master.core.tasks.lifecycle import KillByOperator
 from master.core.tasks.status_updates import UpdateStatuses
 from protocol.messages.values import Booking, TaskState
+from schedulers.ends import TaskEnd, classify_end
 from schedulers.run.progress import describe_status
 from tests.unit.master.leader import (
     Leader,
@@ -55,3 +56,5 @@ def test_run_shows_the_cause_of_a_kill(command, shown):
     killed = replace(killed, reason=task.kill.reason, message="signal 15")
     leader.submit(UpdateStatuses("a1", (killed,)))
     assert describe_status(task.status) == f": {shown}"
+    is_users_act = isinstance(command, KillByOperator)
+    assert classify_end(task.status) == (TaskEnd.CANCELLED if is_users_act else TaskEnd.INTERRUPTED)
