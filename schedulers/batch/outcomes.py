@@ -2,10 +2,11 @@
 
 from msgspec.structs import replace
 
-from protocol.messages.values import TaskReason, TaskState, TaskStatus
+from protocol.messages.values import TaskReason, TaskStatus
 from schedulers.batch.definition import Definition
 from schedulers.batch.job import State
 from schedulers.batch.records import Attempt, Outcome, Run
+from schedulers.ends import TaskEnd, classify_end, describe_end
 from schedulers.sdk import Backoff, Launch
 
 ATTEMPTS_KEPT = 3
@@ -13,29 +14,24 @@ MESSAGE_CHARACTERS_MAX = 200
 LOSSES_MAX = 20  # A job that crashes its agents must not be retried for ever.
 RETRY_DELAY_S_MAX = 600.0
 AFTER_LOSS = Backoff(1, 2, 60)
-PREEMPTIONS = frozenset({TaskReason.PREEMPTED, TaskReason.REVOKED, TaskReason.AGENT_DRAINING})
-LOST_STATES = frozenset({TaskState.GONE, TaskState.UNREACHABLE, TaskState.DROPPED})
-LOST_REASONS = frozenset(
-    {
-        TaskReason.AGENT_FORGOT,
-        TaskReason.AGENT_GONE,
-        TaskReason.AGENT_REMOVED,
-        TaskReason.AGENT_RESTARTED,
-        TaskReason.CUT_OFF,
-        TaskReason.FRAMEWORK_REMOVED,
-        TaskReason.SUPERVISOR_LOST,
-    }
-)
+OUTCOMES: dict[TaskEnd, Outcome] = {
+    TaskEnd.SUCCEEDED: "succeeded",
+    TaskEnd.FAILED: "failed",
+    TaskEnd.INVALID: "failed",
+    TaskEnd.CANCELLED: "cancelled",
+    TaskEnd.INTERRUPTED: "preempted",
+    TaskEnd.LOST: "lost",
+    TaskEnd.NOT_STARTED: "lost",  # An agent may drop every launch, so this needs a bound too.
+}
 
 
 def after_attempt(job: Definition, run: Run, launch: Launch, now: float) -> tuple[Run, State]:
     """Return an element's record and state after its launch has ended."""
-    status = launch.status or TaskStatus(state=TaskState.GONE)
-    outcome = _classify(status, run)
-    attempt = _describe(launch, status, outcome, now)
+    end = classify_end(launch.status)
+    outcome = "succeeded" if end == TaskEnd.SUCCEEDED else run.stopped_as or OUTCOMES[end]
+    attempt = _describe(launch, outcome, now)
     if run.stopped_as == outcome == "preempted":
         attempt = replace(attempt, message="preempted for a user with a smaller share")
-    is_cancelled = run.stopped_as == "cancelled" or outcome == "cancelled"
     run = Run(
         attempts=run.attempts + 1,
         failures=run.failures + (outcome == "failed"),
@@ -45,14 +41,14 @@ def after_attempt(job: Definition, run: Run, launch: Launch, now: float) -> tupl
     )
     if outcome == "succeeded":
         return run, State.SUCCEEDED
-    if is_cancelled:
+    if outcome == "cancelled":
         return run, State.CANCELLED
     if outcome == "preempted":
         return run, State.QUEUED
     if outcome == "lost":
         may_retry, delay_s = run.losses < LOSSES_MAX, AFTER_LOSS.delay_s(run.losses)
     else:
-        may_retry = run.failures <= job.retries and status.reason != TaskReason.INVALID_TASK
+        may_retry = run.failures <= job.retries and end != TaskEnd.INVALID
         first_s = job.retry_delay_seconds
         delay_s = Backoff(first_s, 2, max(first_s, RETRY_DELAY_S_MAX)).delay_s(run.failures)
     if not may_retry:
@@ -60,22 +56,10 @@ def after_attempt(job: Definition, run: Run, launch: Launch, now: float) -> tupl
     return replace(run, retry_at=now + delay_s), State.RETRYING
 
 
-def _classify(status: TaskStatus, run: Run) -> Outcome:
-    if status.state == TaskState.FINISHED:
-        return "succeeded"
-    if run.stopped_as:
-        return run.stopped_as
-    if status.reason == TaskReason.KILLED_BY_OPERATOR:
-        return "cancelled"
-    if status.reason in PREEMPTIONS:
-        return "preempted"
-    return "lost" if status.state in LOST_STATES or status.reason in LOST_REASONS else "failed"
-
-
-def _describe(launch: Launch, status: TaskStatus, outcome: Outcome, now: float) -> Attempt:
+def _describe(launch: Launch, outcome: Outcome, now: float) -> Attempt:
+    status = launch.status or TaskStatus()
     has_exited = status.reason == TaskReason.COMMAND_EXITED or outcome == "succeeded"
     code = 128 + status.signal if status.signal else status.exit_code if has_exited else None
-    message = status.message or status.reason.name.lower().replace("_", " ")
     return Attempt(
         launch.task_ids[0],
         launch.hostname,
@@ -83,5 +67,5 @@ def _describe(launch: Launch, status: TaskStatus, outcome: Outcome, now: float) 
         round(now, 1),
         outcome,
         code,
-        "" if outcome == "succeeded" else message[:MESSAGE_CHARACTERS_MAX],
+        "" if outcome == "succeeded" else describe_end(launch.status)[:MESSAGE_CHARACTERS_MAX],
     )

@@ -35,8 +35,8 @@ class Run(Record, frozen=True):
 
     attempts: int = 0  # that have ended
     failures: int = 0  # Only these use up the job's retries.
-    losses: int = 0  # through faults of the cluster
-    preemptions: int = 0
+    losses: int = 0  # attempts whose result is unknown
+    preemptions: int = 0  # and other interruptions, such as a drain or a reboot
     latest: tuple[Attempt, ...] = ()
     retry_at: float = 0
     stopped_as: Literal["", "cancelled", "preempted"] = ""  # Why its launch is being stopped.

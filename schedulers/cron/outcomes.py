@@ -2,17 +2,16 @@
 
 from msgspec.structs import replace
 
-from protocol.messages.values import TaskReason, TaskState, TaskStatus
+from protocol.messages.values import TaskReason, TaskStatus
 from schedulers.cron.job import Job
 from schedulers.cron.records import EndState, JobState, Run
 from schedulers.cron.schedules import seconds_of
+from schedulers.ends import TaskEnd, classify_end, describe_end
 from schedulers.sdk import Backoff, Launch
 
 MESSAGE_CHARACTERS_MAX = 200  # the history holds many runs
 JITTER = 0.2  # the largest fraction by which a back-off is shortened
-RELAUNCH_S = 1.0  # after an agent has dropped a launch
-KILLED_ON_REQUEST = (TaskReason.KILLED_BY_FRAMEWORK, TaskReason.KILLED_BY_OPERATOR)
-NOT_RETRIED = (TaskReason.COMPLETION_TIME, TaskReason.INVALID_TASK)
+RELAUNCH_S = 1.0  # after a dropped launch or an interruption
 
 
 def end(run: Run, state: EndState, message: str, at: float) -> Run:
@@ -25,27 +24,32 @@ def end(run: Run, state: EndState, message: str, at: float) -> Run:
 
 def after_attempt(job: Job, run: Run, launch: Launch, now: float, chance: float) -> Run:
     """Return the run after its launch has ended. `chance` is a random number from 0 to 1."""
-    status = launch.status or TaskStatus(state=TaskState.GONE)
+    status, kind = launch.status or TaskStatus(), classify_end(launch.status)
     run = replace(
         run, task_id=launch.task_ids[0], agent_id=launch.agent_id, hostname=launch.hostname
     )
-    message = status.message or status.reason.name.lower().replace("_", " ")
-    if status.state == TaskState.DROPPED:  # The task never started, so this is no attempt.
+    message = describe_end(launch.status)
+    if kind == TaskEnd.NOT_STARTED:  # This was no attempt, so the window still applies.
         if run.cancellation:
             return end(run, "killed", run.cancellation, now)
         return _retry(run, message, now + RELAUNCH_S)
     ended_at = status.stamp_ns / 1e9 or now
-    is_lost = status.state in (TaskState.GONE, TaskState.UNREACHABLE)
-    if not run.started_at and not is_lost and status.state != TaskState.ERROR:
+    is_lost = kind == TaskEnd.LOST
+    if not run.started_at and not is_lost and kind != TaskEnd.INVALID:
         run = replace(run, started_at=launch.launched_at)
-    if status.state == TaskState.FINISHED:
+    if kind == TaskEnd.SUCCEEDED:
         return end(run, "succeeded", "", ended_at)
-    if run.cancellation or status.reason in KILLED_ON_REQUEST:
+    if run.cancellation or kind == TaskEnd.CANCELLED:
         return end(run, "killed", run.cancellation or message, ended_at)
+    if kind == TaskEnd.INTERRUPTED:
+        run = replace(run, interruptions=run.interruptions + 1, start_by=0)
+        return _retry(run, message, now + RELAUNCH_S)
     if is_lost:
         # The task may have done its work, so a retry may run the job twice.
         message = f"the result on {launch.hostname} is unknown: {message}"
-    may_retry = job.retry_lost if is_lost else status.reason not in NOT_RETRIED
+        may_retry = job.retry_lost
+    else:
+        may_retry = kind == TaskEnd.FAILED and status.reason != TaskReason.COMPLETION_TIME
     if not may_retry or run.failures >= job.retries:
         return end(run, "lost" if is_lost else "failed", message, now if is_lost else ended_at)
     backoff = Backoff(seconds_of(job.retry_delay), 2, seconds_of(job.retry_delay_max))

@@ -42,6 +42,7 @@ class Run(Record, frozen=True):
     start_by: float = 0  # The deadline for the start of the first attempt. 0: there is none.
     arguments: tuple[str, ...] | None = None  # They replace the job's arguments.
     failures: int = 0  # Failed attempts that were retried.
+    interruptions: int = 0  # Attempts that the cluster stopped. They use up no retry.
     instance: str = ""  # The SDK instance of the current attempt.
     retry_at: float = 0
     cancellation: str = ""  # Why the run is being stopped.

@@ -156,7 +156,8 @@ class Runner:
         """Miss the scheduled runs whose windows have closed before they were launched."""
         for run in self._runs.active(job.name):
             instance = self._instances.get(run.instance)
-            has_launched = run.failures or (instance and (instance.launch or instance.last))
+            has_attempts = run.failures or run.interruptions
+            has_launched = has_attempts or (instance and (instance.launch or instance.last))
             if run.trigger == "schedule" and not has_launched and now >= run.due_at + job.window_s:
                 self._miss(run, "a later run became due before it started")
 

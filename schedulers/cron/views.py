@@ -69,6 +69,7 @@ def run_view(run: Run, message: str = "") -> Json:
         "ended": format_time(run.ended_at),
         "durationSeconds": run.duration_s,
         "retries": run.failures,
+        "interruptions": run.interruptions,
         "taskId": run.task_id,
         "hostname": run.hostname,
         "message": message or run.message,

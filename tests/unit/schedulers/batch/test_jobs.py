@@ -108,7 +108,7 @@ def test_job_that_is_lost_again_and_again_fails(monkeypatch):
 
     @scenario()
     async def play(cluster, batch):
-        cluster.on_launch = lambda task: task.end(TaskState.FAILED, TaskReason.AGENT_RESTARTED)
+        cluster.on_launch = lambda task: task.end(TaskState.FAILED, TaskReason.SUPERVISOR_LOST)
         job = await batch.ended(await batch.submit())
         assert (job["state"], len(cluster.launches)) == ("failed", 3)
 
