@@ -124,6 +124,8 @@ class Updates:
             del self._finished[next(iter(self._finished))]
 
     def _is_hidden(self, status: TaskStatus) -> bool:
+        if status.reason is TaskReason.CHECKED and not (status.health or status.readiness):
+            return True  # Mesos sends no update for a check that has no verdict yet.
         return status.state is TaskState.KILLING and not self._client.has("TASK_KILLING_STATE")
 
     def _send(self, status: TaskStatus, entry: TaskEntry) -> None:
