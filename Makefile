@@ -12,7 +12,7 @@ export PYTHONDONTWRITEBYTECODE :=
 PARALLEL := -n 3 --dist loadfile --no-loadscope-reorder --max-worker-restart 0
 SUDO := $(shell [ "$$(id -u)" = 0 ] || { command -v sudo >/dev/null && echo sudo -n; })
 
-.PHONY: chromium toolchains demo test test-all check bench generate install clean
+.PHONY: chromium toolchains host-tools hosts demo test test-all check bench generate install clean
 
 demo: $(VENV)/installed
 	@$(BIN)/quorate demo $(ARGS)
@@ -20,8 +20,12 @@ demo: $(VENV)/installed
 test: $(VENV)/installed-dev chromium toolchains $(VENV)/debian/usr/bin/promtool $(VENV)/debian/usr/bin/linux.uml $(addprefix $(VENV)/debian/usr/,sbin/runc bin/crun bin/docker-registry bin/skopeo bin/umoci sbin/nginx sbin/haproxy sbin/krb5kdc bin/memcached sbin/mariadbd) $(addprefix $(VENV)/debian/sbin/mkfs.,btrfs xfs) check
 	$(BIN)/python -m pytest $(PARALLEL) $(ARGS)
 
-# The same tests with many more seeds and longer faults. It takes more than an hour.
-test-all: $(VENV)/installed-dev $(VENV)/node/node_modules/@grafana/schema
+# A test bed of hosts with systemd that run this checkout. ARGS is another command, such as 'stop'.
+hosts: $(VENV)/installed-dev host-tools
+	@$(SUDO) $(BIN)/python -m tests.hosts $(or $(ARGS),start)
+
+# The same tests with many more seeds and longer faults, and the tests on the test hosts. It takes more than an hour.
+test-all: $(VENV)/installed-dev host-tools $(VENV)/node/node_modules/@grafana/schema
 	@$(BIN)/python -m pip -q --disable-pip-version-check install -e '.[fuzz]' || echo "atheris could not be installed; the fuzzing tests will be skipped"
 	$(MAKE) test ARGS='--long $(ARGS)'
 
@@ -111,6 +115,13 @@ toolchains:
 	  echo "installing a JDK and Maven for the tests of the JVM engines (Debian packages)"; \
 	  $(SUDO) apt-get -qq update && $(SUDO) env DEBIAN_FRONTEND=noninteractive apt-get -qq install -y --no-install-recommends default-jdk-headless maven >/dev/null; } \
 	  || echo "a JDK or Maven is missing and could not be installed (needs root); the tests that need them will be skipped"
+
+# The test hosts are systemd-nspawn containers of a tree that debootstrap builds.
+host-tools:
+	@(PATH=$$PATH:/usr/sbin; for each in debootstrap systemd-nspawn ip ssh; do command -v $$each >/dev/null || exit 1; done) || { \
+	  echo "installing the tools of the test hosts (Debian packages)"; \
+	  $(SUDO) apt-get -qq update && $(SUDO) env DEBIAN_FRONTEND=noninteractive apt-get -qq install -y --no-install-recommends debootstrap systemd-container iproute2 openssh-client >/dev/null; } \
+	  || echo "debootstrap or systemd-nspawn is missing and could not be installed (needs root); the tests on the test hosts will be skipped"
 
 # A benchmark client that uses etcd's Go library, built from Debian's source packages.
 $(VENV)/debian/usr/bin/clientv3: tests/bench/etcd/clientv3.go | $(VENV)/debian/usr/lib/go-1.19/bin/go

@@ -1,0 +1,49 @@
+"""Export a revision of Quorate, and collect the wheels that pip needs to install it offline."""
+
+import shutil
+import subprocess
+import sys
+import tomllib
+from pathlib import Path
+
+from tests.support.third_party import cached, run_installer
+
+ROOT = Path(__file__).parents[2]
+
+
+def export(revision, directory):
+    """Make the directory a git repository with the revision's files. None is the working tree."""
+    directory.mkdir(parents=True)
+    if revision is None:
+        for name in _git(ROOT, "ls-files", "-coz", "--exclude-standard").decode().split("\0"):
+            if (ROOT / name).is_file():
+                (directory / name).parent.mkdir(parents=True, exist_ok=True)
+                shutil.copy(ROOT / name, directory / name)
+    else:
+        archive = _git(ROOT, "archive", "--end-of-options", revision)
+        subprocess.run(["tar", "-x", "-C", directory], input=archive, check=True)
+    _git(directory, "init", "-q")
+    _git(directory, "add", "--force", ".")
+    identity = ("-c", "user.name=tests", "-c", "user.email=tests@example.com")
+    _git(directory, *identity, "commit", "-q", "--no-gpg-sign", "-m", revision or "working tree")
+
+
+def requirements_of(source):
+    """Return the requirements for running and for building the exported project."""
+    project = tomllib.loads((source / "pyproject.toml").read_text())
+    return project["project"]["dependencies"], project["build-system"]["requires"]
+
+
+def wheels_of(source):
+    """Return a cached directory with a wheel of each direct and indirect requirement."""
+    running, building = requirements_of(source)
+
+    def install(directory):
+        pip = (sys.executable, "-m", "pip", "wheel", "-q", "--use-pep517")
+        run_installer(*pip, "--wheel-dir", directory, *running, *building)
+
+    return cached("hosts-wheels", (running, building), install)
+
+
+def _git(directory, *arguments):
+    return subprocess.check_output(["git", "-C", directory, *arguments])
