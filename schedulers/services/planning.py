@@ -35,6 +35,8 @@ class Plan:
     blueprints: dict[str, Blueprint] = field(default_factory=dict)  # empty for a rollback
     steps: tuple[tuple[Action, ...], ...] = ()
     warnings: list[str] = field(default_factory=list)
+    has_deadline: bool = False  # Services without a deadline label get the default deadline.
+    skips_canaries: bool = False  # It returns to an earlier version.
 
     @property
     def rolls_back(self) -> bool:

@@ -74,6 +74,8 @@ class Deployment(Record, frozen=True):
     rollback_id: str = ""  # The deployment that reverses this one.
     ended_at: float = 0
     roles: tuple[str, ...] = ()  # Of its services, before and after. Earlier releases store none.
+    has_deadline: bool = False  # Services without a deadline label get the default deadline.
+    skips_canaries: bool = False  # It returns to an earlier version.
 
     @property
     def actions(self) -> list[Action]:
