@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from protocol.messages.values import TaskReason, TaskState, TaskStatus, Verdict
 from protocol.model.task import is_ended
 from protocol.support.text import count_of
-from schedulers.ends import TaskEnd, classify_end
+from schedulers.ends import TaskEnd, classify_end, describe_end
 from schedulers.sdk.context import Term
 from schedulers.sdk.instance import Home, Instance, Launch
 from schedulers.sdk.reconciliation import Reconciliation
@@ -94,6 +94,23 @@ class Instances(Mapping[str, Instance]):
             failures = count_of(instance.failures, "failure")
             return f"backing off for {left_s:.0f} s after {failures}{cause}"
         return self.explain(instance)
+
+    def why_unavailable(self, name: str) -> str:
+        """Return why an instance that should run is not available, or "" if no cause is known."""
+        instance = self._instances[name]
+        launch, last = instance.launch, instance.last
+        if launch is None:
+            return self.why_pending(name)
+        if instance.is_available or instance.is_stopping:
+            return ""
+        if launch.unreachable_at:
+            return f"its agent {launch.hostname} is unreachable"
+        for status in launch.statuses.values():
+            if status.message and status.reason in (TaskReason.CHECKED, TaskReason.UNHEALTHY):
+                return status.message
+        if last is not None and is_failure(last):
+            return f"its previous task failed: {describe_end(last.status)}"
+        return ""
 
     def declare(self, name: str, spec: InstanceSpec, group: str = "") -> None:
         """Make the instance `name` run this spec. A different version restarts it in place.

@@ -1,5 +1,6 @@
 """Replica sets: a number of equal instances, with scaling, rolling updates and rollback."""
 
+import dataclasses
 import itertools
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
@@ -8,11 +9,14 @@ from typing import Literal
 
 from msgspec.structs import replace
 
+from schedulers.ends import classify_end
+from schedulers.sdk import fallback
 from schedulers.sdk.context import Term
 from schedulers.sdk.drains import Drains
 from schedulers.sdk.feasibility import explain_obstacle, hosts_without
 from schedulers.sdk.instance import Instance
-from schedulers.sdk.instances import Instances, is_failure
+from schedulers.sdk.instances import AT_FAULT, Instances, is_failure
+from schedulers.sdk.progress import ProgressClocks
 from schedulers.sdk.specs import InstanceSpec, Record
 from schedulers.sdk.updates import Member, Step, UpdatePolicy, plan_step
 from schedulers.sdk.validation import as_stored, check_name, checked_policy, checked_spec
@@ -52,6 +56,8 @@ class ReplicaSet(Record, frozen=True):
     message: str = ""  # Why the update failed.
     is_removed: bool = False  # It is deleted once its instances are gone.
     stops_oldest: bool = False  # Scaling down stops the oldest instances, not the youngest.
+    # The number of working old instances at the update's start. 0 once a new one was available.
+    fallback_count: int = 0
 
 
 class ReplicaSets(Mapping[str, ReplicaSet]):
@@ -60,6 +66,7 @@ class ReplicaSets(Mapping[str, ReplicaSet]):
     def __init__(self, term: Term, instances: Instances, drains: Drains) -> None:
         self.on_change: Callable[[ReplicaSet | None, ReplicaSet | None], None] = lambda *_: None
         self._term, self._instances, self._drains = term, instances, drains
+        self._progress = ProgressClocks()
         self._sets = term.store.table("sdk.replica_sets", ReplicaSet, is_checked=False)
         instances.listeners.append(self._instance_changed)
         drains.on_change = self._drains_changed
@@ -122,6 +129,7 @@ class ReplicaSets(Mapping[str, ReplicaSet]):
                     old.is_promoted and old.target.version == target.version
                 )
                 new = replace(new, previous=previous, is_promoted=is_promoted)
+                new = replace(new, fallback_count=self._count_fallback(old, new))
         self._put(replace(new, policy=policy, stops_oldest=bool(stops_oldest)))
 
     def obstacle(
@@ -149,6 +157,12 @@ class ReplicaSets(Mapping[str, ReplicaSet]):
     def spec_of(self, name: str) -> InstanceSpec:
         """Return the spec of a set's target."""
         return self._spec(self._sets[name])
+
+    def why_waiting(self, name: str) -> str:
+        """Return why a set lacks available instances, or "". New instances are explained first."""
+        version = self._sets[name].target.version
+        group = sorted(self._instances.in_group(name), key=lambda each: each.version != version)
+        return next(filter(None, (self._instances.why_unavailable(e.name) for e in group)), "")
 
     def promote(self, name: str) -> None:
         """Continue an update past its canaries, or resume a paused one.
@@ -188,11 +202,21 @@ class ReplicaSets(Mapping[str, ReplicaSet]):
     def _spec(self, replica_set: ReplicaSet) -> InstanceSpec:
         return self._instances.spec_of(replica_set.target.spec_id)
 
+    def _count_fallback(self, old: ReplicaSet, new: ReplicaSet) -> int:
+        if new.previous is None or new.previous.version == new.target.version:
+            return 0
+        if old.target.version == new.target.version:
+            return old.fallback_count
+        group = self._instances.in_group(new.name)
+        working = fallback.count_working(group, new.target.version, new.previous.version)
+        return max(working, old.fallback_count)
+
     def _roll_back(self, replica_set: ReplicaSet, message: str) -> None:
         """`previous` stays set until the rollback ends, for an update that supersedes it."""
         if (previous := replica_set.previous) is None:
             raise ValueError(f"{replica_set.name} has no earlier version to roll back to")
-        self._enter(replace(replica_set, target=previous, message=message), "rolling_back")
+        returned = replace(replica_set, target=previous, message=message, fallback_count=0)
+        self._enter(returned, "rolling_back")
 
     def _enter(self, replica_set: ReplicaSet, state: State) -> None:
         self._put(replace(replica_set, state=state, changed_at=self._term.now()))
@@ -201,6 +225,8 @@ class ReplicaSets(Mapping[str, ReplicaSet]):
         before = self._sets.get(replica_set.name)
         if replica_set != before:
             self._sets[replica_set.name] = replica_set
+            if before is None or before.changed_at != replica_set.changed_at:
+                self._progress.forget(replica_set.name)
             self._step_soon(replica_set.name)
             self.on_change(before, replica_set)
 
@@ -223,7 +249,11 @@ class ReplicaSets(Mapping[str, ReplicaSet]):
         is_new = after.version == target.version and (
             previous is None or previous.version != target.version
         )
-        if is_new and replica_set.state in ("updating", "canary") and is_failure(after.last):
+        if not is_new or replica_set.state not in ("updating", "canary") or after.last.kill_at:
+            return
+        if not is_failure(after.last):
+            self._progress.forget(replica_set.name)  # The cluster has set the update back.
+        elif classify_end(after.last.status) in AT_FAULT:  # A dropped launch is not.
             replica_set = replace(replica_set, failures=replica_set.failures + 1)
             limit, status = replica_set.policy.max_failures, after.last.status
             if limit is None or replica_set.failures <= limit:
@@ -247,6 +277,7 @@ class ReplicaSets(Mapping[str, ReplicaSet]):
         if replica_set.is_removed:
             if not group:
                 del self._sets[name]
+                self._progress.forget(name)
                 self.on_change(replica_set, None)
             return
         if group and self._postpone(replica_set, group):
@@ -255,6 +286,20 @@ class ReplicaSets(Mapping[str, ReplicaSet]):
         running = _stop_order([each for each in group if each.goal == "run"], spec, replica_set)
         running.sort(key=lambda each: not self._drains.is_draining(each))
         members = [self._member_of(each, replica_set) for each in running]
+        if replica_set.fallback_count and (
+            replica_set.state == "done"
+            or any(
+                member.is_available and each.version == target.version
+                for member, each in zip(members, running, strict=True)
+            )
+        ):
+            self._put(replace(replica_set, fallback_count=0))  # This causes another step.
+            return
+        kept = self._keep_fallback(replica_set, running)
+        if kept is None:
+            return
+        members = [dataclasses.replace(each, is_kept=each.name in kept) for each in members]
+        members.sort(key=lambda each: each.is_kept)
         is_canary = (
             replica_set.state == "updating"
             and 0 < policy.canaries < target.count
@@ -269,6 +314,8 @@ class ReplicaSets(Mapping[str, ReplicaSet]):
             stopping=sum(map(_is_leaving, group)),
             has_volumes=bool(spec.volumes),
         )
+        if kept and not spec.volumes:
+            step = fallback.yield_resources(step, running, kept, target.version)
         with self._instances.batch():  # A hook that changes the set must not interrupt the step.
             self._perform(step, replica_set, group, is_canary=is_canary)
             for instance in running:  # A change within one version needs no restart.
@@ -276,7 +323,31 @@ class ReplicaSets(Mapping[str, ReplicaSet]):
                 if is_stale and instance.name not in step.stop:
                     self._instances.assign(instance.name, target.spec_id, name)
         if self._sets.get(name) is replica_set and replica_set.state in IN_PROGRESS:
-            self._advance(replica_set, step, is_canary=is_canary)
+            score = sum(each.is_current and each.is_available for each in members)
+            score -= sum(not each.is_current for each in members) + sum(map(_is_leaving, group))
+            self._advance(replica_set, step, score, is_canary=is_canary)
+
+    def _keep_fallback(self, replica_set: ReplicaSet, running: list[Instance]) -> set[str] | None:
+        """Return the old instances that must stay, or None after adding some that were missing."""
+        target, previous = replica_set.target, replica_set.previous
+        if not replica_set.fallback_count or previous is None:
+            return set()
+        has_volumes = bool(self._spec(replica_set).volumes)
+        fewest, _ = replica_set.policy.bounds(target.count, has_volumes=has_volumes)
+        wanted = min(replica_set.fallback_count, fewest)
+        staying = [each for each in running if not self._drains.is_draining(each)]
+        kept = fallback.choose(staying, wanted, target.version, previous.version)
+        # A held update counts every version as current, and adds old instances anyway.
+        if len(kept) == wanted or has_volumes or replica_set.state in HELD:
+            return kept
+        with self._instances.batch():
+            for name in itertools.islice(self._unused_names(replica_set.name), wanted - len(kept)):
+                self._instances.assign(name, previous.spec_id, replica_set.name)
+        return None
+
+    def _unused_names(self, group: str) -> Iterator[str]:
+        numbered = (f"{group}.{number}" for number in itertools.count())
+        return (each for each in numbered if each not in self._instances)
 
     def _postpone(self, replica_set: ReplicaSet, group: list[Instance]) -> bool:
         """Repeat the step later and return True, if a new subscription lacks some of its inputs."""
@@ -316,9 +387,7 @@ class ReplicaSets(Mapping[str, ReplicaSet]):
             self._instances.assign(each, replica_set.target.spec_id, name)
         # Stopped instances go first, so that scaling up finds their volumes again.
         stopped = [each.name for each in group if each.goal == "stop"]
-        numbered = (f"{name}.{number}" for number in itertools.count())
-        unused = (each for each in numbered if each not in self._instances)
-        names = itertools.islice(itertools.chain(stopped, unused), step.start)
+        names = itertools.islice(itertools.chain(stopped, self._unused_names(name)), step.start)
         spec_ids = self._specs_to_start(replica_set, is_canary=is_canary)
         for each, spec_id in zip(names, spec_ids, strict=False):
             self._instances.assign(each, spec_id, name)
@@ -345,22 +414,39 @@ class ReplicaSets(Mapping[str, ReplicaSet]):
             yield from itertools.repeat(previous.spec_id)
         else:
             has_old = any(each.version == previous.version for each in group)
-            is_held = replica_set.state in HELD and has_old
+            is_held = replica_set.state in HELD and (has_old or replica_set.fallback_count > 0)
             yield from itertools.repeat((previous if is_held else target).spec_id)
 
-    def _advance(self, replica_set: ReplicaSet, step: Step, *, is_canary: bool) -> None:
-        name, deadline_s = replica_set.name, replica_set.policy.deadline_s
+    def _advance(self, replica_set: ReplicaSet, step: Step, score: int, *, is_canary: bool) -> None:
+        if step.is_settled:
+            self._progress.forget(replica_set.name)
         if step.is_settled and replica_set.state == "rolling_back":
             self._enter(replace(replica_set, previous=None), "rolled_back")
         elif step.is_settled:
             self._enter(replica_set, "canary" if is_canary else "done")
-        elif replica_set.state == "updating" and deadline_s is not None:
-            if (at := replica_set.changed_at + deadline_s) > self._term.now():
-                self._term.timers.set(("sdk.deadline", name), at, partial(self._step_soon, name))
-                return
-            reasons = (self._instances.why_pending(e.name) for e in self._instances.in_group(name))
-            cause = next(filter(None, reasons), "its instances did not become available")
-            self._fail(replica_set, f"the update did not finish within {deadline_s:g} s: {cause}")
+        elif replica_set.state == "updating":
+            self._check_deadlines(replica_set, score)
+
+    def _check_deadlines(self, replica_set: ReplicaSet, score: int) -> None:
+        name, policy, now = replica_set.name, replica_set.policy, self._term.now()
+        deadlines = []
+        if (limit_s := policy.deadline_s) is not None:
+            text = f"did not finish within {limit_s:g} s"
+            deadlines.append((replica_set.changed_at + limit_s, text))
+        if (limit_s := policy.progress_deadline_s) is not None:
+            # No update can make progress while its scheduler is not subscribed.
+            since = max(
+                self._progress.note(name, score, now), self._instances.reconciliation.done_at
+            )
+            deadlines.append((since + limit_s, f"made no progress for {limit_s:g} s"))
+        if not deadlines:
+            return
+        at, text = min(deadlines)
+        if at > now:
+            self._term.timers.set(("sdk.deadline", name), at, partial(self._step_soon, name))
+            return
+        cause = self.why_waiting(name) or "its instances did not become available"
+        self._fail(replica_set, f"the update {text}: {cause}")
 
 
 def _is_leaving(instance: Instance) -> bool:

@@ -25,6 +25,8 @@ class UpdatePolicy(Record, frozen=True):
     rollback: bool = (
         True  # After a failure, return to the previous spec and count, if there is one.
     )
+    # The update fails if this long passes in which no instance becomes available or leaves.
+    progress_deadline_s: float | None = None
 
     def bounds(self, count: int, *, has_volumes: bool) -> tuple[int, int]:
         """Return the fewest available instances and the most instances during an update."""
@@ -44,6 +46,7 @@ class Member:
     name: str
     is_current: bool
     is_available: bool
+    is_kept: bool = False  # It is outdated, but must stay even while it is not available.
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,7 +84,8 @@ def plan_step(
     starting = sum(not each.is_available for each in current)
     room = max(0, policy.batch_size - starting) if policy.batch_size and outdated else count
     replaced: list[Member] = []
-    for member in outdated[: max(0, len(outdated) - kept)]:
+    replaceable = [each for each in outdated if not each.is_kept]
+    for member in replaceable[: max(0, len(outdated) - kept)]:
         is_surplus = len(members) - len(stop) > count
         if (member.is_available and spare <= 0) or (has_volumes and not is_surplus and room <= 0):
             break

@@ -63,7 +63,7 @@ def checked_policy(policy: UpdatePolicy | None) -> UpdatePolicy:
         if not 0 <= (value := getattr(policy, name)) <= 1:
             raise ValueError(f"{name} is {value}; it must be a fraction from 0 to 1")
     names = ("batch_size", "canaries", "min_ready_s", "max_failures", "deadline_s")
-    if error := next(_number_errors(policy, names), None):
+    if error := next(_number_errors(policy, (*names, "progress_deadline_s")), None):
         raise ValueError(error)
     return policy
 
