@@ -41,6 +41,8 @@ class SimulatedTask:
         self.agent = agent
         self.description: TaskDescription = launch.description
         self.task_id = launch.description.task_id
+        self.role = launch.role
+        self.kill_reason: TaskReason | None = None  # of the first kill that reached the agent
         self.started_at = agent.now()
         self.ended_at: float | None = None
         self.used_mem_bytes = 0  # A resize to less memory is refused.
@@ -140,6 +142,7 @@ class SimulatedAgent:
         attributes: tuple[Attribute, ...],
         *,
         on_launch: Callable[[SimulatedTask], None],
+        on_kill: Callable[[SimulatedTask], None] = lambda task: None,
         now: Callable[[], float],
         rng: random.Random,
     ) -> None:
@@ -148,11 +151,23 @@ class SimulatedAgent:
         self._resources, self._attributes, self._on_launch = resources, attributes, on_launch
         self._tasks: dict[int, SimulatedTask] = {}  # by launch, until its end is acknowledged
         self._launched: set[int] = set()
+        self._masters, self._on_kill, self._rng = masters, on_kill, rng
+        self.boot()
+
+    def boot(self) -> None:
+        """Internal: start in the current process, and report the tasks that a reboot has ended."""
         self._context = contextvars.copy_context()
-        identity = LinkIdentity(LinkRole.AGENT, name, "", Credentials.insecure())
-        self._session = Session(masters, identity, rng, ConnectionTimeouts(), NullAgentHooks())
+        identity = LinkIdentity(LinkRole.AGENT, self.name, "", Credentials.insecure())
+        self._session: Session = Session(
+            self._masters, identity, self._rng, ConnectionTimeouts(), NullAgentHooks()
+        )
         self._session.on_leader = self._register
         self._session.on_message = self._received
+        for task in self._tasks.values():
+            if not is_ended(task.status.state):
+                ended_at, task.ended_at = task.ended_at, None
+                task.end(TaskState.FAILED, TaskReason.AGENT_RESTARTED, message="the host rebooted")
+                task.ended_at = ended_at
         self._session.start()
         self._resend()
 
@@ -238,6 +253,9 @@ class SimulatedAgent:
             launch = wire.Launch(kill.launch, kill.framework_id, description=description)
             self._tasks[kill.launch] = SimulatedTask(self, launch)
         if task := self._tasks.get(kill.launch):
+            if task.is_running and task.kill_reason is None:
+                task.kill_reason = kill.reason
+                self._on_kill(task)
             task.after(KILL_S, partial(task.end, TaskState.KILLED, kill.reason))
 
     def _acknowledged(self, launch: int, sequence: int) -> None:

@@ -21,6 +21,7 @@ from protocol.security.handshake import LinkIdentity
 from protocol.transport.operator_client import OperatorClient
 from quorate.testing.agent import SimulatedAgent, SimulatedTask, run_command
 from quorate.testing.loop import START_S, Process, VirtualLoop
+from rlog.client.election import TTL_S
 from schedulers.identity import Framework
 from schedulers.sdk import DeclarativeScheduler, Replica, Term
 
@@ -52,7 +53,8 @@ class SimulatedCluster:
 
     Every process has a host name: masters are `m1`, `m2`, …, agents `a1`, `a2`, … and replicas
     `s1`, `s2`, …. `kill`, `pause` and `isolate` take these names. Set `on_launch` to decide how
-    each new task behaves. `launches` lists every task that has started.
+    each new task behaves, and `on_kill` to see each task when its first kill reaches the agent.
+    `launches` lists every task that has started.
     """
 
     def __init__(self, loop: VirtualLoop, directory: str, masters: int, epoch_s: float) -> None:
@@ -62,6 +64,7 @@ class SimulatedCluster:
         self.replicas: list[SimulatedReplica[Any]] = []
         self.launches: list[SimulatedTask] = []
         self.on_launch: Callable[[SimulatedTask], None] = run_command
+        self.on_kill: Callable[[SimulatedTask], None] = lambda task: None
         self._loop, self._directory, self._epoch_s = loop, directory, epoch_s
         self._addresses = tuple(f"{host}:7000" for host in self.masters)
         self._processes: dict[str, Process] = {}
@@ -88,24 +91,44 @@ class SimulatedCluster:
         host = f"a{len(self.agents) + 1}"
         listed = tuple(Attribute(name, value) for name, value in (attributes or {}).items())
         arguments = (host, self._addresses, parse_resources(resources), listed)
-        agent = (
-            self._new_process(host)
-            .enter()
-            .run(
-                lambda: SimulatedAgent(
-                    *arguments, on_launch=self._launched, now=self.now, rng=self.rng
-                )
+
+        def start() -> SimulatedAgent:
+            return SimulatedAgent(
+                *arguments,
+                on_launch=self._launched,
+                on_kill=self._killed,
+                now=self.now,
+                rng=self.rng,
             )
-        )
+
+        agent = self._new_process(host).enter().run(start)
         self.agents.append(agent)
         return agent
 
+    async def reboot(self, host: str, down_s: float = 5.0) -> None:
+        """Kill an agent with its tasks, start it after `down_s`, and wait until it has registered.
+
+        The agent keeps its volumes, and reports the tasks with the reason `AGENT_RESTARTED`.
+        """
+        agent = next((each for each in self.agents if each.name == host), None)
+        if agent is None:
+            names = ", ".join(each.name for each in self.agents)
+            raise ValueError(f"there is no agent {host!r}; use one of {names}")
+        self.kill(host)
+        await asyncio.sleep(down_s)
+        self._new_process(host).enter().run(agent.boot)
+        await self.until(lambda: agent.is_registered)
+
     def start_replica(
-        self, make_scheduler: Callable[[Term], S], framework: Framework | None = None
+        self,
+        make_scheduler: Callable[[Term], S],
+        framework: Framework | None = None,
+        *,
+        lease_s: float = TTL_S,
     ) -> SimulatedReplica[S]:
         """Start one more replica of a declarative scheduler."""
-        host = f"s{len(self.replicas) + 1}"
-        replica = Replica(framework or self.framework(), make_scheduler, now=self.now, rng=self.rng)
+        host, framework = f"s{len(self.replicas) + 1}", framework or self.framework()
+        replica = Replica(framework, make_scheduler, lease_s=lease_s, now=self.now, rng=self.rng)
         self.spawn(host, replica.run())
         self.replicas.append(SimulatedReplica(host, self._processes[host], replica))
         return self.replicas[-1]
@@ -214,6 +237,9 @@ class SimulatedCluster:
     def _launched(self, task: SimulatedTask) -> None:
         self.launches.append(task)
         self.on_launch(task)
+
+    def _killed(self, task: SimulatedTask) -> None:
+        self.on_kill(task)
 
     def _ended(self, task: "asyncio.Task[object]") -> None:
         if not task.cancelled() and (error := task.exception()) is not None:
