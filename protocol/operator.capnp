@@ -53,8 +53,9 @@ struct Explain { call @0 :UInt64; frameworkId @1 :Text; role @2 :Text; taskId @3
 struct DeactivateAgent { call @0 :UInt64; agentId @1 :Text; force @2 :Bool; }
 # End a deactivation or a drain.
 struct ActivateAgent { call @0 :UInt64; agentId @1 :Text; }
-# Drain an agent. `deadlineNs` is the time from now until its tasks are killed.
-struct DrainAgent { call @0 :UInt64; agentId @1 :Text; graceNs @2 :Int64; deadlineNs @3 :Int64; marksGone @4 :Bool; force @5 :Bool; }
+# Drain an agent. `deadlineNs` is the time from now until its tasks are killed. With `servicesOnly`,
+# only service instances that can move get that time, and the other tasks are killed at once.
+struct DrainAgent { call @0 :UInt64; agentId @1 :Text; graceNs @2 :Int64; deadlineNs @3 :Int64; marksGone @4 :Bool; force @5 :Bool; servicesOnly @6 :Bool; }
 # Declare that an absent agent will never return and that its tasks have ended. `force` is required
 # if it has volumes.
 struct DeclareGone { call @0 :UInt64; agentId @1 :Text; force @2 :Bool; }

@@ -116,6 +116,7 @@ def _agent_command_of(request: DrainStateChange, by: str) -> Command:
                 deadline_ns=request.deadline_ns,
                 marks_gone=request.marks_gone,
                 is_forced=request.force,
+                is_services_only=request.services_only,
             )
 
 

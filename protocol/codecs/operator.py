@@ -986,6 +986,7 @@ _DRAIN_AGENT__GRACE_NS = _DRAIN_AGENT["graceNs"]
 _DRAIN_AGENT__DEADLINE_NS = _DRAIN_AGENT["deadlineNs"]
 _DRAIN_AGENT__MARKS_GONE = _DRAIN_AGENT["marksGone"]
 _DRAIN_AGENT__FORCE = _DRAIN_AGENT["force"]
+_DRAIN_AGENT__SERVICES_ONLY = _DRAIN_AGENT["servicesOnly"]
 
 
 def read_drain_agent(reader: Any) -> DrainAgent:
@@ -997,6 +998,7 @@ def read_drain_agent(reader: Any) -> DrainAgent:
         get(_DRAIN_AGENT__DEADLINE_NS),
         get(_DRAIN_AGENT__MARKS_GONE),
         get(_DRAIN_AGENT__FORCE),
+        get(_DRAIN_AGENT__SERVICES_ONLY),
     )
 
 
@@ -1014,6 +1016,8 @@ def write_drain_agent(message: DrainAgent, builder: Any) -> None:
         put(_DRAIN_AGENT__MARKS_GONE, message.marks_gone)
     if message.force:
         put(_DRAIN_AGENT__FORCE, message.force)
+    if message.services_only:
+        put(_DRAIN_AGENT__SERVICES_ONLY, message.services_only)
 
 
 _DECLARE_GONE = _OPERATOR.DeclareGone.schema.fields

@@ -282,7 +282,10 @@ class ActivateAgent:
 
 @record
 class DrainAgent:
-    """Drain an agent. `deadline_ns` is the time from now until its tasks are killed."""
+    """Drain an agent. `deadline_ns` is the time from now until its tasks are killed. With
+    `services_only`, only service instances that can move get that time, and the other tasks are
+    killed at once.
+    """
 
     call: int = 0
     agent_id: str = ""
@@ -290,6 +293,7 @@ class DrainAgent:
     deadline_ns: int = 0
     marks_gone: bool = False
     force: bool = False
+    services_only: bool = False
 
 
 @record

@@ -1,5 +1,6 @@
 """Operator commands that deactivate, drain or reactivate an agent, or declare it gone."""
 
+from collections.abc import Iterable
 from dataclasses import dataclass
 
 from master.core.agents.drain_safety import check_needed, check_volumes
@@ -10,7 +11,7 @@ from master.core.agents.registration import (
     refuse_gone,
     subtract_capacity,
 )
-from master.core.decision_builder import DecisionBuilder, Outcome
+from master.core.decision_builder import DecisionBuilder, OperatorReply, Outcome
 from master.core.effects import RefuseAgent
 from master.core.events import (
     AgentActivated,
@@ -28,8 +29,10 @@ from master.core.tasks.lifecycle import request_kill
 from master.core.timers import TimerKind
 from master.core.validation import check_duration, check_texts
 from protocol.messages.values import TaskReason
+from protocol.model.drain_rules import is_replaced_first
 from protocol.model.ids import AgentId
 from protocol.support.decision import Decision, Refused
+from protocol.support.text import count_of
 
 DEADLINE_MAX_NS = 30 * DAY_NS
 KILLS_MAX = 500  # Kills per decision. An agent may have more tasks than fit in one log entry.
@@ -60,7 +63,8 @@ class DrainAgent:
     """Deactivate the agent, and kill its tasks after `deadline_ns`.
 
     A nonzero `grace_ns` caps each task's kill grace period. With `marks_gone`, the agent is
-    declared gone when its last task ends.
+    declared gone when its last task ends. With `is_services_only`, the deadline applies only to
+    service instances that can move, and the other tasks are killed at once.
     """
 
     agent_id: AgentId
@@ -69,6 +73,7 @@ class DrainAgent:
     deadline_ns: int = 0
     marks_gone: bool = False
     is_forced: bool = False
+    is_services_only: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -139,12 +144,15 @@ def decide_drain(state: State, command: DrainAgent, now_ns: int, settings: Setti
     had_data = command.marks_gone and check_volumes(agent, is_forced=command.is_forced)
     if isinstance(had_data, Refused):
         return had_data
+    others = _unmovable_tasks(state, agent) if command.is_services_only else []
+    moving = len(agent.tasks) - len(others)
+    deadline_ns = 0 if command.is_services_only and not moving else command.deadline_ns
     builder = DecisionBuilder(now_ns, settings)
     builder.events.append(
         DrainBegun(
             agent_id=agent.id,
             by=command.by,
-            kill_ns=now_ns + command.deadline_ns,
+            kill_ns=now_ns + deadline_ns,
             grace_ns=command.grace_ns,
             marks_gone=command.marks_gone,
             is_forced=was_needed or had_data,
@@ -152,9 +160,14 @@ def decide_drain(state: State, command: DrainAgent, now_ns: int, settings: Setti
     )
     _close_all(builder, state, agent)
     builder.set_timer(TimerKind.AGENT_DRAIN, (agent.id,), 0)
-    if command.deadline_ns:
+    if deadline_ns:
         refresh_inverse_offers(builder, agent.id)
-    return builder.decision()
+        key = (agent.id, str(now_ns + deadline_ns))
+        _kill_batch(builder, state, others, command.grace_ns, key)
+    if not command.is_services_only:
+        return builder.decision()
+    # A master that does not know the option answers without a text.
+    return builder.decision(OperatorReply(f"{count_of(moving, 'service task')} to move"))
 
 
 def decide_gone(state: State, command: DeclareGone, now_ns: int, settings: Settings) -> Outcome:
@@ -200,11 +213,20 @@ def _time_to_return(state: State, agent: Agent, now_ns: int, settings: Settings)
 
 
 def on_drain_timer(builder: DecisionBuilder, state: State, key: tuple[str, ...]) -> None:
-    """Kill the remaining tasks in batches at the deadline, or finish an empty drain."""
+    """Kill the remaining tasks in batches at the deadline, or finish an empty drain.
+
+    A key that also holds the drain's deadline continues the kills of a drain that spares only
+    services. The log does not record that option, so that older masters can still read it. After a
+    change of leader between two batches, the remaining tasks therefore run until the deadline.
+    """
     agent = state.agents.get(AgentId(key[0]))
     if agent is None or agent.drain is None:
         return
     drain = agent.drain
+    if len(key) > 1:
+        if key[1] == str(drain.kill_ns):
+            _kill_batch(builder, state, _unmovable_tasks(state, agent), drain.grace_ns, key)
+        return
     if not agent.tasks:
         if drain.marks_gone and not agent.gone:
             _declare_gone(builder, state, agent, drain.by)
@@ -212,10 +234,30 @@ def on_drain_timer(builder: DecisionBuilder, state: State, key: tuple[str, ...])
     if drain.kill_ns > builder.now_ns:
         builder.set_timer(TimerKind.AGENT_DRAIN, key, drain.kill_ns - builder.now_ns)
         return
+    _kill_batch(builder, state, (state.tasks[each] for each in agent.tasks), drain.grace_ns, key)
+
+
+def _unmovable_tasks(state: State, agent: Agent) -> list[Task]:
+    """Return the agent's tasks that no services scheduler replaces before their end."""
+    tasks = (state.tasks[key] for key in agent.tasks)
+    return [
+        each
+        for each in tasks
+        if not is_replaced_first(state.frameworks[each.framework_id].labels, each.description)
+    ]
+
+
+def _kill_batch(
+    builder: DecisionBuilder,
+    state: State,
+    tasks: Iterable[Task],
+    grace_max_ns: int,
+    key: tuple[str, ...],
+) -> None:
+    """Kill up to `KILLS_MAX` of the tasks, and set the timer `key` if more remain."""
     killed = 0
-    for task_key in agent.tasks:
-        task = state.tasks[task_key]
-        grace_ns = _grace_of(task, drain)
+    for task in tasks:
+        grace_ns = _grace_of(task, grace_max_ns)
         if task.kill is None or task.kill.grace_ns != grace_ns:
             if killed == KILLS_MAX:
                 builder.set_timer(TimerKind.AGENT_DRAIN, key, 0)
@@ -278,7 +320,7 @@ def _close_all(builder: DecisionBuilder, state: State, agent: Agent) -> None:
     close_offers(builder, state, offer_ids, send_rescind=True)
 
 
-def _grace_of(task: Task, drain: Drain) -> int:
+def _grace_of(task: Task, max_ns: int) -> int:
     """Return the task's kill grace period, capped by that of the drain."""
     own_ns = task.kill.grace_ns if task.kill else task.description.kill_grace_ns
-    return min(own_ns, drain.grace_ns) if own_ns and drain.grace_ns else own_ns or drain.grace_ns
+    return min(own_ns, max_ns) if own_ns and max_ns else own_ns or max_ns

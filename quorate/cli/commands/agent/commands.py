@@ -45,8 +45,8 @@ def drain(
         float | None,
         typer.Option(
             metavar="DURATION",
-            help="Time for tasks to finish or move before they are killed.",
-            show_default="0",
+            help="Time for all tasks to finish or move before they are killed. 0 kills at once.",
+            show_default="10m for service instances, 0 for other tasks",
             parser=duration_flag(maximum_s=30 * 86_400),
         ),
     ] = None,
@@ -65,7 +65,7 @@ def drain(
     force: Force = False,
     plan: Plan = False,
 ) -> None:
-    """Stop offering an agent's resources and kill its tasks.
+    """Stop offering an agent's resources, move its service instances and kill its other tasks.
 
     To watch a drain that is already in progress, pass only --wait.
     """

@@ -31,9 +31,10 @@ from protocol.messages.operator import (
 from protocol.model.quantities import format_quantities
 from protocol.resources import format_resources
 from protocol.support.flags import confirm
-from protocol.support.text import count_of
+from protocol.support.text import count_of, escape
 from protocol.transport.operator_client import OperatorClient
 from quorate.cli.client import ask, connect, fetch_list, list_all, now_ns, run, send_over
+from quorate.cli.commands.agent.drained_services import DrainedServices, find_services
 from quorate.cli.output.tables import format_age
 from quorate.cli.target import CommandError, RefusedError, Target
 
@@ -60,13 +61,13 @@ def run_or_offer_force(
 
 async def change(
     client: OperatorClient, request: OperatorMessage, print_plan: Callable[[], Awaitable[None]]
-) -> None:
+) -> Done:
     """Request a change. If the masters refuse it as unsafe, print its plan before raising.
 
     Raises: CommandError.
     """
     try:
-        await send_over(client, request, Done)
+        return await send_over(client, request, Done)
     except RefusedError as error:
         if error.reason in FORCEABLE_REASONS:
             await print_plan()
@@ -85,6 +86,7 @@ async def check_agents_dispensable(
 
 SECOND_NS = 1_000_000_000
 POLL_S = 0.5
+SERVICES_DEADLINE_S = 600  # The time that a plain drain gives service instances to move.
 LISTED_MAX = 20  # The number of items listed in a plan. `quorate ps` shows all tasks.
 
 
@@ -92,7 +94,8 @@ LISTED_MAX = 20  # The number of items listed in a plan. `quorate ps` shows all 
 class DrainOptions:
     """The options of a drain. None and False mean that the option was not passed.
 
-    Tasks are killed after `deadline_s`, and `grace_s` caps each task's grace period.
+    Tasks are killed after `deadline_s`. Without it, only service instances get time to move.
+    `grace_s` caps each task's grace period.
     """
 
     grace_s: float | None
@@ -130,12 +133,23 @@ def drain(
 
     Raises: CommandError, also if the wait times out.
     """
+    services = run(_find_services(target, agent, options)) if options.deadline_s is None else []
+    for warning in (text for each in services for text in each.warnings()):
+        _warn(warning)
+    broken = "" if options.is_forced else _describe_broken_quorums(target, services)
+    if broken and not is_plan:
+        if not sys.stdin.isatty():
+            raise CommandError(f"{broken}; wait for its other members, or use --force to proceed")
+        typer.confirm(f"{broken}; proceed anyway?", abort=True, err=True)
+    moving = sum(len(each.movable) for each in services)
     run_or_offer_force(
         lambda is_forced: _drain(
-            target, agent, replace(options, is_forced=is_forced), wait_s, is_plan=is_plan
+            target, agent, replace(options, is_forced=is_forced), wait_s, moving, is_plan=is_plan
         ),
         is_forced=options.is_forced,
     )
+    if broken and is_plan:
+        raise CommandError(f"{broken}; it would be refused without --force")
 
 
 def declare_gone(
@@ -195,8 +209,34 @@ async def _activate(target: Target, name: str, *, is_drain: bool) -> None:
     sys.stdout.write(f"{view.agent_id}: active\n")
 
 
+async def _find_services(target: Target, name: str, options: DrainOptions) -> list[DrainedServices]:
+    """Return the services that the command affects. Watching a drain affects none."""
+    client = await connect(target)
+    try:
+        view = await find_agent(client, name)
+        if view.duty in ("draining", "drained") and not options.has_explicit_values:
+            return []
+        return await find_services(client, view.agent_id)
+    finally:
+        await client.close()
+
+
+def _describe_broken_quorums(target: Target, services: list[DrainedServices]) -> str:
+    broken: list[str] = []
+    for each in services:
+        try:
+            broken += each.broken_quorums(target)
+        except CommandError as error:
+            _warn(f"cannot check the quorums of stateful sets: {error}")
+    return escape("; ".join(broken))
+
+
+def _warn(text: str) -> None:
+    sys.stderr.write(f"quorate: warning: {escape(text)}\n")
+
+
 async def _drain(
-    target: Target, name: str, options: DrainOptions, wait_s: float, *, is_plan: bool
+    target: Target, name: str, options: DrainOptions, wait_s: float, moving: int, *, is_plan: bool
 ) -> None:
     grace_ns = 0 if options.grace_s is None else max(1, int(options.grace_s * SECOND_NS))
     client = await connect(target)
@@ -206,6 +246,11 @@ async def _drain(
 
         async def print_full_plan() -> None:
             await _print_plan(client, view, outcome)
+            if moving:
+                sys.stdout.write(
+                    f"{count_of(moving, 'service task')} among them would be replaced first, "
+                    f"within {SERVICES_DEADLINE_S} s\n"
+                )
             if options.marks_gone:
                 await _print_losses(client, view.agent_id)
 
@@ -218,14 +263,25 @@ async def _drain(
             return
         is_new = view.duty not in ("draining", "drained")
         if is_new or options.has_explicit_values:
+            is_plain = options.deadline_s is None
+            deadline_s = SERVICES_DEADLINE_S if options.deadline_s is None else options.deadline_s
             request = DrainAgent(
                 agent_id=view.agent_id,
                 grace_ns=grace_ns,
-                deadline_ns=int((options.deadline_s or 0) * SECOND_NS),
+                deadline_ns=int(deadline_s * SECOND_NS),
                 marks_gone=options.marks_gone,
                 force=options.is_forced,
+                services_only=is_plain,
             )
-            await change(client, request, print_full_plan)
+            done = await change(client, request, print_full_plan)
+            if is_plain and not done.text:  # An older leader gives every task the deadline.
+                if moving:
+                    _warn(
+                        "the leading master is too old to tell services from other tasks, so all "
+                        f"tasks get {SERVICES_DEADLINE_S} s; --deadline 0 kills them at once"
+                    )
+                else:
+                    await change(client, replace(request, deadline_ns=0), print_full_plan)
         elif not wait_s:  # Repeating the command must not reset the deadline and kill the tasks.
             raise CommandError(
                 f"{view.agent_id} is already {view.duty}: pass --wait to watch the drain, or "
@@ -236,7 +292,8 @@ async def _drain(
     if wait_s:
         await _await_empty(target, view.agent_id, wait_s)
     else:
-        sys.stdout.write(f"{view.agent_id}: drain started\n")
+        moves = f"; {count_of(moving, 'service task')} will be replaced first" if moving else ""
+        sys.stdout.write(f"{view.agent_id}: drain started{moves}\n")
 
 
 async def _find_disconnected(
