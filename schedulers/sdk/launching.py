@@ -20,8 +20,7 @@ def plan_launch(
     term: Term, instance: Instance, spec: InstanceSpec, offer: Offer, taken: Resources
 ) -> tuple[Launch, Home | None]:
     """Choose the task ids and the ports, and the home of an instance that has none yet."""
-    stem = re.sub(r"[^A-Za-z0-9._-]", "_", instance.name.strip("/"))[-NAME_CHARACTERS_MAX:]
-    first = f"{stem.lstrip('._-')}.{term.rng.getrandbits(40):010x}".lstrip(".")
+    first = f"{stem_of(instance.name)}.{term.rng.getrandbits(40):010x}".lstrip(".")
     task_ids = (first, *(f"{first}.{index}" for index in range(1, len(spec.tasks))))
     free = (port for port in list_ports(taken) if port not in spec.fixed_ports)
     ports = {port.name: port.number or next(free) for port in spec.ports}
@@ -31,6 +30,17 @@ def plan_launch(
     if instance.home is None and spec.volumes:
         return launch, Home(offer.agent_id, offer.hostname, first, offer.role, offer.attributes)
     return launch, instance.home
+
+
+def stem_of(name: str) -> str:
+    """Return the part of an instance's name with which the ids of its tasks and volumes begin."""
+    return re.sub(r"[^A-Za-z0-9._-]", "_", name.strip("/"))[-NAME_CHARACTERS_MAX:].lstrip("._-")
+
+
+def stem_of_volume(volume_id: str) -> str:
+    """Return the stem in the id of an instance's volume, or "" for any other id."""
+    match = re.fullmatch(r"(.+)\.[0-9a-f]{10}\.\d+", volume_id)
+    return match[1] if match else ""
 
 
 def volume_ids(home: Home, spec: InstanceSpec) -> list[str]:

@@ -158,6 +158,12 @@ class ReplicaSets(Mapping[str, ReplicaSet]):
         """Return the spec of a set's target."""
         return self._spec(self._sets[name])
 
+    def count_volumes(self, name: str) -> int:
+        """Return the number of volumes that `remove` would delete."""
+        group = self._instances.in_group(name)
+        owners = (each for each in group if each.home is not None and each.goal != "remove")
+        return sum(len(self._instances.spec_of(each.spec_id).volumes) for each in owners)
+
     def why_waiting(self, name: str) -> str:
         """Return why a set lacks available instances, or "". New instances are explained first."""
         version = self._sets[name].target.version

@@ -10,10 +10,12 @@ from msgspec.structs import replace
 from protocol.support.library_logging import log
 from schedulers.sdk import ReplicaSets, Term
 from schedulers.services.catalog import Catalog
+from schedulers.services.default_deadline import progress_deadline_s
 from schedulers.services.ended_deployments import EndedDeployments
 from schedulers.services.errors import Conflict
 from schedulers.services.planning import Plan, Planner
 from schedulers.services.records import Action, Deployment, Outcome, Service
+from schedulers.services.translation.labels import read_extensions
 from schedulers.services.translation.variables import describe_service
 
 Moment = Literal["step_started", "step_finished", "ended"]
@@ -71,6 +73,19 @@ class Deployments:
         later = deployment.steps[deployment.step + 1 :] if deployment else ()
         return all(each.service_id != service_id for step in later for each in step)
 
+    def deleted_volumes(self, services: Mapping[str, Service | None]) -> dict[str, int]:
+        """Return the number of volumes that deploying these records deletes, by service."""
+        counts = {each: self._sets.count_volumes(each) for each in services}
+        return {
+            each: counts[each]
+            for each, new in services.items()
+            if counts[each]
+            and (
+                new is None
+                or self._planner.blueprint_of(new).spec.volumes != self._sets.spec_of(each).volumes
+            )
+        }
+
     def start(self, plan: Plan, rollback_of: str = "") -> Deployment:
         """Store the plan's records and start its first step. It takes over locked services."""
         touched = [*plan.services.values(), *map(self._catalog.services.get, plan.services)]
@@ -80,6 +95,8 @@ class Deployments:
             plan.steps,
             rolls_back=plan.rolls_back and not rollback_of,
             rollback_of=rollback_of,
+            has_deadline=plan.has_deadline,
+            skips_canaries=plan.skips_canaries,
             groups_before={each: self._catalog.groups.get(each) for each in plan.groups},
             roles=tuple(sorted({self._catalog.role_of(each) for each in touched if each})),
         )
@@ -193,6 +210,10 @@ class Deployments:
         if current is not None and self._sets.spec_of(service_id).volumes != spec.volumes:
             self._sets.remove(service_id)  # The id was deleted and reused before its stop began.
         count, policy = definition.instances, blueprint.policy
+        deployment = self._running[self._locks[service_id]]
+        if deployment.has_deadline and read_extensions(definition.labels).deadline_seconds is None:
+            limit_s = progress_deadline_s(spec, policy.min_ready_s)
+            policy = replace(policy, progress_deadline_s=limit_s)
         self._sets.apply(
             service_id,
             spec,
@@ -201,11 +222,9 @@ class Deployments:
             stops_oldest=blueprint.stops_oldest,
             allows_any_role=True,  # Stored services outlive a change of the scheduler's roles.
         )
-        if (
-            self._running[self._locks[service_id]].rollback_of
-            and self._sets[service_id].state == "updating"
-        ):
-            self._sets.promote(service_id)  # A rollback has no canaries.
+        is_rollback = deployment.rollback_of or deployment.skips_canaries
+        if is_rollback and self._sets[service_id].state in ("updating", "canary"):
+            self._sets.promote(service_id)
 
     def _watch(self, deployment: Deployment) -> None:
         self._waiting[deployment.id] = {
@@ -241,10 +260,16 @@ class Deployments:
             for each in deployment.actions
             if each.service_id in self._originals or each.service_id not in started
         }
+        originals = self._without_losses(originals)
         if deployment.rolls_back and any(originals.values()):
             self._reverse(deployment, originals, "failed", reason)
         else:
             self._abandon(deployment, "failed", reason)
+
+    def _without_losses(self, services: dict[str, Service | None]) -> dict[str, Service | None]:
+        """Leave out the records whose return deletes volumes, which only a user may decide."""
+        deleted = self.deleted_volumes(services)
+        return {each: service for each, service in services.items() if each not in deleted}
 
     def _reverse(
         self,
@@ -255,6 +280,7 @@ class Deployments:
     ) -> Deployment:
         version = self._catalog.next_version(self._term.now())
         plan = self._planner.plan_return(originals, deployment.groups_before, version)
+        plan.has_deadline = deployment.has_deadline
         self._unlock_all(deployment)
         rollback = self.start(plan, rollback_of=deployment.id)
         self._end(replace(deployment, rollback_id=rollback.id), outcome, reason)
@@ -266,9 +292,8 @@ class Deployments:
             each.service_id for step in deployment.steps[deployment.step + 1 :] for each in step
         ]
         version = self._catalog.next_version(self._term.now())
-        plan = self._planner.plan_return(
-            {each: self._originals.get(each) for each in later}, {}, version
-        )
+        originals = self._without_losses({each: self._originals.get(each) for each in later})
+        plan = self._planner.plan_return(originals, {}, version)
         self._store(plan)
         if outcome == "canceled":
             for service_id in self._waiting[deployment.id]:

@@ -5,6 +5,7 @@ import msgspec
 from quorate.gateway.api.schedulers import ask_scheduler, path_of, permissions_in
 from quorate.gateway.call import Call, Json
 from schedulers.sdk.http.bodies import read_json
+from schedulers.sdk.http.errors import HttpError
 
 API = "/v2/quorate"
 VERBS = ("scale", "restart", "rollback", "promote")
@@ -16,6 +17,7 @@ class ServiceChange(msgspec.Struct, forbid_unknown_fields=True):
     name: str
     instances: int | None = None
     force: bool = False
+    delete_volumes: bool = False
 
 
 async def list_services(call: Call) -> Json:
@@ -40,9 +42,16 @@ async def change_service(call: Call) -> Json:
     """Start the deployment that the last part of the request's path names."""
     change: ServiceChange = read_json(call.request, ServiceChange)
     verb = call.request.scope["path"].rpartition("/")[2]
-    path = f"{_service_path(change.name)}/{verb}{'?force=true' * change.force}"
+    query = ["force=true"] * change.force + ["maxDeletedVolumes=0"] * (not change.delete_volumes)
+    path = f"{_service_path(change.name)}/{verb}?{'&'.join(query)}".rstrip("?")
     body = {"instances": change.instances} if verb == "scale" else None
-    await ask_scheduler(call, change.scheduler, "POST", path, body)
+    try:
+        await ask_scheduler(call, change.scheduler, "POST", path, body)
+    except HttpError as error:
+        refusal, is_about_volumes, _ = str(error).partition("confirm it with maxDeletedVolumes")
+        if not is_about_volumes:
+            raise
+        raise HttpError(409, f"{refusal}allow the deletion of volumes to confirm it") from None
     return {"message": f"the deployment of {change.name} is running"}
 
 

@@ -1,13 +1,13 @@
 """The handlers below `/v2/quorate/`, which treat apps and pods alike and report outcomes."""
 
-from schedulers.sdk.http import Request, Response
+from collections.abc import Callable
+
+from schedulers.sdk.http import HttpError, Request, Response
 from schedulers.services.api import status_json
 from schedulers.services.api.app_json import definition_json
 from schedulers.services.api.permissions import Access
 from schedulers.services.api.requests import (
     body,
-    deploy,
-    deploy_now,
     deploy_plan,
     deployed,
     find_service,
@@ -15,12 +15,15 @@ from schedulers.services.api.requests import (
     path_id,
     roll_back,
 )
+from schedulers.services.api.volume_limit import check_volume_limit
 from schedulers.services.change import Change, define, delete_group, restart, scaled
 from schedulers.services.definitions.common import Count, Part
 from schedulers.services.definitions.decoding import Json, convert_part
 from schedulers.services.definitions.documents import read_documents
 from schedulers.services.errors import Conflict, Missing
 from schedulers.services.feasibility import find_obstacles
+from schedulers.services.omitted_counts import keep_service_counts
+from schedulers.services.planning import Plan
 from schedulers.services.records import Deployment, timestamp
 from schedulers.services.scheduler import ServicesScheduler
 from schedulers.services.versions import find_version, versions_of
@@ -32,8 +35,10 @@ class Scale(Part, frozen=True):
 
 async def apply(scheduler: ServicesScheduler, request: Request) -> Response | Json:
     """Deploy whole definitions, or with `dryRun` only report the steps and the obstacles."""
-    tree, is_dry = read_documents(body(request)), flag(request, "dryRun")
+    document, is_dry = body(request), flag(request, "dryRun")
+    tree = read_documents(document)
     await scheduler.refresh_agents()
+    keep_service_counts(tree, document, scheduler.catalog.services)
     change = define(scheduler.catalog, tree)
     plan = Access(scheduler, request).plan(change)
     report: Json = {"steps": status_json.plan_steps(scheduler, plan), "warnings": plan.warnings}
@@ -46,7 +51,7 @@ async def apply(scheduler: ServicesScheduler, request: Request) -> Response | Js
             "obstacles": obstacles,
             "conflicts": scheduler.deployments.conflicts(plan.services),
         }
-    deployment = deploy_plan(scheduler, request, change, plan)
+    deployment = _start(scheduler, request, change, plan)
     return deployed(
         deployment, 200, report | {"deploymentId": deployment.id, "version": deployment.version}
     )
@@ -104,10 +109,10 @@ def delete_service(scheduler: ServicesScheduler, request: Request) -> Response:
     """Delete an app, a pod, or a group other than the root."""
     member = path_id(request)
     if member in scheduler.catalog.groups and member != "/":
-        return deployed(deploy_now(scheduler, request, delete_group(scheduler.catalog, member)))
-    return deployed(
-        deploy_now(scheduler, request, Change({find_service(scheduler, request).id: None}))
-    )
+        change = delete_group(scheduler.catalog, member)
+    else:
+        change = Change({find_service(scheduler, request).id: None})
+    return deployed(_start(scheduler, request, change, _plan(scheduler, request, change)))
 
 
 async def scale_service(scheduler: ServicesScheduler, request: Request) -> Response:
@@ -118,20 +123,20 @@ async def scale_service(scheduler: ServicesScheduler, request: Request) -> Respo
         service = find_service(scheduler, request)
         return Change({service.id: scaled(service.definition, count)})
 
-    return deployed(await deploy(scheduler, request, make_change))
+    return await _deploy(scheduler, request, make_change)
 
 
 async def restart_service(scheduler: ServicesScheduler, request: Request) -> Response:
     """Replace all instances in a rolling update."""
-    return deployed(
-        await deploy(scheduler, request, lambda: restart(find_service(scheduler, request)))
-    )
+    return await _deploy(scheduler, request, lambda: restart(find_service(scheduler, request)))
 
 
 async def roll_back_service(scheduler: ServicesScheduler, request: Request) -> Response:
     """Deploy `version`; or reverse the running deployment; or deploy the previous configuration."""
     service_id, version = path_id(request), request.query_params.get("version")
     if not version and (running := scheduler.deployments.of_service(service_id)):
+        Access(scheduler, request).require_for_rollback(running)  # The refusal names services.
+        check_volume_limit(scheduler, request, scheduler.deployments.originals(running))
         return deployed(roll_back(scheduler, request, running))
 
     def make_change() -> Change:
@@ -153,7 +158,7 @@ async def roll_back_service(scheduler: ServicesScheduler, request: Request) -> R
                 return Change({service_id: earlier})
         raise Conflict(f"{service_id} has no earlier configuration to roll back to")
 
-    return deployed(await deploy(scheduler, request, make_change))
+    return await _deploy(scheduler, request, make_change, skips_canaries=True)
 
 
 def promote_service(scheduler: ServicesScheduler, request: Request) -> Response:
@@ -166,6 +171,40 @@ def promote_service(scheduler: ServicesScheduler, request: Request) -> Response:
     scheduler.deployments.promote(deployment, service.id)
     access.caller.audit("run", access.role_of(service), f"promote {service.id}")
     return deployed(deployment)
+
+
+async def _deploy(
+    scheduler: ServicesScheduler,
+    request: Request,
+    make_change: Callable[[], Change],
+    *,
+    skips_canaries: bool = False,
+) -> Response:
+    """Deploy a change. It is built after the only wait, so that no other request comes between."""
+    if not flag(request, "force"):
+        await scheduler.refresh_agents()
+    change = make_change()
+    plan = _plan(scheduler, request, change)
+    plan.skips_canaries = skips_canaries
+    steps = status_json.plan_steps(scheduler, plan)
+    deployment = _start(scheduler, request, change, plan)
+    content = {"deploymentId": deployment.id, "version": deployment.version, "steps": steps}
+    return deployed(deployment, 200, content)
+
+
+def _plan(scheduler: ServicesScheduler, request: Request, change: Change) -> Plan:
+    if flag(request, "dryRun"):
+        raise HttpError(400, "this route has no dryRun; use POST /v2/quorate/apply?dryRun=true")
+    return Access(scheduler, request).plan(change)
+
+
+def _start(
+    scheduler: ServicesScheduler, request: Request, change: Change, plan: Plan
+) -> Deployment:
+    """Start a deployment with the safeguards that Marathon's own routes do not have."""
+    check_volume_limit(scheduler, request, plan.services)
+    plan.has_deadline = True
+    return deploy_plan(scheduler, request, change, plan)
 
 
 def _find_deployment(scheduler: ServicesScheduler, request: Request) -> Deployment:

@@ -16,6 +16,7 @@ from schedulers.services.api.requests import body, flag, path_id
 from schedulers.services.definitions.common import Count, Part
 from schedulers.services.definitions.decoding import Json, convert_part
 from schedulers.services.errors import Conflict, Missing, located
+from schedulers.services.omitted_counts import with_member_counts
 from schedulers.services.scheduler import ServicesScheduler
 from schedulers.services.stateful import changes
 from schedulers.services.stateful.definition import SetDefinition, read_sets
@@ -55,7 +56,7 @@ def get_set(scheduler: ServicesScheduler, request: Request) -> Json:
 
 async def apply(scheduler: ServicesScheduler, request: Request) -> Json:
     """Create or update the sets of a document, all of them or none. `dryRun` only validates."""
-    definitions = read_sets(body(request))
+    definitions = read_sets(with_member_counts(body(request), scheduler.stateful.records))
     await scheduler.refresh_agents()
     _define(scheduler, request, definitions)
     sets = scheduler.stateful

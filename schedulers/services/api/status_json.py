@@ -14,6 +14,7 @@ from schedulers.services.scheduler import ServicesScheduler
 
 def plan_steps(scheduler: ServicesScheduler, plan: Plan) -> list[list[Json]]:
     """Return the steps of a plan that has not started, with the fields that each action changes."""
+    deleted = scheduler.deployments.deleted_volumes(plan.services)
 
     def describe(action: Action) -> Json:
         old, new = (
@@ -27,23 +28,33 @@ def plan_steps(scheduler: ServicesScheduler, plan: Plan) -> list[list[Json]]:
         return _action(action) | {
             "instances": {"from": before, "to": after},
             "changes": list(changes),
+            "deletedVolumes": deleted.get(action.service_id, 0),
+            "newVolumesFor": instances_with_new_volumes(scheduler, new),
         }
 
     return [list(map(describe, step)) for step in plan.steps]
 
 
+def instances_with_new_volumes(scheduler: ServicesScheduler, service: Service | None) -> list[str]:
+    """Return the names of the instances that a definition adds, if they get volumes."""
+    if service is None or not service.definition.has_volumes:
+        return []
+    known = {each.name for each in scheduler.instances.in_group(service.id) if each.home}
+    names = (f"{service.id}.{number}" for number in range(service.definition.instances))
+    return [each for each in names if each not in known]
+
+
 def deployment_summary(scheduler: ServicesScheduler, deployment: Deployment) -> Json:
     """Return a deployment's state and outcome, without its actions."""
-    sets = (
-        scheduler.replica_sets.get(each.service_id)
-        for each in scheduler.deployments.unfinished(deployment)
-    )
-    states = {each.state for each in sets if each}
+    unfinished = (each.service_id for each in scheduler.deployments.unfinished(deployment))
+    sets = list(filter(None, map(scheduler.replica_sets.get, unfinished)))
+    states = {each.state for each in sets}
+    waits = ((each.name, scheduler.replica_sets.why_waiting(each.name)) for each in sets)
     return {
         "id": deployment.id,
         "version": deployment.version,
         "state": deployment.outcome or ("canary" if states == {"canary"} else "running"),
-        "reason": deployment.reason,
+        "reason": deployment.reason or next((f"{name}: {why}" for name, why in waits if why), ""),
         "services": [each.service_id for each in deployment.actions],
         "currentStep": min(deployment.step + 1, len(deployment.steps)),
         "totalSteps": len(deployment.steps),
@@ -119,7 +130,7 @@ def instance_status(scheduler: ServicesScheduler, service: Service, instance: In
         "ports": launch.ports if launch else {},
         "startedAt": timestamp(launch.started_at) if launch and launch.started_at else None,
         "failures": instance.failures,
-        "reason": scheduler.instances.why_pending(instance.name),
+        "reason": scheduler.instances.why_unavailable(instance.name),
     }
 
 
@@ -137,14 +148,14 @@ def _progress(scheduler: ServicesScheduler, service_id: str) -> Json:
         scheduler.instances.in_group(service_id),
     )
     updated = [each for each in group if service and each.version == service.revision]
-    waiting = waiting_instances(scheduler, service_id)
+    waiting, sets = waiting_instances(scheduler, service_id), scheduler.replica_sets
     return {
         "instances": service.definition.instances if service else 0,
         "running": sum(bool(each.launch and each.launch.started_at) for each in group),
         "available": sum(each.is_available for each in group),
         "updated": sum(each.is_available for each in updated),
         "waiting": len(waiting),
-        "reason": scheduler.instances.why_pending(waiting[0].name) if waiting else "",
+        "reason": sets.why_waiting(service_id) if service_id in sets else "",
     }
 
 

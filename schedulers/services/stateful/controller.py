@@ -47,6 +47,16 @@ class StatefulSets:
         version = self._version(stateful)
         return [self._state(stateful, index, version) for index in range(len(stateful.members))]
 
+    def unready_s(self, stateful: StatefulSet, index: int) -> float:
+        """Return how long a started member's task has run without passing its checks."""
+        member, instance = stateful.members[index], self.instance_of(stateful, index)
+        if member.is_proven or not member.version or instance is None or instance.launch is None:
+            return 0
+        launch = instance.launch
+        if instance.is_stopping or launch.available_at or launch.unreachable_at:
+            return 0
+        return self._term.now() - launch.launched_at
+
     def step(self, stateful: StatefulSet) -> Step:
         """Return the set's next step, or the reason for which it waits."""
         missing = (each.id for each in self._dependencies(stateful) if not self._serves(each))

@@ -2,7 +2,8 @@
 
 from collections.abc import Iterator
 
-from schedulers.sdk import Instance, is_failure
+from schedulers.sdk import Instance
+from schedulers.services.default_deadline import progress_deadline_s
 from schedulers.services.definitions.decoding import Json
 from schedulers.services.endpoints import Backend, Endpoint
 from schedulers.services.stateful.controller import StatefulSets
@@ -65,12 +66,20 @@ def _state_of(sets: StatefulSets, stateful: StatefulSet, members: list[Json]) ->
         down = [each for each in active if each["state"] != "ready"]
         return ("degraded", _describe(down[0])) if down else ("running", "")
     for each, member in zip(active, stateful.active, strict=True):
-        if each["failures"] >= FAILURES_MAX and not member.is_proven and not step.starts:
+        is_stuck = each["failures"] >= FAILURES_MAX or _is_overdue(sets, stateful, each["index"])
+        if is_stuck and not member.is_proven and not step.starts:
             return "stalled", _describe(each)
     if (step.starts or step.stops) and stateful.command_instance in sets.instances:
         return "updating", "waiting for the running command"
     detail = "" if step.waits_for is None else members[step.waits_for]["reason"]
     return "updating", f"{step.reason}: {detail}" if detail else step.reason
+
+
+def _is_overdue(sets: StatefulSets, stateful: StatefulSet, index: int) -> bool:
+    unready_s, instance = sets.unready_s(stateful, index), sets.instance_of(stateful, index)
+    if not unready_s or instance is None:
+        return False
+    return unready_s > progress_deadline_s(sets.instances.spec_of(instance.spec_id))
 
 
 def _describe(member: Json) -> str:
@@ -84,11 +93,9 @@ def _member_status(
     member, instance = stateful.members[index], sets.instance_of(stateful, index)
     address = member.address if member.is_placed else None
     launch, last = (instance.launch, instance.last) if instance else (None, None)
-    reason = sets.instances.why_pending(instance.name) if instance else ""
+    reason = sets.instances.why_unavailable(instance.name) if instance else ""
     if state.is_unreachable:
         reason = "its agent is unreachable or not active; replace the member if the agent is lost"
-    elif launch and not state.is_available and last and is_failure(last) and last.status:
-        reason = f"its previous task failed: {last.status.message}"
     is_surplus = index >= stateful.definition.instances
     return {
         "index": index,

@@ -1,36 +1,47 @@
 """The `quorate service` commands that start or plan a deployment."""
 
 import json
+from collections.abc import Callable
 from typing import Any
 
 import typer
 
-from protocol.support.text import escape
+from protocol.support.flags import confirm
+from protocol.support.text import count_of, escape
 from quorate.cli.commands.frameworks.client import ApiError, SchedulerClient
-from quorate.cli.commands.frameworks.definitions import read_definition
+from quorate.cli.commands.frameworks.definitions import Definition, read_definition
 from quorate.cli.commands.frameworks.options import SchedulerTarget
 from quorate.cli.commands.service.paths import API, Json, service_path
 from quorate.cli.commands.service.progress import follow_deployment
+from quorate.cli.commands.service.surviving_volumes import warn_of_surviving_volumes
 from quorate.cli.target import CommandError
 
 VALUE_CHARACTERS_MAX = 60
 
 
-def apply(scheduler: SchedulerTarget, file: str, *, is_forced: bool, waits: bool) -> None:
+def apply(
+    scheduler: SchedulerTarget, file: str, *, is_forced: bool, is_agreed: bool = False, waits: bool
+) -> None:
     """Deploy a definition file. Raises: CommandError."""
-    client = SchedulerClient(scheduler)
-    report = _send_file(client, file, {"force": "true"} if is_forced else {})
+    client, definition = SchedulerClient(scheduler), read_definition(file)
+    query = {"force": "true"} if is_forced else {}
+    report = _confirming(
+        lambda limit: _send_file(client, definition, query | limit), is_agreed=is_agreed
+    )
     _print_steps(report)
+    _warn_of_volumes(scheduler, report)
     _follow(client, report["deploymentId"], waits=waits)
 
 
 def plan(scheduler: SchedulerTarget, file: str, form: str) -> None:
     """Print the steps for a definition file. Raises: CommandError if it would be refused."""
-    report = _send_file(SchedulerClient(scheduler), file, {"dryRun": "true"})
+    client, definition = SchedulerClient(scheduler), read_definition(file)
+    report = _confirming(lambda _: _send_file(client, definition, {"dryRun": "true"}))
     if form == "json":
         typer.echo(json.dumps(report, indent=2))
     else:
         _print_steps(report)
+    _warn_of_volumes(scheduler, report)
     reasons = [f"{each['id'] or 'the change'}: {each['reason']}" for each in report["obstacles"]]
     reasons += (f"the deployment {each} is still running" for each in report["conflicts"])
     if reasons:
@@ -48,29 +59,60 @@ def change(
     body: Json | None = None,
     version: str = "",
     is_forced: bool = False,
+    is_agreed: bool = False,
     waits: bool,
 ) -> None:
     """Request an action on one service and follow its deployment. Raises: CommandError."""
     client, path = SchedulerClient(scheduler), f"{service_path(service)}/{action}".rstrip("/")
     query = ({"force": "true"} if is_forced else {}) | ({"version": version} if version else {})
-    try:
-        started = client.request(method, path, body, query=query, is_idempotent=action == "scale")
-    except ApiError as error:
-        raise CommandError(_in_flags(error)) from None
+
+    def send(limit: Json) -> Json:
+        is_idempotent = action == "scale"
+        started: Json = client.request(
+            method, path, body, query=query | limit, is_idempotent=is_idempotent
+        )
+        return started
+
+    started = _confirming(send, is_agreed=is_agreed)
+    _warn_of_volumes(scheduler, started)
     _follow(client, started["deploymentId"], waits=waits)
 
 
-def _send_file(client: SchedulerClient, file: str, query: Json) -> Json:
-    definition = read_definition(file)
+def _confirming(send: Callable[[Json], Json], *, is_agreed: bool = False) -> Json:
+    """Send a change, and ask the user first if the scheduler says that it deletes volumes.
+
+    The scheduler enforces the confirmed number, so a change during the question deletes no more.
+    Raises: CommandError.
+    """
+    allowed = 0
+    while True:
+        try:
+            return send({} if is_agreed else {"maxDeletedVolumes": allowed})
+        except ApiError as error:
+            deleted = error.body.get("deletedVolumes") if isinstance(error.body, dict) else None
+            if not deleted:
+                raise CommandError(_in_flags(error)) from None
+        listed = (f"{name} with {count_of(count, 'volume')}" for name, count in deleted.items())
+        confirm(escape(f"Delete {', '.join(listed)}, and all data in them?"), is_agreed=False)
+        allowed = sum(deleted.values())
+
+
+def _send_file(client: SchedulerClient, definition: Definition, query: Json) -> Json:
     try:
         report: Json = client.request(
             "POST", f"{API}/apply", definition.value, query=query, is_idempotent=True
         )
     except ApiError as error:
         if error.status not in (400, 422):
-            raise CommandError(_in_flags(error)) from None
+            raise
         raise definition.refusal(error.body, _in_flags(error)) from None
     return report
+
+
+def _warn_of_volumes(scheduler: SchedulerTarget, report: Json) -> None:
+    actions = (each for step in report.get("steps", ()) for each in step)
+    names = [name for each in actions for name in each.get("newVolumesFor", ())]
+    warn_of_surviving_volumes(scheduler, names)
 
 
 def _in_flags(error: ApiError) -> str:
@@ -93,7 +135,12 @@ def _print_steps(report: Json) -> None:
         for action in step:
             before, after = action["instances"]["from"], action["instances"]["to"]
             count = str(after) if before == after else f"{before} -> {after}"
-            typer.echo(f"step {number}: {action['action']} {action['id']} (instances: {count})")
+            subject = f"{action['action']} {action['id']}"
+            if volumes := action.get("deletedVolumes"):
+                lost = f"delete, with {count_of(volumes, 'volume')}"
+                is_stop = action["action"] == "stop"
+                subject = f"{action['id']}: {lost}{'' if is_stop else ', and start anew'}"
+            typer.echo(f"step {number}: {subject} (instances: {count})")
             for each in action["changes"]:
                 if each["path"] != "/instances":
                     old, new = _brief(each["from"]), _brief(each["to"])

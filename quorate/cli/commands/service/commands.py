@@ -47,12 +47,19 @@ def serve(options: ServeOptions) -> None:
 @app.command("apply")
 @on_services
 def apply(
-    scheduler: SchedulerTarget, file: DefinitionFile, force: Force = False, detach: Detach = False
+    scheduler: SchedulerTarget,
+    file: DefinitionFile,
+    yes: Yes = False,
+    force: Force = False,
+    detach: Detach = False,
 ) -> None:
-    """Deploy the apps, pods or groups in a file. Exit with 1 if the deployment fails."""
+    """Deploy the apps, pods or groups in a file. Exit with 1 if the deployment fails.
+
+    A group's file deletes the members that it leaves out. If they have volumes, it asks first.
+    """
     from quorate.cli.commands.service import changes
 
-    changes.apply(scheduler, file, is_forced=force, waits=not detach)
+    changes.apply(scheduler, file, is_forced=force, is_agreed=yes, waits=not detach)
 
 
 @app.command("plan")
@@ -76,7 +83,7 @@ def list_services(scheduler: SchedulerTarget, output: ListOutput = "table") -> N
 @app.command("status")
 @on_services
 def status(scheduler: SchedulerTarget, service: Service, output: Output = "table") -> None:
-    """Show a service's versions and instances, and why an instance is waiting."""
+    """Show a service's versions and instances, and why an instance is not available."""
     from quorate.cli.commands.service import listings
 
     listings.show_status(scheduler, service, output)
@@ -126,13 +133,26 @@ def rollback(
     version: Annotated[
         str, typer.Option("--to", metavar="VERSION", help="A version that `status` lists.")
     ] = "",
+    yes: Yes = False,
     force: Force = False,
     detach: Detach = False,
 ) -> None:
-    """Reverse the running deployment, or else return to the previous configuration."""
+    """Reverse the running deployment, or else return to the previous configuration.
+
+    A rollback skips canaries. Reversing a first deployment deletes the service, and asks first if
+    it has volumes.
+    """
     from quorate.cli.commands.service.changes import change
 
-    change(scheduler, service, "rollback", version=version, is_forced=force, waits=not detach)
+    change(
+        scheduler,
+        service,
+        "rollback",
+        version=version,
+        is_forced=force,
+        is_agreed=yes,
+        waits=not detach,
+    )
 
 
 @app.command("remove")
@@ -148,7 +168,9 @@ def remove(
     from quorate.cli.commands.service.changes import change
 
     confirm(f"Remove {service} and delete its persistent volumes?", is_agreed=yes)
-    change(scheduler, service, "", method="DELETE", is_forced=force, waits=not detach)
+    change(
+        scheduler, service, "", method="DELETE", is_forced=force, is_agreed=True, waits=not detach
+    )
 
 
 @app.command("logs")

@@ -7,6 +7,7 @@ from quorate.cli.commands.frameworks.client import ApiError, SchedulerClient
 from quorate.cli.commands.frameworks.definitions import read_definition
 from quorate.cli.commands.frameworks.options import SchedulerTarget
 from quorate.cli.commands.service.paths import Json
+from quorate.cli.commands.service.surviving_volumes import warn_of_surviving_volumes
 from quorate.cli.commands.stateful.paths import SETS, set_path
 from quorate.cli.commands.stateful.progress import follow_removal, follow_run, follow_sets
 from quorate.cli.target import CommandError
@@ -27,6 +28,7 @@ def apply(
     if is_dry:
         typer.echo(f"{definition.source} is valid")
     else:
+        _warn_of_volumes(scheduler, sets["sets"])
         _follow(client, [each["id"] for each in sets["sets"]], waits=waits)
 
 
@@ -41,6 +43,8 @@ def change(
         )
     except ApiError as error:
         raise CommandError(_in_flags(error)) from None
+    if action == "scale":
+        _warn_of_volumes(scheduler, [status])
     _follow(client, [status["id"]], waits=waits)
 
 
@@ -60,6 +64,16 @@ def remove(scheduler: SchedulerTarget, name: str, *, waits: bool) -> None:
     status = client.request("DELETE", set_path(name))
     if waits:
         follow_removal(client, status["id"])
+
+
+def _warn_of_volumes(scheduler: SchedulerTarget, sets: list[Json]) -> None:
+    unplaced = [
+        f"{each['id']}-{member['index']}"
+        for each in sets
+        for member in each["members"]
+        if member["hostname"] is None
+    ]
+    warn_of_surviving_volumes(scheduler, unplaced)
 
 
 def _follow(client: SchedulerClient, set_ids: list[str], *, waits: bool) -> None:

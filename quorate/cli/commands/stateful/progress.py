@@ -24,14 +24,7 @@ def follow_sets(client: SchedulerClient, set_ids: list[str]) -> None:
             line = "{id}: {updated}/{instances} up to date, {ready} ready".format_map(status)
             _show(shown, status["id"], f"{line}; {status['reason']}" if status["reason"] else line)
             if status["state"] == "stalled":
-                failing = max(status["members"], key=lambda each: each["failures"])
-                raise CommandError(
-                    escape(
-                        f"{status['id']} is stalled, and continues if {failing['name']} becomes "
-                        f"ready; see `quorate task logs {failing['lastTaskIds'][0]} --stderr`, and "
-                        "apply a corrected definition"
-                    )
-                )
+                raise CommandError(escape(_describe_stall(status)))
         if all(each["state"] != "updating" for each in statuses):
             return
 
@@ -66,6 +59,17 @@ def follow_removal(client: SchedulerClient, set_id: str) -> None:
         if error.status != 404:
             raise
     typer.echo(f"{set_id}: removed")
+
+
+def _describe_stall(status: Json) -> str:
+    members = status["members"][: status["instances"]]
+    failing = max(members, key=lambda each: (each["state"] != "ready", each["failures"]))
+    tasks = failing["lastTaskIds"] if failing["failures"] else failing["taskIds"]
+    logs = f"see `quorate task logs {tasks[0]} --stderr`, and " if tasks else ""
+    return (
+        f"{status['id']} is stalled, and continues if {failing['name']} becomes ready; "
+        f"{logs}apply a corrected definition"
+    )
 
 
 def _poll(client: SchedulerClient, set_ids: list[str]) -> Iterator[list[Json]]:

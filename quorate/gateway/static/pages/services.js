@@ -75,12 +75,13 @@ function actions(service, body) {
   const change = (label, verb, about, more) =>
     action(label, { title: `${label} ${service.id}?`, about, route: `service/${verb}`, body, ...more });
   const force = service.deploymentId ? [{ label: "Replace the running deployment", name: "force", type: "checkbox" }] : [];
+  const deletion = service.deploymentId ? [{ label: "Delete the volumes of services that the deployment created", name: "delete_volumes", type: "checkbox" }] : [];
   const instances = { label: "Instances", name: "instances", type: "number", min: 0, value: service.instances, required: true };
   return service.may_run && [
     service.state === "canary" && change("Promote", "promote", "The update continues past its canaries."),
     change("Scale", "scale", "A deployment starts or stops instances until their number matches.", { inputs: [instances, ...force] }),
     service.may_kill && change("Restart", "restart", "A rolling update replaces every instance.", { inputs: force }),
     service.may_kill && service.versions.length > 1
-      && change("Roll back", "rollback", "The running deployment is reversed, or else the previous configuration is deployed.", { isDangerous: true }),
+      && change("Roll back", "rollback", "The running deployment is reversed, or else the previous configuration is deployed.", { inputs: deletion, isDangerous: true }),
   ];
 }
