@@ -30,7 +30,7 @@ from master.core.offers.shared_offers import (
     shareable_offers,
 )
 from master.core.records import Agent, Offer
-from master.core.reservations.booking_amounts import announcements_of
+from master.core.reservations.booking_amounts import announcements_of, awaits_booking
 from master.core.roles.revocable import (
     allocate_revocable,
     revocable_allocator_input,
@@ -71,6 +71,9 @@ def run_allocation_pass(
     if supplies_max is not None:
         touched = limit_supplies(state, touched, candidates, supplies_max)
     withheld_before = tuple(islice(soft.withheld, settings.pass_withheld_max))
+    if soft.unbooked:
+        touched = _postpone_booked(builder, state, touched)
+        withheld_before = _postpone_booked(builder, state, withheld_before)
     agent_ids = tuple(dict.fromkeys((*touched, *withheld_before)))
     result = AllocationResult(())
     supplies = offerable_supplies(state, agent_ids, candidates)
@@ -104,6 +107,25 @@ def run_allocation_pass(
         or is_left_for_gangs
     ):
         builder.set_timer(TimerKind.ALLOCATION, (), 0)
+
+
+def _postpone_booked(
+    builder: DecisionBuilder, state: State, agent_ids: tuple[AgentId, ...]
+) -> tuple[AgentId, ...]:
+    """Return the agents without those whose free resources a booking must take first.
+
+    A framework could otherwise accept the resources before the booking rescinds the offer, and a
+    booking that kills would kill one task after another without ever getting them.
+    """
+    rest = tuple(
+        each
+        for each in agent_ids
+        if each not in state.agents or not awaits_booking(state, state.agents[each], builder.now_ns)
+    )
+    if len(rest) < len(agent_ids):
+        builder.set_timer(TimerKind.BOOKINGS_DUE, (), 0)
+        builder.set_timer(TimerKind.ALLOCATION, (), 0)
+    return rest
 
 
 def _serve_gangs(builder: DecisionBuilder, state: State, requests: Sequence[GangRequest]) -> bool:

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from master.allocator.role_tree import is_within
 from master.core.records import Agent
 from master.core.reservations.tree import BOOKED, children_of
-from master.core.state import State, wall_time_of
+from master.core.state import State, free_of, wall_time_of
 from protocol.messages.values import Announcement, Booking
 from protocol.resources import EMPTY, Resources, is_indivisible, kind_of
 
@@ -76,6 +76,18 @@ def bookings_of(state: State, agent: Agent, now_ns: int) -> Iterator[Booking]:
     for booking in state.bookings.values():
         if phase_of(booking, wall_ns) in (ANNOUNCED, OPEN) and concerns(booking, agent):
             yield booking
+
+
+def awaits_booking(state: State, agent: Agent, now_ns: int) -> bool:
+    """Return whether a pending booking update may take some of the agent's free resources."""
+    if agent.id not in state.soft.unbooked:
+        return False
+    for booking in bookings_of(state, agent, now_ns):
+        wanted = wanted_of(booking, agent)
+        lacking = wanted - (wanted & booked_of(agent, name_of(booking)))
+        if lacking and lacking & free_of(state, agent):
+            return True
+    return False
 
 
 def announcements_of(state: State, agent: Agent, role: str) -> tuple[Announcement, ...]:
