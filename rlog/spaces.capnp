@@ -19,6 +19,7 @@ struct Item { key @0 :Text; value @1 :Data; version @2 :UInt64; lease @3 :Text; 
 struct Transact {
   call @0 :UInt64; space @1 :Text; token @2 :Text;
   conditions @3 :List(Condition); fences @4 :List(Fence); changes @5 :List(Change);
+  usesReserve @6 :Bool;           # The principal's quota and reserve apply, in place of the space's quota.
 }
 # Store values atomically, without conditions. The columnar form is encoded and decoded four times
 # as fast as a list of changes.
@@ -44,6 +45,7 @@ struct AppendRecords {
   epoch @4 :UInt64;               # The epoch from the claim. An older epoch is refused.
   position @5 :UInt64;            # The position that the first record must get. 0: any position.
   fences @6 :List(Fence); records @7 :Packed;
+  usesReserve @8 :Bool;           # As in `Transact`. The response then has the quotas.
 }
 # Delete the records before position `first`.
 struct TruncateJournal { call @0 :UInt64; space @1 :Text; name @2 :Text; epoch @3 :UInt64; first @4 :UInt64; }
@@ -69,8 +71,16 @@ struct Revision { number @0 :UInt64; changes @1 :List(Change); keys @2 :List(Tex
 struct Changes { call @0 :UInt64; revisions @1 :List(Revision); revision @2 :UInt64; isMore @3 :Bool; }
 struct Leased { call @0 :UInt64; token @1 :UInt64; }
 struct Claimed { call @0 :UInt64; epoch @1 :UInt64; next @2 :UInt64; }
+# The leader's size limits, for a writer that limits its own growth. All are 0 if it reports none.
+struct SpaceQuotas {
+  spaceBytes @0 :UInt64;          # The setting `space_bytes_max`.
+  schedulerBytes @1 :UInt64;      # The setting `scheduler_bytes_max`.
+  principalBytes @2 :UInt64;      # The setting `principal_bytes_max`.
+  reserveBytes @3 :UInt64;        # The setting `principal_reserve_bytes`.
+  elsewhereBytes @4 :UInt64;      # The size of the principal's other spaces.
+}
 # `last` is the position of the last appended record.
-struct Appended { call @0 :UInt64; last @1 :UInt64; }
+struct Appended { call @0 :UInt64; last @1 :UInt64; quotas @2 :SpaceQuotas; }
 # A page of journal records that starts at `position`. `first` is the first retained position,
 # `next` the position of the next append, and `epoch` that of the latest claim.
 struct Records { call @0 :UInt64; position @1 :UInt64; records @2 :Packed; first @3 :UInt64; next @4 :UInt64; epoch @5 :UInt64; }

@@ -16,6 +16,7 @@ from rlog.kv.messages import (
     Packed,
     ReadRecords,
     Records,
+    SpaceQuotas,
     Transacted,
     TruncateJournal,
 )
@@ -115,6 +116,7 @@ class Writer:
     def __init__(self, keeper: StateClient, name: str, epoch: int, following: int) -> None:
         self.epoch = epoch
         self.next = following
+        self.quotas = SpaceQuotas()  # As of the latest append, if the client uses the reserve.
         self._name = name
         self._client = keeper
         self._appends: Batcher[Packed, int | Refusal] = Batcher(
@@ -186,10 +188,14 @@ class Writer:
     ) -> int:
         token = self._client.token()
         where = (self._client.space, token, self._name, self.epoch, position)
-        request = AppendRecords(0, *where, fences, records)
-        last = (await self._client.requests.request(request, Appended)).last
-        self.next = max(self.next, last + 1)
-        return last
+        request = AppendRecords(0, *where, fences, records, self._client.uses_reserve)
+        appended = await self._client.requests.request(request, Appended)
+        self.next, self.quotas = max(self.next, appended.last + 1), appended.quotas
+        return appended.last
+
+    async def refresh_quotas(self) -> None:
+        """Internal: update `quotas` with an empty append, which writes nothing to the log."""
+        await self._append(Packed())
 
     async def truncate(self, first: int) -> None:
         """Delete all records before position `first`. Later records keep their positions.

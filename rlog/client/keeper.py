@@ -103,6 +103,7 @@ class StateClient:
         self.requests = asking
         self.asking = asking  # Alias for programs that use the earlier name.
         self.space = space
+        self.uses_reserve = False
         self._token_prefix = ""  # Random, so that no other client produces the same tokens.
         self._process = self._tokens = 0
         bounds = {"items_max": BATCH_MAX, "bytes_max": BATCH_BYTES_MAX}
@@ -110,6 +111,15 @@ class StateClient:
         self._fetches: Batcher[str, Item | None] = Batcher(
             run_as_task(self._fetch_all), Refusal, **bounds
         )
+
+    def with_reserve(self) -> "StateClient":
+        """Internal: return a client whose transactions and appends may use the principal's reserve.
+
+        It shares this client's connection. Its user must keep within `Writer.quotas` itself.
+        """
+        client = StateClient(self.requests, self.space)
+        client.uses_reserve = True
+        return client
 
     def token(self) -> str:
         """Return a new idempotency token, by which the log recognizes a retried request."""
@@ -171,7 +181,7 @@ class StateClient:
         if not isinstance(value, bytes):  # A bad value would fail its whole batch.
             raise TypeError(f"the value of {key!r} is {type(value).__name__}, not bytes")
         is_name = bool(key) and key.isprintable()  # An invalid key is sent alone and refused.
-        if version is None and not held and is_name:
+        if version is None and not held and is_name and not self.uses_reserve:
             return await self._stores.submit((key, value), len(key) + len(value), key)
         return await self.transact((Change(key, value),), _conditions(key, version), held)
 
@@ -250,7 +260,8 @@ class StateClient:
         - BAD_NAME: a key or the space's name is empty, too long or not printable.
         """
         fences = tuple(Fence(each.name, each.token) for each in held)
-        request = Transact(0, self.space, self.token(), tuple(conditions), fences, tuple(changes))
+        content = (tuple(conditions), fences, tuple(changes))
+        request = Transact(0, self.space, self.token(), *content, self.uses_reserve)
         return (await self.requests.request(request, Transacted)).revision
 
     async def watch(self, prefix: str = "", after: int | None = None) -> AsyncIterator[Revision]:

@@ -7,6 +7,7 @@ from typing import Any
 from protocol.codecs import loader
 from rlog.kv.messages import (
     PACKED_UNSET,
+    SPACE_QUOTAS_UNSET,
     AcquireLease,
     Appended,
     AppendRecords,
@@ -43,6 +44,7 @@ from rlog.kv.messages import (
     SpaceChanged,
     SpaceDescribed,
     SpaceOpened,
+    SpaceQuotas,
     SpaceRefused,
     SpaceRemoved,
     SpaceRequest,
@@ -161,6 +163,7 @@ _TRANSACT__TOKEN = _TRANSACT["token"]
 _TRANSACT__CONDITIONS = _TRANSACT["conditions"]
 _TRANSACT__FENCES = _TRANSACT["fences"]
 _TRANSACT__CHANGES = _TRANSACT["changes"]
+_TRANSACT__USES_RESERVE = _TRANSACT["usesReserve"]
 
 
 def read_transact(reader: Any) -> Transact:
@@ -179,6 +182,7 @@ def read_transact(reader: Any) -> Transact:
         loader.read_structs(get(_TRANSACT__CHANGES), read_change, 4)
         if has(_TRANSACT__CHANGES)
         else (),
+        get(_TRANSACT__USES_RESERVE),
     )
 
 
@@ -196,6 +200,8 @@ def write_transact(message: Transact, builder: Any) -> None:
         loader.write_structs(builder, _TRANSACT__FENCES, message.fences, write_fence)
     if message.changes:
         loader.write_structs(builder, _TRANSACT__CHANGES, message.changes, write_change)
+    if message.uses_reserve:
+        put(_TRANSACT__USES_RESERVE, message.uses_reserve)
 
 
 _PACKED = _SPACES.Packed.schema.fields
@@ -498,6 +504,7 @@ _APPEND_RECORDS__EPOCH = _APPEND_RECORDS["epoch"]
 _APPEND_RECORDS__POSITION = _APPEND_RECORDS["position"]
 _APPEND_RECORDS__FENCES = _APPEND_RECORDS["fences"]
 _APPEND_RECORDS__RECORDS = _APPEND_RECORDS["records"]
+_APPEND_RECORDS__USES_RESERVE = _APPEND_RECORDS["usesReserve"]
 
 
 def read_append_records(reader: Any) -> AppendRecords:
@@ -516,6 +523,7 @@ def read_append_records(reader: Any) -> AppendRecords:
         read_packed(get(_APPEND_RECORDS__RECORDS))
         if has(_APPEND_RECORDS__RECORDS)
         else PACKED_UNSET,
+        get(_APPEND_RECORDS__USES_RESERVE),
     )
 
 
@@ -537,6 +545,8 @@ def write_append_records(message: AppendRecords, builder: Any) -> None:
         loader.write_structs(builder, _APPEND_RECORDS__FENCES, message.fences, write_fence)
     if message.records is not PACKED_UNSET:
         write_packed(message.records, builder._init_by_field(_APPEND_RECORDS__RECORDS))
+    if message.uses_reserve:
+        put(_APPEND_RECORDS__USES_RESERVE, message.uses_reserve)
 
 
 _TRUNCATE_JOURNAL = _SPACES.TruncateJournal.schema.fields
@@ -829,16 +839,52 @@ def write_claimed(message: Claimed, builder: Any) -> None:
         put(_CLAIMED__NEXT, message.next)
 
 
+_SPACE_QUOTAS = _SPACES.SpaceQuotas.schema.fields
+_SPACE_QUOTAS__SPACE_BYTES = _SPACE_QUOTAS["spaceBytes"]
+_SPACE_QUOTAS__SCHEDULER_BYTES = _SPACE_QUOTAS["schedulerBytes"]
+_SPACE_QUOTAS__PRINCIPAL_BYTES = _SPACE_QUOTAS["principalBytes"]
+_SPACE_QUOTAS__RESERVE_BYTES = _SPACE_QUOTAS["reserveBytes"]
+_SPACE_QUOTAS__ELSEWHERE_BYTES = _SPACE_QUOTAS["elsewhereBytes"]
+
+
+def read_space_quotas(reader: Any) -> SpaceQuotas:
+    get = reader._get_by_field
+    return SpaceQuotas(
+        get(_SPACE_QUOTAS__SPACE_BYTES),
+        get(_SPACE_QUOTAS__SCHEDULER_BYTES),
+        get(_SPACE_QUOTAS__PRINCIPAL_BYTES),
+        get(_SPACE_QUOTAS__RESERVE_BYTES),
+        get(_SPACE_QUOTAS__ELSEWHERE_BYTES),
+    )
+
+
+def write_space_quotas(message: SpaceQuotas, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.space_bytes:
+        put(_SPACE_QUOTAS__SPACE_BYTES, message.space_bytes)
+    if message.scheduler_bytes:
+        put(_SPACE_QUOTAS__SCHEDULER_BYTES, message.scheduler_bytes)
+    if message.principal_bytes:
+        put(_SPACE_QUOTAS__PRINCIPAL_BYTES, message.principal_bytes)
+    if message.reserve_bytes:
+        put(_SPACE_QUOTAS__RESERVE_BYTES, message.reserve_bytes)
+    if message.elsewhere_bytes:
+        put(_SPACE_QUOTAS__ELSEWHERE_BYTES, message.elsewhere_bytes)
+
+
 _APPENDED = _SPACES.Appended.schema.fields
 _APPENDED__CALL = _APPENDED["call"]
 _APPENDED__LAST = _APPENDED["last"]
+_APPENDED__QUOTAS = _APPENDED["quotas"]
 
 
 def read_appended(reader: Any) -> Appended:
     get = reader._get_by_field
+    has = reader._has_by_field
     return Appended(
         get(_APPENDED__CALL),
         get(_APPENDED__LAST),
+        read_space_quotas(get(_APPENDED__QUOTAS)) if has(_APPENDED__QUOTAS) else SPACE_QUOTAS_UNSET,
     )
 
 
@@ -848,6 +894,8 @@ def write_appended(message: Appended, builder: Any) -> None:
         put(_APPENDED__CALL, message.call)
     if message.last:
         put(_APPENDED__LAST, message.last)
+    if message.quotas is not SPACE_QUOTAS_UNSET:
+        write_space_quotas(message.quotas, builder._init_by_field(_APPENDED__QUOTAS))
 
 
 _RECORDS = _SPACES.Records.schema.fields
@@ -1032,7 +1080,7 @@ _SPACE_REQUEST__DESCRIBE_SPACE = _SPACE_REQUEST["describeSpace"]
 _SPACE_REQUEST__STORE = _SPACE_REQUEST["store"]
 
 _SPACE_REQUEST_READERS: dict[str, loader.Arm[SpaceRequest]] = {
-    "transact": (_SPACE_REQUEST__TRANSACT, read_transact, 6),
+    "transact": (_SPACE_REQUEST__TRANSACT, read_transact, 7),
     "fetch": (_SPACE_REQUEST__FETCH, read_fetch, 3),
     "listNames": (_SPACE_REQUEST__LIST_NAMES, read_list_names, 4),
     "readChanges": (_SPACE_REQUEST__READ_CHANGES, read_read_changes, 5),
@@ -1041,7 +1089,7 @@ _SPACE_REQUEST_READERS: dict[str, loader.Arm[SpaceRequest]] = {
     "releaseLease": (_SPACE_REQUEST__RELEASE_LEASE, read_release_lease, 4),
     "removeSpace": (_SPACE_REQUEST__REMOVE_SPACE, read_remove_space, 3),
     "claimJournal": (_SPACE_REQUEST__CLAIM_JOURNAL, read_claim_journal, 5),
-    "appendRecords": (_SPACE_REQUEST__APPEND_RECORDS, read_append_records, 10),
+    "appendRecords": (_SPACE_REQUEST__APPEND_RECORDS, read_append_records, 11),
     "truncateJournal": (_SPACE_REQUEST__TRUNCATE_JOURNAL, read_truncate_journal, 5),
     "readRecords": (_SPACE_REQUEST__READ_RECORDS, read_read_records, 5),
     "describeSpace": (_SPACE_REQUEST__DESCRIBE_SPACE, read_describe_space, 2),
@@ -1102,7 +1150,7 @@ _SPACE_ANSWER_READERS: dict[str, loader.Arm[SpaceAnswer]] = {
     "leased": (_SPACE_ANSWER__LEASED, read_leased, 2),
     "spaceRefused": (_SPACE_ANSWER__SPACE_REFUSED, read_space_refused, 3),
     "claimed": (_SPACE_ANSWER__CLAIMED, read_claimed, 3),
-    "appended": (_SPACE_ANSWER__APPENDED, read_appended, 2),
+    "appended": (_SPACE_ANSWER__APPENDED, read_appended, 8),
     "records": (_SPACE_ANSWER__RECORDS, read_records, 8),
     "spaceDescribed": (_SPACE_ANSWER__SPACE_DESCRIBED, read_space_described, 3),
 }

@@ -31,6 +31,7 @@ from rlog.kv.messages import (
     Transacted,
     TruncateJournal,
 )
+from rlog.kv.quotas import report_quotas
 from rlog.kv.records import SpaceLimits, Spaces
 from rlog.kv.watch_history import bound_histories
 
@@ -163,7 +164,10 @@ def _decide_journal(
             appended = journals.decide_append(spaces, call, principal, limits)
             if isinstance(appended, Refused):
                 return appended
-            return Decision(appended[0], reply=Appended(call.call, appended[1]))
+            reply = Appended(call.call, appended[1])
+            if call.uses_reserve:
+                reply = Appended(call.call, appended[1], report_quotas(spaces, call.space, limits))
+            return Decision(appended[0], reply=reply)
         case TruncateJournal():
             truncated = journals.decide_truncate(spaces, call, principal)
             if isinstance(truncated, Refused):

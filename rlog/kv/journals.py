@@ -91,11 +91,12 @@ def decide_append(
     if isinstance(journal, Refused):
         return journal
     assert space is not None
+    growth = (0, weigh_records(call.records))
     refused = (
         check_token(call.token)
         or check_fences(space, call.fences[: limits.changes_max + 1])
         or _check_size(call, limits)
-        or check_room(spaces, call.space, space, (0, weigh_records(call.records)), limits)
+        or check_room(spaces, call.space, space, growth, limits, uses_reserve=call.uses_reserve)
     )
     if refused:
         return refused

@@ -52,6 +52,8 @@ class Item:
 class Transact:
     """Apply all changes atomically if the conditions and fences hold. `token` makes retries
     idempotent: a repeated token from the same principal gets the first response.
+
+    - `uses_reserve`: The principal's quota and reserve apply, in place of the space's quota.
     """
 
     call: int = 0
@@ -60,6 +62,7 @@ class Transact:
     conditions: tuple[Condition, ...] = ()
     fences: tuple[Fence, ...] = ()
     changes: tuple[Change, ...] = ()
+    uses_reserve: bool = False
 
 
 @record
@@ -165,6 +168,7 @@ class AppendRecords:
 
     - `epoch`: The epoch from the claim. An older epoch is refused.
     - `position`: The position that the first record must get. 0: any position.
+    - `uses_reserve`: As in `Transact`. The response then has the quotas.
     """
 
     call: int = 0
@@ -175,6 +179,7 @@ class AppendRecords:
     position: int = 0
     fences: tuple[Fence, ...] = ()
     records: Packed = PACKED_UNSET
+    uses_reserve: bool = False
 
 
 @record
@@ -276,11 +281,34 @@ class Claimed:
 
 
 @record
+class SpaceQuotas:
+    """The leader's size limits, for a writer that limits its own growth. All are 0 if it reports
+    none.
+
+    - `space_bytes`: The setting `space_bytes_max`.
+    - `scheduler_bytes`: The setting `scheduler_bytes_max`.
+    - `principal_bytes`: The setting `principal_bytes_max`.
+    - `reserve_bytes`: The setting `principal_reserve_bytes`.
+    - `elsewhere_bytes`: The size of the principal's other spaces.
+    """
+
+    space_bytes: int = 0
+    scheduler_bytes: int = 0
+    principal_bytes: int = 0
+    reserve_bytes: int = 0
+    elsewhere_bytes: int = 0
+
+
+SPACE_QUOTAS_UNSET = SpaceQuotas()
+
+
+@record
 class Appended:
     """`last` is the position of the last appended record."""
 
     call: int = 0
     last: int = 0
+    quotas: SpaceQuotas = SPACE_QUOTAS_UNSET
 
 
 @record

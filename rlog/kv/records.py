@@ -37,6 +37,10 @@ class SpaceLimits:
     spaces_max: int = 1000  # Per owner.
     owner_keys_max: int = 100_000  # Across all spaces of one owner.
     owner_bytes_max: int = 256 << 20  # Across all spaces of one owner: 16 full spaces.
+    # Beyond `owner_bytes_max`, for writes that use the reserve. It equals that limit's default, so
+    # that a scheduler still starts and deletes however far the limit is lowered.
+    owner_reserve_bytes: int = 256 << 20
+    scheduler_bytes_max: int = 192 << 20  # Reported to schedulers, which enforce it themselves.
     keys_max: int = 10_000
     bytes_max: int = 16 << 20  # Keys, values and records of one space.
     value_bytes_max: int = 256 << 10  # A transaction must fit in one log entry of 896 KiB.

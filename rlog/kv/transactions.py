@@ -189,4 +189,6 @@ def _check_quota(
             keys, size = keys - 1, size - weigh(change.key, stored.value)
         if not change.is_expunged:
             keys, size = keys + 1, size + weigh(change.key, change.value)
-    return check_room(spaces, call.space, space, (keys, size), limits)
+    return check_room(
+        spaces, call.space, space, (keys, size), limits, uses_reserve=call.uses_reserve
+    )

@@ -4,9 +4,11 @@ A snapshot is written in chunks, `NAME/snapshot/POSITION/WRITER/INDEX`. A compar
 key `NAME/snapshot/head` then makes it the current one, so a crash never exposes half a snapshot.
 """
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 
 from rlog.client import Refusal, StateClient
+from rlog.client.keeper import HeldLease
 
 CHUNK_BYTES = 128 << 10  # half of the largest value that a space accepts
 FIRST_POSITION = 1
@@ -23,8 +25,11 @@ class Snapshot:
 class SnapshotStore:
     """The snapshots of one journal. Several replicas may save at the same time."""
 
-    def __init__(self, client: StateClient, name: str, writer: str) -> None:
-        self._client = client
+    def __init__(
+        self, client: StateClient, name: str, writer: str, held: Sequence[HeldLease] = ()
+    ) -> None:
+        """A snapshot becomes the current one only while the leases in `held` are held."""
+        self._client, self._held = client, held
         self._prefix = f"{name}/snapshot/"
         self._head = f"{self._prefix}head"
         self._writer = writer
@@ -50,8 +55,9 @@ class SnapshotStore:
         folder = f"{self._prefix}{position}/{self._writer}/"
         try:
             for index, start in enumerate(range(0, len(content), CHUNK_BYTES)):
-                await self._client.store(f"{folder}{index:06}", content[start:][:CHUNK_BYTES])
-            await self._client.store(self._head, folder.encode(), head_version)
+                chunk = content[start : start + CHUNK_BYTES]
+                await self._client.store(f"{folder}{index:06}", chunk)
+            await self._client.store(self._head, folder.encode(), head_version, self._held)
         except Refusal as refusal:
             for key in await self._client.names(folder):
                 await self._client.expunge(key)

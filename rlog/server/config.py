@@ -97,6 +97,12 @@ class MemberConfig(TlsConfig, frozen=True, forbid_unknown_fields=True, kw_only=T
     # The maximum total size in bytes of keys, values and journal records in all spaces of one
     # principal.
     principal_bytes_max: Bytes = 256 << 20
+    # The bytes by which schedulers and replicated objects may exceed `principal_bytes_max`, so that
+    # they can start, record statuses and delete while the quota is exhausted.
+    principal_reserve_bytes: Bytes = 256 << 20
+    # The maximum size in bytes of one scheduler's stored state, before compression. It applies in
+    # place of `space_bytes_max`.
+    scheduler_bytes_max: Bytes = 192 << 20
     # The maximum number of keys in one space.
     space_keys_max: Count = 10_000
     # The maximum total size in bytes of keys, values and journal records in one space.
@@ -138,6 +144,8 @@ class MemberConfig(TlsConfig, frozen=True, forbid_unknown_fields=True, kw_only=T
             spaces_max=self.spaces_max,
             owner_keys_max=self.principal_keys_max,
             owner_bytes_max=self.principal_bytes_max,
+            owner_reserve_bytes=self.principal_reserve_bytes,
+            scheduler_bytes_max=self.scheduler_bytes_max,
             keys_max=self.space_keys_max,
             bytes_max=self.space_bytes_max,
             leases_max=self.space_leases_max,
