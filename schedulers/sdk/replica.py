@@ -99,8 +99,7 @@ class Replica(Generic[S]):
         """Lead whenever elected, until cancelled. Tasks keep running when this ends.
 
         Raises: Denied if the masters reject the credentials or an operator tears the framework
-        down; Refusal if the space belongs to another principal or is full; an exception of the
-        scheduler.
+        down; Refusal if the space belongs to another principal; an exception of the scheduler.
         """
         async with self._client:
             election = Election(self._client, "leader", self._holder, self._lease_s)
@@ -115,7 +114,7 @@ class Replica(Generic[S]):
                     code = error.reason if isinstance(error, Refusal) else error.code
                     if code == "FRAMEWORK_REMOVED":
                         self._removed_token = self._token
-                    if code not in (*DEPOSED, "COMPACTED", "FRAMEWORK_REMOVED"):
+                    if code not in (*DEPOSED, "COMPACTED", "FRAMEWORK_REMOVED", "OVER_QUOTA"):
                         raise
                     reason = str(error)
                 log.warning("stepping down", framework=self.framework.name, reason=reason)
@@ -145,12 +144,12 @@ class Replica(Generic[S]):
             CERTIFICATE_KEY: labels.get(scheduler_labels.CERTIFICATE_LABEL, "").encode(),
             delegation.KEY_NAME: self.gateway_key,
         }
-        await self._client.transact(
+        await self._client.with_reserve().transact(
             [Change(*each) for each in values.items()], held=[leadership.held]
         )
 
     async def _lead(self, leadership: Leadership) -> None:
-        store = Store(self._client, self._holder)
+        store = Store(self._client, self._holder, [leadership.held])
         await store.load()
         if leadership.lost.is_set():
             return
@@ -160,12 +159,14 @@ class Replica(Generic[S]):
         identity.setdefault("role", self.framework.roles[0])
         self._token = identity["token"]
         framework = replace(self.framework, token=self._token, epoch=leadership.token)
-        timers, agents = Timers(self._now), AgentDirectory(framework, self._rng)
-        scheduler = self._make_scheduler(
-            Term(framework, store, timers, agents, self._now, self._rng)
-        )
-        session = Session(scheduler)
-        scheduler.started()
+        timers = Timers(self._now, store.handling_event)
+        agents = AgentDirectory(framework, self._rng)
+        with store.using_reserve():
+            scheduler = self._make_scheduler(
+                Term(framework, store, timers, agents, self._now, self._rng)
+            )
+            session = Session(scheduler)
+            scheduler.started()
 
         async def subscribe() -> None:
             await store.flush()  # A token that is lost would orphan the framework's tasks.
@@ -175,7 +176,11 @@ class Replica(Generic[S]):
             await session.driver.run()
 
         async def run_scheduler() -> None:
-            await scheduler.run()
+            try:
+                await scheduler.run()
+            except Exception as error:
+                store.abort(error)
+                raise
             await asyncio.Event().wait()
 
         parts = (leadership.lost.wait, store.run, timers.run, agents.run, subscribe, run_scheduler)
@@ -187,6 +192,7 @@ class Replica(Generic[S]):
             for task in tasks:
                 task.cancel()
             await asyncio.gather(*tasks, return_exceptions=True)
+        store.raise_failure()
         for task in tasks:
             if task in done:
                 task.result()

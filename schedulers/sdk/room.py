@@ -6,8 +6,21 @@ from collections.abc import Mapping
 import msgspec
 
 from protocol.errors import QuorateError
+from rlog.kv.messages import SpaceQuotas
 
-CAPACITY_BYTES = 5 << 20
+CAPACITY_BYTES = 1 << 30  # The most that any setting allows, because each takeover loads it all.
+OLD_MASTERS_BYTES = 6 << 20  # Masters of release 0.2.0 report no limits, and allow 16 MiB a space.
+# A role may use this share of what the other roles leave, so some room always remains for the next
+# role. The same share divides a principal's quota among its schedulers.
+SHARE = 3 / 4
+FULL_SHARE = 0.95  # It is above the 15/16 that two roles can reach together.
+CEILING_SHARE = 2 / 3  # of all that the masters accept; the journal and snapshots need the rest
+# A full store still accepts some small changes, such as marking a job as cancelled.
+SMALL_CHANGE_BYTES, SMALL_CHANGES_BYTES = 1 << 10, 4 << 20
+INSTANCE_BYTES = 1 << 10  # An estimate for one instance with its launch and its last result.
+ENCODING_ERRORS = (msgspec.MsgspecError, TypeError, ValueError, OverflowError, RecursionError)
+
+RowId = tuple[str, str]  # The table and the key.
 
 
 class StoreFullError(QuorateError):
@@ -22,35 +35,102 @@ def stored_size(value: object) -> int:
     """Return the bytes that a value takes in a table. Raises: UnstorableError."""
     try:
         return len(msgspec.msgpack.encode(value))
-    except (msgspec.MsgspecError, TypeError, ValueError, OverflowError) as error:
+    except ENCODING_ERRORS as error:
         raise UnstorableError(f"the value cannot be stored: {error}") from None
+
+
+def format_size(size_bytes: int) -> str:
+    """Return a size in the unit that suits it."""
+    if size_bytes < 1 << 10:
+        return f"{size_bytes} bytes"
+    unit, name = (1 << 10, "KiB") if size_bytes < 1 << 20 else (1 << 20, "MiB")
+    return f"{size_bytes / unit:.1f} {name}"
 
 
 class Room:
     """The size of each row, and the totals by role. The role "" is the scheduler's own."""
 
     def __init__(self) -> None:
-        self.capacity_bytes = CAPACITY_BYTES
+        self.used_bytes = 0
         self.by_role: Counter[str] = Counter()
-        self._rows: dict[tuple[str, str], tuple[str, int]] = {}
+        self._rows: dict[RowId, tuple[str, int]] = {}
+        self._small_bytes = 0  # The growth by small changes since the store became full.
+        self.set_quotas(SpaceQuotas())
 
-    def charge(self, table: str, key: str, role: str, size_bytes: int) -> None:
-        """Record the role and the size of a row. A size of 0 forgets the row."""
-        old_role, old_bytes = self._rows.pop((table, key), ("", 0))
-        self.by_role[old_role] -= old_bytes
+    def set_quotas(self, quotas: SpaceQuotas) -> None:
+        """Derive the capacity from the limits that the masters reported."""
+        left_bytes = quotas.principal_bytes - quotas.elsewhere_bytes
+        choices = [
+            (quotas.scheduler_bytes, "raise the masters' setting scheduler_bytes_max"),
+            (max(0, int(left_bytes * SHARE)), "raise the masters' setting principal_bytes_max"),
+        ]
+        self._ceiling_bytes = (left_bytes + quotas.reserve_bytes) * CEILING_SHARE
+        if quotas == SpaceQuotas():
+            choices = [(OLD_MASTERS_BYTES, "upgrade the masters")]
+            self._ceiling_bytes = CAPACITY_BYTES
+        choices.append((CAPACITY_BYTES, "start a second scheduler"))
+        self.capacity_bytes, self.remedy = min(choices)
+
+    @property
+    def is_full(self) -> bool:
+        """Whether all roles together are near the capacity."""
+        return self.used_bytes > self.capacity_bytes * FULL_SHARE
+
+    def size_of(self, row: RowId) -> int:
+        """Return the recorded size of a row, or 0."""
+        return self._rows.get(row, ("", 0))[1]
+
+    def resize(self, row: RowId, size_bytes: int) -> None:
+        """Record the size of a row. A size of 0 forgets the row."""
+        role, old_bytes = self._rows.pop(row, ("", 0))
         if size_bytes:
-            self._rows[table, key] = role, size_bytes
+            self._rows[row] = role, size_bytes
+        self.by_role[role] += size_bytes - old_bytes
+        self.used_bytes += size_bytes - old_bytes
+        if size_bytes < old_bytes:
+            self._small_bytes = max(0, self._small_bytes + size_bytes - old_bytes)
+            if not self.by_role[role]:
+                del self.by_role[role]
+
+    def charge(self, row: RowId, role: str) -> None:
+        """Count a recorded row against a role."""
+        old_role, size_bytes = self._rows[row]
+        if role != old_role:
+            self._rows[row] = role, size_bytes
             self.by_role[role] += size_bytes
+            self.by_role[old_role] -= size_bytes
+            if not self.by_role[old_role]:
+                del self.by_role[old_role]
+
+    def limit_bytes(self, role: str, others_added_bytes: int = 0) -> int:
+        """Return the most that a role may use, given what the other roles use."""
+        others_bytes = self.used_bytes - self.by_role[role] + others_added_bytes
+        return max(0, int((self.capacity_bytes - others_bytes) * SHARE))
 
     def free_bytes(self, role: str) -> int:
         """Return the bytes that a role may add. It is negative if the role is over its limit."""
-        return self.capacity_bytes - self.by_role.total()
+        return self.limit_bytes(role) - self.by_role[role]
 
     def require(self, added_bytes: Mapping[str, int]) -> None:
         """Raises: StoreFullError unless each role may add these bytes. Shrinking always works."""
+        total_bytes = sum(added_bytes.values())
         for role, added in added_bytes.items():
-            if added > max(0, self.free_bytes(role)):
-                raise StoreFullError(
-                    f"the scheduler's storage is full for the role {role}; "
-                    "remove workloads that are not needed"
-                )
+            used, limit = self.by_role[role], self.limit_bytes(role, total_bytes - added)
+            if added > 0 and used + added > limit:
+                raise self._full(f" for the role {role}" if role else "", used, limit, added)
+
+    def admit(self, added_bytes: int, *, uses_reserve: bool) -> None:
+        """Raises: StoreFullError unless the whole store may grow by one assignment's bytes."""
+        limit = max(self.capacity_bytes, int(self._ceiling_bytes) if uses_reserve else 0)
+        if added_bytes <= 0 or self.used_bytes + added_bytes <= limit:
+            return
+        if added_bytes > min(SMALL_CHANGE_BYTES, SMALL_CHANGES_BYTES - self._small_bytes):
+            raise self._full("", self.used_bytes, self.capacity_bytes, added_bytes)
+        self._small_bytes += added_bytes
+
+    def _full(self, scope: str, used: int, limit: int, added: int) -> StoreFullError:
+        return StoreFullError(
+            f"the scheduler's storage is full{scope}: it uses {format_size(used)}, the limit is "
+            f"{format_size(limit)}, and the change needs {format_size(added)} more; remove "
+            f"workloads that are not needed, or ask an operator to {self.remedy}"
+        )

@@ -24,8 +24,9 @@ class DeclarativeScheduler:
     - `agents`: the cached list of agents.
 
     The hooks run on the event loop and must not block. They see changes before those are durable,
-    so use `store.after_commit` for anything that leaves the process. An exception ends
-    `run_replica`.
+    so use `store.after_commit` for anything that leaves the process. An exception in a hook,
+    a timer or `run` ends `run_replica`. Nothing of its step is stored or sent, so the next leader
+    gets the event again.
     """
 
     def __init__(self, term: Term) -> None:

@@ -1,6 +1,8 @@
 """Connect a declarative scheduler to the driver for one term as leader."""
 
-from collections.abc import Sequence
+import functools
+from collections.abc import Callable, Sequence
+from typing import Any, TypeVar, cast
 
 from protocol.messages.framework import InverseOffer, Offer
 from protocol.messages.values import TaskState, TaskStatus
@@ -11,8 +13,36 @@ from schedulers.sdk.killer import Killer
 from schedulers.sdk.launcher import Launcher
 from schedulers.sdk.pending import PendingQueue
 from schedulers.sdk.scheduler import DeclarativeScheduler
+from schedulers.sdk.store import LeadershipLostError, Store
 
 SWEEP_S = 60.0  # between deletions of unused specs
+
+F = TypeVar("F", bound=Callable[..., None])
+
+
+def _event(callback: F) -> F:
+    """Make a callback one step of the store, of which nothing is committed if it raises."""
+
+    @functools.wraps(callback)
+    def handle(session: "Session", *arguments: Any) -> None:
+        with session._term.store.handling_event():
+            callback(session, *arguments)
+
+    return cast(F, handle)
+
+
+def _hook(store: Store, hook: F) -> F:
+    """Guard a hook that also runs inside requests, whose handler could swallow its exception."""
+
+    def call(*arguments: Any) -> None:
+        try:
+            with store.using_reserve():
+                hook(*arguments)
+        except Exception as error:
+            store.abort(LeadershipLostError(f"a hook failed, so its step is discarded: {error!r}"))
+            raise
+
+    return cast(F, call)
 
 
 class Session(Scheduler):
@@ -34,10 +64,12 @@ class Session(Scheduler):
         self._launcher.backlog = scheduler.backlog
         scheduler.backlog.on_change = self._launcher.request_soon
         # The scheduler's hook comes last, because it may change instances itself.
-        instances.listeners.append(scheduler.instance_changed)
-        scheduler.replica_sets.on_change = scheduler.replica_set_changed
+        instances.listeners.append(_hook(term.store, scheduler.instance_changed))
+        scheduler.replica_sets.on_change = _hook(term.store, scheduler.replica_set_changed)
+        term.store.reclaim = self._drop_unused_specs
         term.timers.set("sdk.sweep", term.now() + SWEEP_S, self._sweep)
 
+    @_event
     def subscribed(self, driver: Driver, tasks: Sequence[TaskStatus]) -> None:
         self._scheduler.framework_id, self._scheduler.is_subscribed = driver.framework_id, True
         for status in tasks:
@@ -55,29 +87,35 @@ class Session(Scheduler):
         self._resizer.subscribed()
         self._launcher.request_soon()
 
+    @_event
     def disconnected(self, driver: Driver) -> None:
         self._instances.reconciliation.interrupt()
         self._scheduler.is_subscribed = False
         self._scheduler.drains.remove()
 
+    @_event
     def offered(self, driver: Driver, offers: Sequence[Offer]) -> None:
         self._resizer.offered(offers)
         self._launcher.offered(offers)
 
+    @_event
     def done(self, driver: Driver, call: int) -> None:
         self._resizer.done(call)
         self._launcher.done(call)
 
+    @_event
     def refused(self, driver: Driver, call: int, reason: str, text: str) -> None:
         if not self._resizer.refused(call, reason, text):
             self._launcher.refused(call, reason, text)
 
+    @_event
     def updated(self, driver: Driver, status: TaskStatus) -> None:
         self._apply(status)
         self._instances.reconciliation.answered(status.task_id)
         if status.sequence and is_ended(status.state):
             driver.defer_acknowledgement(self._term.store.flush())
 
+    @_event
     def inverse_offers(self, driver: Driver, offers: Sequence[InverseOffer]) -> None:
         self._scheduler.drains.add(offers)
         for offer in offers:
@@ -85,6 +123,7 @@ class Session(Scheduler):
             can_leave = all(map(self._scheduler.moves_on_drain, affected))
             driver.answer_inverse_offers([offer.offer_id], is_leaving=can_leave)
 
+    @_event
     def inverse_offers_rescinded(self, driver: Driver, offers: Sequence[str]) -> None:
         self._scheduler.drains.remove(offers)
         self._launcher.request_soon()
@@ -97,6 +136,9 @@ class Session(Scheduler):
         elif not is_ended(status.state) and status.state != TaskState.UNKNOWN:
             self._killer.kill((status.task_id,))
 
-    def _sweep(self) -> None:
+    def _drop_unused_specs(self) -> None:
         self._instances.drop_unused_specs(self._scheduler.replica_sets.spec_ids())
+
+    def _sweep(self) -> None:
+        self._drop_unused_specs()
         self._term.timers.set("sdk.sweep", self._term.now() + SWEEP_S, self._sweep)

@@ -16,8 +16,13 @@ class Timers:
     The SDK's own keys start with `sdk.`, or are tuples whose first item does.
     """
 
-    def __init__(self, now: Callable[[], float]) -> None:
-        self._now = now
+    def __init__(
+        self,
+        now: Callable[[], float],
+        guard: Callable[[], contextlib.AbstractContextManager[None]] = contextlib.nullcontext,
+    ) -> None:
+        """The callbacks run inside the context that `guard` returns."""
+        self._now, self._guard = now, guard
         self._heap: list[tuple[float, int, Hashable]] = []
         self._timers: dict[Hashable, tuple[float, int, Callable[[], None]]] = {}
         self._numbers = itertools.count()
@@ -50,7 +55,8 @@ class Timers:
         """Fire timers until cancelled. Raises: a callback's exception."""
         while True:
             self._changed.clear()
-            self._fire_due()
+            with self._guard():
+                self._fire_due()
             wait_s = self._heap[0][0] - self._now() if self._heap else None
             if wait_s is not None and wait_s <= 0:
                 await asyncio.sleep(0)

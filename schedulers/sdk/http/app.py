@@ -1,8 +1,9 @@
 """The ASGI application of a replica: checks each request, then serves or forwards it."""
 
 import asyncio
+import contextlib
 import inspect
-from collections.abc import Coroutine, Sequence
+from collections.abc import Coroutine, Iterator, Sequence
 from typing import Any, TypeVar
 
 from starlette import routing
@@ -24,7 +25,7 @@ from schedulers.sdk.http.routes import LocalRoute, Route, S
 from schedulers.sdk.replica import Replica
 from schedulers.sdk.room import StoreFullError, UnstorableError
 from schedulers.sdk.scheduler import DeclarativeScheduler
-from schedulers.sdk.store import LeadershipLostError
+from schedulers.sdk.store import LeadershipLostError, Store
 
 LEADER_WAIT_S = 5.0  # longer than a failover
 POLL_S = 0.1
@@ -111,6 +112,8 @@ class App:
             pass
         except HttpError as error:
             await reply.fail(error, request)
+        except (StoreFullError, UnstorableError) as error:
+            await reply.fail(_refusal(error), request)
         except LeadershipLostError as error:
             await reply.fail(unavailable(str(error), may_be_applied=True), request)
         except Exception:
@@ -189,7 +192,7 @@ class App:
         self, route: Route[Any], scheduler: DeclarativeScheduler, request: Request, reply: _Reply
     ) -> None:
         caller: Caller = request.state.caller
-        response = await self._call(route, scheduler, request)
+        response = await self._call(route, scheduler, request, scheduler.store)
         is_stream = not hasattr(response, "body")
 
         async def send_when_durable(message: Message) -> None:
@@ -203,7 +206,11 @@ class App:
         await (_unless_deposed(sending, _wait_for_new_verdicts(caller)) if is_stream else sending)
 
     async def _call(
-        self, route: Route[Any] | LocalRoute[Any], subject: Any, request: Request
+        self,
+        route: Route[Any] | LocalRoute[Any],
+        subject: Any,
+        request: Request,
+        store: Store | None = None,
     ) -> Response:
         """Call the handler, again and again until it has all the verdicts that it asks for."""
         caller: Caller = request.state.caller
@@ -212,23 +219,23 @@ class App:
         while True:
             try:
                 if route.checks_access:
-                    caller.require_any("view", roles)
+                    # A team can still see and remove its work after its role's flag is gone.
+                    caller.require_any("view", [*roles, *(store.roles if store else ())])
                 else:
                     caller.require(Permission("view" if is_read else "run", each) for each in roles)
-                result = route.handler(subject, request)
-                if inspect.isawaitable(result):
-                    result = await result
+                with _all_or_nothing(store, request) if store else contextlib.nullcontext():
+                    result = route.handler(subject, request)
+                    if inspect.isawaitable(result):
+                        result = await result
                 break
             except UnresolvedError as error:
                 caller.forget_changes()
                 await caller.resolve(error.permissions)
             except HttpError as error:
                 caller.forget_changes()
+                if store is not None and store.is_aborted:
+                    raise  # A returned response would wait for a commit that never comes.
                 return error.response()
-            except (StoreFullError, UnstorableError) as error:
-                caller.forget_changes()
-                status = 409 if isinstance(error, StoreFullError) else 400
-                return HttpError(status, str(error)).response()
         if not is_read and not route.checks_access:
             caller.audit("run", roles[0], f"{request.method} {request.scope['path']}")
         if result is None:
@@ -238,6 +245,30 @@ class App:
     async def _wait_for_step_down(self, scheduler: DeclarativeScheduler) -> None:
         while self._replica.scheduler is scheduler:  # noqa: ASYNC110 - A replica has no event.
             await asyncio.sleep(POLL_S)
+
+
+def _refusal(error: StoreFullError | UnstorableError) -> HttpError:
+    return HttpError(409 if isinstance(error, StoreFullError) else 400, str(error))
+
+
+@contextlib.contextmanager
+def _all_or_nothing(store: Store, request: Request) -> Iterator[None]:
+    """Run a handler, and discard its uncommitted changes if it fails halfway."""
+    try:
+        with store.using_reserve() if request.method == "DELETE" else contextlib.nullcontext():
+            yield
+    except Exception as error:
+        step = store.current_step()
+        if isinstance(error, (HttpError, UnresolvedError)):
+            is_halfway = step.was_refused and (step.has_assigned or step.has_deleted)
+        elif isinstance(error, StoreFullError) and not step.was_refused:
+            is_halfway = step.has_assigned  # A handler may trim history before `require_room`.
+        else:
+            is_halfway = step.has_assigned or step.has_deleted
+        if is_halfway:
+            subject = f"{request.method} {request.scope['path']}"
+            store.abort(LeadershipLostError(f"discarding the changes of {subject}: {error!r}"))
+        raise
 
 
 async def _wait_for_new_verdicts(caller: Caller) -> None:

@@ -40,7 +40,8 @@ async def receive_body(request: Request) -> None:
 def read_json(request: Request, kind: type[T] | Any = Any, *, status: int = 400) -> T:
     """Decode the request's body as a msgspec type.
 
-    Raises: HttpError, with 400 if the body is not JSON and with `status` if it has another type.
+    Raises: HttpError, with 400 if the body is not JSON or holds a value that cannot be stored, and
+    with `status` if it has another type.
     """
     too_deep = HttpError(400, f"the request body is nested more than {DEPTH_MAX} levels deep")
     try:
@@ -50,18 +51,39 @@ def read_json(request: Request, kind: type[T] | Any = Any, *, status: int = 400)
     except (msgspec.DecodeError, UnicodeError) as error:
         raise HttpError(400, f"the request body is not valid JSON: {error}") from None
     level = [value]
-    for _ in range(DEPTH_MAX):
+    for _ in range(DEPTH_MAX + 1):
+        if any(map(_is_out_of_range, level)):
+            text = "the number does not fit in 64 bits; pass a smaller one, or quote it as text"
+            raise HttpError(400, text, field=_find_out_of_range(value).lstrip("."))
+        containers = [each for each in level if isinstance(each, (dict, list))]
         level = [
             child
-            for each in level
-            if isinstance(each, (dict, list))
+            for each in containers
             for child in (each.values() if isinstance(each, dict) else each)
-            if isinstance(child, (dict, list))
         ]
-    if level:
+    if containers:
         raise too_deep
     converted: T = convert(value, kind, status=status)
     return converted
+
+
+def _is_out_of_range(value: object) -> bool:
+    return isinstance(value, (int, float)) and not -(2**63) <= value < 2**64
+
+
+def _find_out_of_range(value: object) -> str:
+    """Return the path of one of the least deeply nested numbers that are out of range."""
+    level = [("", value)]
+    while True:
+        children: list[tuple[str, object]] = []
+        for path, each in level:
+            if _is_out_of_range(each):
+                return path
+            if isinstance(each, dict):
+                children += ((f"{path}.{key[:100]}", child) for key, child in each.items())
+            elif isinstance(each, list):
+                children += ((f"{path}[{index}]", child) for index, child in enumerate(each))
+        level = children
 
 
 def convert(value: Any, kind: type[T] | Any, *, status: int = 400, field: str = "") -> T:

@@ -20,8 +20,9 @@ class Route(Generic[S]):
     It returns a `Response`, None for a 204, or a value to encode as JSON, or it raises `HttpError`.
     `request.state.body` holds the body and `request.state.principal` the authenticated principal.
 
-    Each part of the response is sent only after all changes made so far are durable. An error
-    undoes no change, so validate the whole request first.
+    Each part of the response is sent only after all changes made so far are durable. An `HttpError`
+    undoes no change, so validate the whole request and call `store.require_room` first. After any
+    other exception, the replica discards the changes since the last `await` by stepping down.
 
     A GET needs the permission `view` in all of the scheduler's roles. Another method needs `run`
     in them, and is audited. With `checks_access`, `view` in one role is enough, and the handler

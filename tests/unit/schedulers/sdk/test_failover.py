@@ -9,7 +9,7 @@ import pytest
 from protocol.errors import Denied
 from protocol.messages.operator import RemoveFramework
 from quorate.testing import simulate
-from schedulers.sdk import DeclarativeScheduler, LeadershipLostError, UpdatePolicy, store
+from schedulers.sdk import DeclarativeScheduler, LeadershipLostError, UpdatePolicy, persistence
 from tests.support.effort import effort
 from tests.unit.schedulers.sdk.harness import commands, reaches, scenario, serving, spec_of, started
 
@@ -46,7 +46,7 @@ async def test_deposed_replica_cannot_write_and_returns_to_standby(cluster):
 
 @scenario(agents=0)
 async def test_tables_survive_large_commits_and_snapshots(cluster, monkeypatch):
-    monkeypatch.setattr(store, "SNAPSHOT_AFTER_BYTES", 500_000)
+    monkeypatch.setattr(persistence, "SNAPSHOT_AFTER_BYTES", 500_000)
     expected, rng = {}, random.Random(1)
     for _ in range(4):
         scheduler = await started(cluster)
