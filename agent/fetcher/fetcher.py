@@ -5,7 +5,7 @@ import os
 import urllib.parse
 from collections.abc import Callable
 from contextlib import ExitStack
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import IO
 
 from agent.fetcher.cache import Cache, CachedFile, CacheEntry, CorruptCacheEntry
@@ -18,6 +18,7 @@ from agent.fetcher.extract.tar import BadArchive
 from agent.fetcher.fsspec_source import FsspecFile
 from agent.fetcher.http import HttpStatusError
 from agent.fetcher.http_policy import HttpPolicy
+from agent.fetcher.masked_paths import MaskedPaths
 from agent.fetcher.resume import Download, FileChangedError, open_download
 from agent.fetcher.sources import check_scheme, local_path, open_file
 from agent.fetcher.transfer import Transfer, check_digest, length_of, text_of
@@ -43,13 +44,13 @@ class FetchFailed(QuorateError):
 class FetchRules:
     """The agent-wide fetch configuration.
 
-    `schemes` are fetched through fsspec. Local files below the directory `hidden` are refused.
+    `schemes` are fetched through fsspec. Local files below the `masked` paths are refused.
     """
 
     cache: Cache
     web: HttpPolicy
     schemes: tuple[str, ...] = ()
-    hidden: str = ""
+    masked: MaskedPaths = field(default_factory=MaskedPaths)
 
 
 # Gives the task the shared copy of an archive. It takes a key that identifies the content, and a
@@ -136,7 +137,7 @@ class Fetcher:
             held.callback(cache.drop, archive)
             source = None
             if local := local_path(uri.value):
-                source = held.enter_context(open_file(local, self._reader, self._rules.hidden))
+                source = held.enter_context(open_file(local, self._reader, self._rules.masked))
                 key = _identify_file(source, wanted)
             else:
                 with cache.locks.take(uri.value, self._transfer):
@@ -163,7 +164,7 @@ class Fetcher:
         """Write the content of a URI to `out` and verify its checksum."""
         wanted = parse_digest(uri.checksum) if uri.checksum else ""
         if local := local_path(uri.value):
-            with open_file(local, self._reader, self._rules.hidden) as source:
+            with open_file(local, self._reader, self._rules.masked) as source:
                 check_digest(self._transfer.copy(source, out), wanted)
         else:
             self._write_remote(uri.value, wanted, out)

@@ -8,9 +8,10 @@ import urllib.parse
 from typing import IO
 
 from agent.fetcher.extract.archive import Owner
+from agent.fetcher.masked_paths import MaskedPaths
 
 # Never passed to fsspec, which would bypass the access checks.
-OURS = ("", "file", "http", "https")
+OURS = ("", "file", "local", "http", "https")
 
 
 def local_path(value: str) -> str:
@@ -30,22 +31,23 @@ def check_scheme(value: str, schemes: tuple[str, ...]) -> None:
         raise ValueError(f"only {known} and absolute paths can be fetched (see fetch_schemes)")
 
 
-def open_file(path: str, reader: Owner, hidden: str = "") -> IO[bytes]:
-    """Open a local file that `reader` may read and that is not below the directory `hidden`.
+def open_file(path: str, reader: Owner, masked: MaskedPaths) -> IO[bytes]:
+    """Open a local file that `reader` may read and that is not masked in tasks.
 
     Raises: ValueError, OSError.
     """
+    masked.check_file(os.path.realpath(path))  # The error must not reveal whether the file exists.
     # O_PATH, because opening a device can have side effects.
     source = os.open(path, os.O_PATH | os.O_CLOEXEC)
     try:
         found = os.fstat(source)
         if not stat.S_ISREG(found.st_mode):
             raise ValueError("not a regular file")
-        real_path = os.readlink(
-            f"/proc/self/fd/{source}"
-        )  # The real path, with all symlinks resolved.
-        if hidden and real_path.startswith(f"{hidden}/"):
-            raise PermissionError("the file is inside the agent's work directory")
+        # Check the opened file too, because a symbolic link can change at any time.
+        real_path = os.readlink(f"/proc/self/fd/{source}")
+        masked.check_file(real_path)
+        if not _is_at(real_path, found):
+            raise PermissionError("the file was deleted, or is private to another process")
         if reader is not None:
             _check_permits(real_path, found, reader[0])
         return open(f"/proc/self/fd/{source}", "rb")
@@ -53,12 +55,22 @@ def open_file(path: str, reader: Owner, hidden: str = "") -> IO[bytes]:
         os.close(source)
 
 
-def check_directory(path: str, hidden: str) -> None:
-    """Raise ValueError unless `path` is a directory that does not overlap `hidden`."""
+def check_directory(path: str, masked: MaskedPaths) -> None:
+    """Raise ValueError unless `path` is a directory that overlaps no masked path."""
+    masked.check_directory(path)
     if not os.path.isdir(path):
         raise ValueError("no such directory")
-    if hidden and os.path.commonpath((path, hidden)) in (path, hidden):
-        raise ValueError(f"the directory overlaps the agent's work directory {hidden}")
+
+
+def _is_at(path: str, found: os.stat_result) -> bool:
+    """Return whether the agent finds the same file at `path`.
+
+    A link such as /proc/PID/root leads into a container, where the path means another file.
+    """
+    try:
+        return os.path.samestat(os.lstat(path), found)
+    except OSError:
+        return False
 
 
 def _check_permits(path: str, found: os.stat_result, uid: int) -> None:

@@ -66,7 +66,7 @@ class Puller:
         """
         reference = parse_reference(name, self._rules.registry)
         if reference.kind is Kind.DIRECTORY:
-            check_directory(reference.location, self._rules.fetch.hidden)
+            check_directory(reference.location, self._rules.fetch.masked)
             return Image((reference.location,))
         if reference.kind is Kind.ARCHIVE:
             return self._pull_archive(reference)
@@ -127,7 +127,7 @@ class Puller:
         )
 
     def _open_file(self, path: str) -> IO[bytes]:
-        return open_file(path, self._reader, self._rules.fetch.hidden)
+        return open_file(path, self._reader, self._rules.fetch.masked)
 
     def _pull_archive(self, reference: Reference) -> Image:
         """Import the image in an archive. An unchanged archive is not read again."""

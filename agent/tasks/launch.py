@@ -184,6 +184,7 @@ class TaskStarter:
 
         await loop.run_in_executor(None, make_directories)
         spec = self._spec_of(start, state, sandbox, account, str(changes or ""))
+        self.provisioner.masked.check_host_paths(spec.isolation.host_paths, spec.sandbox)
         if is_in_image:
             if not has_mounts:
                 raise ValueError("images need an agent that runs as root and has mount namespaces")
@@ -274,7 +275,7 @@ class TaskStarter:
             console=console_of(launch.description),
             isolation=launch.description.container.isolation,
             huge_bytes=huge_bytes_of(launch.description.resources),
-            hidden=self._config.secrets,
+            hidden=self.provisioner.masked.secrets(),
             changes=changes,
             agent_host=host,
         )

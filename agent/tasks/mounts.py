@@ -22,13 +22,13 @@ from agent.disk.walk import remove_tree
 from agent.fetcher.extract.archive import Owner
 from agent.paths import Paths
 from agent.tasks.group_barrier import DIRECTORY, share_directory
+from agent.tasks.secret_copies import MEMORY, find_secret_copies
 from protocol.messages.agent import Launch
 from protocol.model.container_validation import SECRETS
 from protocol.model.task import members_of
 
 SECRET_BYTES_MAX = 1 << 20
 OWNER = "work_dir"  # Name of a symlink to the work directory of the agent that owns the secrets.
-MEMORY = ("/run", "/dev/shm")  # noqa: S108 - used only if it is a tmpfs
 
 
 class Mounted(NamedTuple):
@@ -46,8 +46,7 @@ class Mounts:
         self._secrets = config.secrets_dir
         self._paths = paths
         self._disk = disk
-        owner = str(os.geteuid())  # Agents of several users may share a host.
-        self._memory = Path(find_tmpfs(), f"quorate-{owner}", name_tree(str(paths.work_dir)))
+        self._memory = Path(find_secret_copies(), name_tree(str(paths.work_dir)))
 
     def prepare(self, launch: Launch, state: State, owner: Owner) -> Mounted:
         """Prepare and return a launch's mounts. An exclusive volume is chowned to the task's user.
@@ -129,14 +128,6 @@ class Mounts:
                     raise ValueError(f"secret {name} has more than {SECRET_BYTES_MAX} bytes")
                 return content
         raise ValueError(f"this agent has no secret {name} for role {role}")
-
-
-def find_tmpfs() -> str:
-    """Return a writable tmpfs mount point, or "" if there is none."""
-    with open("/proc/self/mounts", encoding="utf-8") as file:
-        mounted = {fields[1]: fields[2] for fields in map(str.split, file)}
-    usable = (path for path in MEMORY if mounted.get(path) == "tmpfs" and os.access(path, os.W_OK))
-    return next(usable, "")
 
 
 def make_trusted(directory: Path) -> None:

@@ -22,6 +22,7 @@ from agent.fetcher.extract.tar import BadArchive
 from agent.fetcher.fair_semaphore import ThreadFairSemaphore
 from agent.fetcher.fetcher import Fetcher, FetchFailed, FetchRules
 from agent.fetcher.http_policy import HttpPolicy
+from agent.fetcher.masked_paths import MaskedPaths
 from agent.fetcher.shared_archives import INSIDE, SharedArchives, link_entries
 from agent.fetcher.sources import local_path
 from agent.fetcher.transfer import DiskFull, Transfer, text_of
@@ -34,6 +35,7 @@ from agent.metrics_hooks import AgentHooks
 from agent.paths import Paths, Sandbox
 from agent.tasks.fetch_progress import Progress
 from agent.tasks.sandbox import Account
+from agent.tasks.secret_copies import find_secret_copies
 from protocol.messages.agent import Launch
 from protocol.messages.values import HostPath
 from protocol.parsing.signals import parse_signal
@@ -77,8 +79,11 @@ class Provisioner:
         self._bytes_max = config.fetch_bytes_max
         self._disk = disk
         self._hooks = hooks
-        work_dir = os.path.realpath(paths.work_dir)
-        self._rules = FetchRules(self.cache, http_policy_of(config), config.fetch_schemes, work_dir)
+        copies = [path] if (path := find_secret_copies()) else []
+        self.masked = masked = MaskedPaths(
+            os.path.realpath(paths.work_dir), lambda: (*config.secrets, *copies)
+        )
+        self._rules = FetchRules(self.cache, http_policy_of(config), config.fetch_schemes, masked)
         self._image_rules = ImageRules(
             fetch=self._rules,
             registry=config.image_registry,

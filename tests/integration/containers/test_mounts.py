@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from agent.containerizer.host_features import name_tree
-from agent.tasks.mounts import find_tmpfs
+from agent.tasks.secret_copies import find_tmpfs
 from protocol.messages.agent import KeepVolumes, Launch, LaunchTasks
 from protocol.messages.values import (
     Container,

@@ -12,6 +12,7 @@ import pytest
 from agent.fetcher.cache import Cache
 from agent.fetcher.fetcher import Fetcher, FetchFailed, FetchRules, file_name
 from agent.fetcher.http_policy import HttpPolicy
+from agent.fetcher.masked_paths import MaskedPaths
 from agent.fetcher.transfer import Transfer
 from protocol.messages.values import Uri
 from tests.support.http_servers import QuietHandler, answering, redirecting, refusing_port, web
@@ -208,7 +209,7 @@ def test_file_that_the_tasks_user_may_not_read_is_refused(source: Path, sandbox:
 def test_file_of_the_agent_itself_is_no_tasks(source: Path, sandbox: Path) -> None:
     """Other tasks' sandboxes are there, which are hidden in containers."""
     (sandbox / "link").symlink_to(source / "file")
-    rules = replace(rules_of(sandbox), hidden=str(source))
+    rules = replace(rules_of(sandbox), masked=MaskedPaths(str(source)))
     for path in (source / "file", sandbox / "link"):
         with pytest.raises(FetchFailed, match="the agent's work directory"):
             fetch(sandbox, Uri(str(path), filename="got"), rules=rules)

@@ -15,6 +15,7 @@ from pathlib import Path
 import pytest
 
 from agent.fetcher.extract.tar import BadArchive
+from agent.fetcher.masked_paths import MaskedPaths
 from agent.fetcher.transfer import Transfer
 from agent.images.puller import ImageRules, Puller
 from agent.images.store import Image, ImageGoneError, ImageStore
@@ -188,7 +189,9 @@ def test_server_that_hangs_keeps_nobody_from_the_same_layer_elsewhere(
 
 def test_directory_with_files_of_the_agent_is_no_root(tmp_path: Path, store: ImageStore) -> None:
     (tmp_path / "root").mkdir()
-    rules = ImageRules(replace(rules_of(store.layers), hidden=str(tmp_path / "work")), "")
+    rules = ImageRules(
+        replace(rules_of(store.layers), masked=MaskedPaths(str(tmp_path / "work"))), ""
+    )
     puller = Puller(store, rules, None, Transfer(1 << 20))
     assert puller.pull(f"dir:{tmp_path}/root") == Image((f"{tmp_path}/root",))
     (tmp_path / "work/roots").mkdir(parents=True)
