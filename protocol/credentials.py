@@ -8,6 +8,7 @@ from dataclasses import dataclass, field, replace
 
 from protocol.messages.link import LinkRole
 from protocol.parsing.text_files import FILE_BYTES_MAX, FileError, expand_home, read_stream
+from protocol.security.rotation import FileContent, RotatingSecrets
 from protocol.security.tls_settings import BOOLEANS, CLIENT_KEYS, TlsError, TlsSettings
 
 CREDENTIALS_BYTES_MAX = FILE_BYTES_MAX
@@ -41,9 +42,12 @@ class Credentials:
     Load them with `load_credentials`. `Credentials.insecure()` disables authentication: a client
     sends no proof, and a server accepts every client. `tls` holds the settings for encryption and
     Kerberos; by default they come from the QUORATE_* environment variables.
+
+    Credentials that were loaded from a file follow it: each new connection uses the secret that the
+    file holds at that time.
     """
 
-    __slots__ = ("_by_principal", "is_insecure", "tls")
+    __slots__ = ("_by_principal", "_rotating", "is_insecure", "tls")
 
     def __init__(
         self,
@@ -52,6 +56,7 @@ class Credentials:
         tls: TlsSettings | None = None,
     ) -> None:
         self._by_principal = dict(by_principal)
+        self._rotating: RotatingSecrets | None = None
         self.is_insecure = is_insecure
         self.tls = _with_environment(TlsSettings()) if tls is None else tls
 
@@ -62,7 +67,9 @@ class Credentials:
 
     def with_tls(self, tls: TlsSettings) -> "Credentials":
         """Return the same principals with other settings for encryption and Kerberos."""
-        return Credentials(self._by_principal, self.is_insecure, tls)
+        copy = Credentials(self._by_principal, self.is_insecure, tls)
+        copy._rotating = self._rotating
+        return copy
 
     def with_secret(self, principal: str, secret: str) -> "Credentials":
         """Return credentials for only this principal, with the same TLS settings."""
@@ -76,8 +83,24 @@ class Credentials:
 
     def secret_of(self, principal: str) -> str | None:
         """Return the principal's secret, or None if the principal is unknown."""
+        return next(iter(self.secrets_of(principal)), None)
+
+    def secrets_of(self, principal: str) -> tuple[str, ...]:
+        """Return the principal's secret and, for an hour after its file changed, the one before."""
         credential = self._by_principal.get(principal)
-        return None if credential is None else credential.secret
+        if credential is None:
+            return ()
+        return (credential.secret,) if self._rotating is None else self._rotating.of(principal)
+
+    @property
+    def path(self) -> str:
+        """The file that the secrets follow, or "" if there is none."""
+        return "" if self._rotating is None else self._rotating.path
+
+    def refresh(self) -> None:
+        """Read the secrets from their file again. An unusable file leaves them as they are."""
+        if self._rotating is not None:
+            self._rotating.refresh()
 
     def may(self, principal: str, role: LinkRole) -> bool:
         """Return whether the principal may connect in this role. Always true if insecure."""
@@ -111,9 +134,29 @@ def load_credentials(path: str) -> Credentials:
     settings. The file must not be accessible to group or others (use mode 600).
     Raises: CredentialsError if the file is unreadable, has a wider mode or is malformed.
     """
+    text = _read_private(path).text
+    absolute = os.path.abspath(expand_home(path))
+    directory = os.path.dirname(absolute)
+    credentials = parse_credentials(text, path, directory)
+
+    def read() -> FileContent:
+        if os.path.exists(absolute) and not os.path.isfile(absolute):  # Opening a pipe can block.
+            raise CredentialsError(f"credentials file {absolute} is no longer a regular file")
+        return _read_private(absolute)
+
+    def parse(text: str) -> dict[str, str]:
+        found = parse_credentials(text, absolute, directory)._by_principal
+        return {principal: each.secret for principal, each in found.items()}
+
+    if os.path.isfile(absolute):  # A pipe can be read only once.
+        credentials._rotating = RotatingSecrets(absolute, text, read, parse)
+    return credentials
+
+
+def _read_private(path: str) -> FileContent:
     try:
         with open(expand_home(path), "rb") as file:
-            mode = stat.S_IMODE(os.fstat(file.fileno()).st_mode)
+            status = os.fstat(file.fileno())
             text = read_stream(file, path, CREDENTIALS_BYTES_MAX)
     except FileError as error:
         raise CredentialsError(f"credentials file {error}") from None
@@ -121,12 +164,12 @@ def load_credentials(path: str) -> Credentials:
         raise CredentialsError(
             f"credentials file {path} cannot be read: {error.strerror}"
         ) from error
-    if mode & 0o077:
+    if (mode := stat.S_IMODE(status.st_mode)) & 0o077:
         raise CredentialsError(
             f"credentials file {path} is accessible to group or others (mode {mode:04o}); "
             f"fix it with: chmod 600 {path}"
         )
-    return parse_credentials(text, path, os.path.dirname(os.path.abspath(expand_home(path))))
+    return FileContent(text, status.st_ctime)
 
 
 def parse_credentials(text: str, source: str = "credentials", directory: str = "") -> Credentials:

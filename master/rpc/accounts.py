@@ -36,7 +36,7 @@ class LogDirectory:
         has_caught_up: Callable[[], bool],
     ) -> None:
         self._access, self._credentials, self._wall_ns = access, credentials, wall_ns
-        self._file_verifiers: dict[str, scram.Verifier] = {}
+        self._file_salts: dict[str, bytes] = {}
         self._timer: asyncio.TimerHandle | None = None
         self._has_caught_up = has_caught_up
 
@@ -98,16 +98,16 @@ class LogDirectory:
         return roles | {LinkRole.OPERATOR} if is_widened else roles
 
     def _widen(self, name: str) -> Account | None:
-        roles, secret = self._file_roles(name), self._credentials.secret_of(name)
+        roles, valid = self._file_roles(name), self._credentials.secrets_of(name)
         is_unchanged = self._credentials.may(name, LinkRole.OPERATOR) == (
             LinkRole.OPERATOR in roles
         )
-        if is_unchanged or secret is None:
+        if is_unchanged or not valid:
             return None
-        if name not in self._file_verifiers:
-            salt = secrets.token_bytes(scram.SALT_BYTES)
-            self._file_verifiers[name] = scram.make_verifier(secret, salt)
-        return Account(name, (self._file_verifiers[name],), scram.ITERATIONS, roles, True)
+        if name not in self._file_salts:
+            self._file_salts[name] = secrets.token_bytes(scram.SALT_BYTES)
+        verifiers = tuple(scram.make_verifier(each, self._file_salts[name]) for each in valid)
+        return Account(name, verifiers, scram.ITERATIONS, roles, True)
 
     def _is_revoked(self, peer: Peer) -> bool:
         account, agreement = peer.account, peer.agreement

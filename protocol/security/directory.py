@@ -48,7 +48,7 @@ def find_file_account(
     if credentials.secret_of(principal) is None:
         return None
     roles = frozenset(role for role in ALL_ROLES if credentials.may(principal, role))
-    own = (verifiers.of(principal),)
+    own = verifiers.all_of(principal)
     return Account(principal, own, verifiers.iterations, roles, is_from_file=True)
 
 

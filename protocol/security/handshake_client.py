@@ -31,6 +31,7 @@ class ClientHandshake:
         "_identity",
         "_initiator",
         "_keys",
+        "_secret",
         "_transcript",
         "agreement",
     )
@@ -41,8 +42,13 @@ class ClientHandshake:
         *,
         supports_tls: bool = False,
         initiator: kerberos.Initiator | None = None,
+        secret: str | None = None,
     ) -> None:
-        """With `supports_tls`, a server that also supports TLS refuses an unencrypted Hello."""
+        """With `supports_tls`, a server that also supports TLS refuses an unencrypted Hello.
+
+        `secret` replaces the current secret of the identity's principal.
+        """
+        self._secret = secret or identity.credentials.secret_of(identity.principal)
         self.agreement: Agreement | None = None  # Set when the Welcome is accepted.
         self._identity = identity
         is_insecure = identity.credentials.is_insecure
@@ -92,7 +98,7 @@ class ClientHandshake:
     def _receive_challenge(self, challenge: Challenge) -> Proof:
         if self._initiator is not None:
             return self._prove_ticket(self._initiator, challenge)
-        secret = self._identity.credentials.secret_of(self._identity.principal)
+        secret = self._secret
         if secret is None:
             raise UnknownMessage("received a challenge, but the client has no secret")
         check_nonce(challenge.nonce)

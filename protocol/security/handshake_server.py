@@ -16,6 +16,7 @@ from protocol.security.handshake_types import (
     PROTOCOL_MIN,
     PROTOCOL_TLS,
     TICKET_BYTES_MAX,
+    WRONG_SECRET,
     Agreement,
     TokenBytes,
     check_nonce,
@@ -59,10 +60,11 @@ class HandshakeConfig:
 class ServerHandshake:
     """The server side: receives Hello and Proof, and sends Challenge, Welcome or a refusal."""
 
-    __slots__ = ("_binding", "_challenge", "_config", "_hello", "agreement")
+    __slots__ = ("_binding", "_challenge", "_config", "_hello", "agreement", "rejected")
 
     def __init__(self, config: HandshakeConfig) -> None:
         self.agreement: Agreement | None = None  # Set when the Welcome is sent.
+        self.rejected: Hello | None = None  # The Hello of a client whose secret was wrong.
         self._config = config
         self._hello: Hello | None = None
         self._challenge: Challenge | None = None
@@ -134,7 +136,8 @@ class ServerHandshake:
         verifiers = (account and account.verifiers) or (fake,)
         matching = [each for each in verifiers if scram.verify_proof(each, transcript, proof.proof)]
         if account is None or not account.verifiers or not matching:
-            return LinkRefused("WRONG_SECRET", "the principal or its secret is wrong")
+            self.rejected = hello
+            return LinkRefused(WRONG_SECRET, "the principal or its secret is wrong")
         answer = self._authorize(hello, account, matching[0])
         if isinstance(answer, LinkRefused):
             return answer

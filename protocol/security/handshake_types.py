@@ -16,6 +16,7 @@ PROTOCOL_TLS = 2  # Version 1 inside TLS, with channel binding.
 TICKET_BYTES_MAX = 2560
 NAME_CHARS_MAX = 255
 NO_MECHANISM = "NONE"
+WRONG_SECRET = "WRONG_SECRET"  # noqa: S105 - the code of a refusal
 HEARTBEAT_S_MIN = 0.01
 HEARTBEAT_S_MAX = 60.0
 

@@ -45,7 +45,7 @@ class Verifier:
 class Verifiers:
     """Verifiers by principal. Unknown principals get a fake one, to prevent user enumeration."""
 
-    __slots__ = ("_by_principal", "_fake_key", "iterations")
+    __slots__ = ("_by_principal", "_credentials", "_fake_key", "_secrets", "iterations")
 
     def __init__(
         self, credentials: Credentials, token_bytes: Callable[[int], bytes], iterations: int
@@ -53,11 +53,25 @@ class Verifiers:
         assert ITERATIONS_MIN <= iterations <= ITERATIONS_MAX
         self.iterations = iterations
         self._fake_key = token_bytes(32)
-        self._by_principal: dict[str, Verifier] = {}
-        for principal in credentials.principals:
-            secret = credentials.secret_of(principal)
-            assert secret is not None
-            self._by_principal[principal] = self._derive(principal, secret)
+        self._credentials = credentials
+        self._secrets: dict[str, tuple[str, ...]] = {}
+        self._by_principal: dict[str, tuple[Verifier, ...]] = {}
+        self.update()
+
+    def update(self) -> set[str]:
+        """Derive the verifiers of the principals whose secrets have changed, and return those."""
+        changed = set()
+        for principal in self._credentials.principals:
+            secrets = self._credentials.secrets_of(principal)
+            if secrets != self._secrets.get(principal):
+                self._secrets[principal] = secrets
+                self._by_principal[principal] = tuple(self._derive(principal, s) for s in secrets)
+                changed.add(principal)
+        return changed
+
+    def all_of(self, principal: str) -> tuple[Verifier, ...]:
+        """Return the verifiers of a known principal's secret and of an overlapping previous one."""
+        return self._by_principal[principal]
 
     def of(self, principal: str) -> Verifier:
         """Return the principal's verifier, or one that rejects every proof if it is unknown."""
@@ -67,7 +81,7 @@ class Verifiers:
             stored=hmac.digest(self._fake_key, b"stored" + principal.encode(), "sha256"),
             server=hmac.digest(self._fake_key, b"server" + principal.encode(), "sha256"),
         )
-        return self._by_principal.get(principal, fake)
+        return self._by_principal.get(principal, (fake,))[0]
 
     def _derive(self, principal: str, secret: str) -> Verifier:
         return make_verifier(secret, self._salt(principal), self.iterations)

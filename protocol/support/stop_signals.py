@@ -21,11 +21,12 @@ def ignore_hangup_during_startup() -> None:
         signal.signal(signal.SIGHUP, lambda number, frame: None)  # Children would inherit SIG_IGN.
 
 
-def handle_stop_signals(stop: Callable[[str], None]) -> None:
+def handle_stop_signals(stop: Callable[[str], None], *, survives_hangup: bool = False) -> None:
     """Call `stop` with the signal's name when SIGTERM or SIGINT arrives.
 
     SIGHUP reloads the configured certificates. It stops a daemon that logs to a terminal if that
-    terminal is closed or the daemon has no certificates to reload. Any other daemon keeps running.
+    terminal is closed or, without `survives_hangup`, if the daemon has no certificates to reload.
+    Any other daemon keeps running.
     """
     loop = asyncio.get_running_loop()
     for number in (signal.SIGTERM, signal.SIGINT):
@@ -36,11 +37,11 @@ def handle_stop_signals(stop: Callable[[str], None]) -> None:
         is_terminal_closed = has_terminal and not os.isatty(STDERR)
         if not is_terminal_closed and reload_all():
             return
-        if has_terminal:
+        if is_terminal_closed or (has_terminal and not survives_hangup):
             discard_closed_output()
             stop("SIGHUP")
         else:
-            log.info("ignoring SIGHUP; restart the daemon to apply new settings or credentials")
+            log.info("ignoring SIGHUP; new secrets need no signal, and new settings need a restart")
 
     loop.add_signal_handler(signal.SIGHUP, on_hangup)
 

@@ -6,7 +6,7 @@ from functools import lru_cache
 from typing import Protocol, cast
 
 from protocol.errors import Denied, Malformed, UnknownMessage
-from protocol.messages.link import Leader, LinkRefused, LinkRole
+from protocol.messages.link import Hello, Leader, LinkRefused, LinkRole
 from protocol.security.directory import Account
 from protocol.security.handshake import Agreement, ServerHandshake
 from protocol.support.library_logging import log
@@ -121,6 +121,11 @@ class Peer(Sender):
     def account(self) -> Account | None:
         """The client's account at the time of the handshake. None if the server is insecure."""
         return None if self.agreement is None else self.agreement.account
+
+    @property
+    def rejected_hello(self) -> Hello | None:
+        """The unauthenticated Hello of a client whose secret this server has refused."""
+        return self._handshake.rejected if isinstance(self._handshake, ServerHandshake) else None
 
     @property
     def certificate(self) -> bytes:

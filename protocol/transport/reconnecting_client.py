@@ -3,11 +3,11 @@
 import asyncio
 import random
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from protocol.messages.link import LinkRefused, LinkRole
 from protocol.parsing.addresses import parse_address as parse_address  # noqa: PLC0414
-from protocol.security.handshake import ClientHandshake, LinkIdentity
+from protocol.security.handshake import WRONG_SECRET, ClientHandshake, LinkIdentity
 from protocol.security.kerberos import Initiator, KerberosError
 from protocol.security.tls import native_client_context
 from protocol.security.tls_settings import TlsError
@@ -22,6 +22,10 @@ from protocol.transport.tls_stream import TlsStream
 STEADY_S = 1.0  # A connection that lasted this long resets the backoff.
 STOP_S = 1.0  # How long `stop` waits for queued data to be sent.
 EXPONENT_MAX = 30  # Prevents overflow of the backoff; the effective limit is `retry_max_s`.
+# If a secret that has worked is refused, its file may be about to be replaced. The refusal becomes
+# permanent, which ends a scheduler, only after this time.
+ROTATION_GRACE_S = 30.0
+REMINDER_S = 60.0  # A refused secret needs an operator, so its log line is repeated.
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,6 +89,9 @@ class ReconnectingClient:
         self._not_before_s = 0.0  # The earliest time for the next attempt.
         self._reported: set[str] = set()  # Kinds of failure logged since the last connection.
         self._plain_warnings = PlainPeerWarnings()
+        self._has_connected = False
+        self._wrong_since_s: float | None = None  # Since when the file's secret is refused.
+        self._reminder_s = 0.0  # The earliest time at which a refused secret is logged again.
 
     def start(self) -> None:
         """Start connecting in the background."""
@@ -128,6 +135,7 @@ class ReconnectingClient:
     def welcomed(self, peer: Peer) -> Receiver:
         """Mark the connection as open after the handshake."""
         self.peer = peer
+        self._has_connected, self._wrong_since_s = True, None
         self._opened_s = asyncio.get_running_loop().time()
         if self.refusal is None:  # After a refusal another is likely, so do not log each attempt.
             self._reported.clear()
@@ -147,7 +155,10 @@ class ReconnectingClient:
 
     async def _run(self) -> None:
         while True:
-            self._update_backoff(await self._attempt())
+            refusal = await self._attempt()
+            if refusal and refusal.code == WRONG_SECRET and self._identity.credentials.path:
+                refusal = self._handle_wrong_secret(refusal)
+            self._update_backoff(refusal)
             self._report()
             delay_s = self._timeouts.delay_s(max(self.failures, 1), self._rng)
             if self.refusal is not None:
@@ -175,11 +186,42 @@ class ReconnectingClient:
         return not self._identity.credentials.tls.disable_tls and not is_simulated()
 
     async def _attempt(self) -> LinkRefused | None:
+        """Connect with the secret that the file holds now. Return the refusal, if there is one.
+
+        The previous secret is tried next, because the server may not know the new one yet.
+        """
+        credentials = self._identity.credentials
+        credentials.refresh()
+        for secret in credentials.secrets_of(self._identity.principal) or (None,):
+            refusal = await self._attempt_with(secret)
+            if refusal is None or refusal.code != WRONG_SECRET:
+                break
+        return refusal
+
+    def _handle_wrong_secret(self, refusal: LinkRefused) -> LinkRefused:
+        """Log the remedy, and return the refusal, which is retryable during the grace period."""
+        now_s = asyncio.get_running_loop().time()
+        if self._wrong_since_s is None:
+            self._wrong_since_s = self._reminder_s = now_s
+        if now_s >= self._reminder_s:
+            self._reminder_s = now_s + REMINDER_S
+            log.error(
+                "the secret was refused; retrying",
+                address=self.address,
+                principal=self._identity.principal,
+                reason=refusal.text,
+                remedy=explain_wrong_secret(self._identity.credentials.path),
+            )
+        self._reported.update(("refused", "no answer"))  # The line above replaces the general one.
+        is_in_grace = self._has_connected and now_s - self._wrong_since_s < ROTATION_GRACE_S
+        return replace(refusal, is_retryable=is_in_grace)
+
+    async def _attempt_with(self, secret: str | None) -> LinkRefused | None:
         """Connect, without TLS only if the server lacks it. Return the refusal, if there is one."""
         self._opened_s = None
         if self._supports_tls:
             try:
-                secure = await self._make_tls_peer()
+                secure = await self._make_tls_peer(secret)
             except (KerberosError, TlsError) as error:
                 self.failure = str(error)
                 code = "NO_TICKET" if isinstance(error, KerberosError) else "BAD_TLS_SETTINGS"
@@ -194,12 +236,12 @@ class ReconnectingClient:
                     "TLS is required, but the server hung up; it may be a release without TLS"
                 )
                 return None
-        handshake = ClientHandshake(self._identity, supports_tls=self._supports_tls)
+        handshake = ClientHandshake(self._identity, supports_tls=self._supports_tls, secret=secret)
         plain = Peer(handshake, self, self._timeouts.silence_s)
         await self._connect_once(plain)
         return plain.refusal
 
-    async def _make_tls_peer(self) -> OutgoingTlsPeer:
+    async def _make_tls_peer(self, secret: str | None) -> OutgoingTlsPeer:
         """Raises: KerberosError; TlsError; ValueError if the host name is invalid."""
         identity, initiator = self._identity, None
         alpn = AGENT_ALPN if identity.role == LinkRole.AGENT else ALPN
@@ -207,7 +249,7 @@ class ReconnectingClient:
         if identity.uses_kerberos:
             loop = asyncio.get_running_loop()
             initiator = await loop.run_in_executor(None, Initiator, self._host)
-        handshake = ClientHandshake(identity, supports_tls=True, initiator=initiator)
+        handshake = ClientHandshake(identity, supports_tls=True, initiator=initiator, secret=secret)
         stream = TlsStream(context, self._host.partition("%")[0].removesuffix("."))
         return OutgoingTlsPeer(handshake, self, self._timeouts.silence_s, stream)
 
@@ -268,6 +310,14 @@ class ReconnectingClient:
 def _settle(rest: "asyncio.Future[None]") -> None:
     if not rest.done():
         rest.set_result(None)
+
+
+def explain_wrong_secret(path: str) -> str:
+    """Return the remedy for a refusal of the secret in the credentials file at `path`."""
+    return (
+        f"if the secret was rotated, write the new one to {path}; "
+        "`quorate user list` shows whether the principal still exists"
+    )
 
 
 def explain_failure(error: OSError | UnicodeError) -> str:

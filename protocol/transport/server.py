@@ -3,6 +3,7 @@
 import asyncio
 import errno
 import secrets
+import time
 from collections import Counter
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
@@ -18,7 +19,7 @@ from protocol.security.handshake import (
     admit_all,
 )
 from protocol.security.kerberos import Acceptor
-from protocol.security.scram import ITERATIONS, Verifiers
+from protocol.security.scram import ITERATIONS, Verifiers, make_verifier
 from protocol.security.tls import ServerTls
 from protocol.support.library_logging import log
 from protocol.transport.announcer import LeaderAnnouncer
@@ -28,6 +29,7 @@ from protocol.transport.handshake_queue import HandshakeQueue
 from protocol.transport.keepalive import KeepaliveMonitor
 from protocol.transport.plain_peers import PlainPeerWarnings
 from protocol.transport.read_budget import ReadBudget
+from protocol.transport.refused_agents import RefusedAgents
 from protocol.transport.sender import FlushQueue
 from protocol.transport.sockets import ANY_IPV6, bind_listener, format_address, is_simulated
 from protocol.transport.tls_connection import AcceptedPeer
@@ -36,6 +38,7 @@ BACKLOG = 4096  # A whole cluster can reconnect at once; the default of 100 adds
 REFUSED_MAX = 256  # Connections over the limit that get a refusal message; more are aborted.
 EVICTABLE_AFTER_S = 0.25  # A handshake takes milliseconds. After this time it can be evicted.
 STOP_S = 2.0  # How long `stop` waits for queued data to be sent.
+RELOAD_S = 1.0  # How often the credentials file is read for new secrets.
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,6 +83,8 @@ class Server:
     ) -> None:
         """Accounts in `directory` take precedence over those of the credentials."""
         self.tls: ServerTls | None = None  # Set by `start`, unless TLS is disabled.
+        self.refused_agents = RefusedAgents()
+        self._reload_timer: asyncio.TimerHandle | None = None
         self._directory = directory
         self._plain_warnings = PlainPeerWarnings()
         self._config = config
@@ -170,6 +175,8 @@ class Server:
             log.warning("authentication is disabled: the server is insecure", server=config.name)
         if config.credentials.tls.disable_tls:
             log.warning("TLS is disabled: traffic is not encrypted", server=config.name)
+        if config.credentials.path and not is_simulated():
+            self._reload_secrets(handshake_config.verifiers)
         actual_port: int = self._listening.sockets[0].getsockname()[1]
         return actual_port
 
@@ -180,6 +187,8 @@ class Server:
             return
         assert self._keepalive is not None
         self._is_stopping = True
+        if self._reload_timer is not None:
+            self._reload_timer.cancel()
         listening.close()
         await self._keepalive.end_all("the server is shutting down", STOP_S)
         await listening.wait_closed()
@@ -220,6 +229,8 @@ class Server:
     def welcomed(self, peer: Peer) -> Receiver:
         """Mark a connection as open, announce the leader to it and return its receiver."""
         self._open[peer] = None
+        if peer.role == LinkRole.AGENT:
+            self.refused_agents.discard(peer.name)
         self._handshaking.pop(peer, None)
         if self.tls is not None and not peer.is_encrypted:
             self._plain_warnings.warn(peer, asyncio.get_running_loop().time())
@@ -236,7 +247,32 @@ class Server:
         self._by_host[peer.host] -= 1
         if self._by_host[peer.host] == 0:
             del self._by_host[peer.host]
+        if (hello := peer.rejected_hello) is not None and hello.role == LinkRole.AGENT:
+            self.refused_agents.add(hello.name, peer.host, time.monotonic())
         log.debug("connection closed", peer=peer.name, address=peer.address, reason=reason)
+
+    def _reload_secrets(self, verifiers: Verifiers) -> None:
+        """Follow the credentials file, and close the connections whose secret has expired."""
+        loop = asyncio.get_running_loop()
+        self._reload_timer = loop.call_later(RELOAD_S, self._reload_secrets, verifiers)
+        self.credentials.refresh()
+        if changed := verifiers.update():
+            self.close_where(
+                lambda peer: self._has_expired_secret(peer, changed),
+                "the secret was replaced in the server's credentials file",
+            )
+
+    def _has_expired_secret(self, peer: Peer, changed: set[str]) -> bool:
+        agreement = peer.agreement
+        if agreement is None or agreement.account is None or agreement.verifier is None:
+            return False
+        account, used = agreement.account, agreement.verifier
+        principal = agreement.actor or account.principal  # An actor is always in the file.
+        if principal not in changed or not (agreement.actor or account.is_from_file):
+            return False
+        iterations = self._config.iterations if agreement.actor else account.iterations
+        valid = self.credentials.secrets_of(principal)
+        return all(make_verifier(each, used.salt, iterations) != used for each in valid)
 
     def _evict_handshaking(self, host: str) -> bool:
         """Evict the oldest unauthenticated connection from `host`, or from any host if it is empty.

@@ -127,6 +127,7 @@ class SchedulerClient:
         while True:
             connection, prefix = self._make_connection()
             is_encrypted = isinstance(connection, http.client.HTTPSConnection)
+            self._credentials.refresh()
             login = authorization(
                 self._credentials, self._token, connection.host, is_encrypted=is_encrypted
             )

@@ -18,10 +18,12 @@ from protocol.messages.framework import Revocable
 from protocol.messages.values import Label
 from protocol.parsing.addresses import parse_address
 from protocol.security import delegation
+from protocol.security.handshake import WRONG_SECRET
 from protocol.security.kerberos import KerberosError
 from protocol.security.tls_settings import TlsError, TlsSettings
 from protocol.support.library_logging import log
-from protocol.support.stop_signals import handle_stop_signals
+from protocol.support.stop_signals import handle_stop_signals, ignore_hangup_during_startup
+from protocol.transport.reconnecting_client import explain_wrong_secret
 from quorate.cli.commands.frameworks.options import ServeOptions
 from quorate.cli.target import CommandError, MisuseError
 from rlog.client import Refusal
@@ -50,6 +52,7 @@ def run_scheduler(
     added to the framework.
     Raises: CommandError, OSError.
     """
+    ignore_hangup_during_startup()
     logs.configure(options.log_format)
     labels = [*labels, *([Label(delegation.KIND_LABEL, kind)] if kind else [])]
     try:
@@ -60,6 +63,8 @@ def run_scheduler(
         message = f"the masters refused the scheduler {options.name}: {error}"
         if isinstance(error, Refusal) and error.reason == "OTHER_OWNER":
             message += "; pass the owner as --principal, or choose another --name"
+        elif isinstance(error, Denied) and error.code == WRONG_SECRET:
+            message += f"; {explain_wrong_secret(options.target.credentials)}"
         raise CommandError(message) from None
 
 
@@ -99,7 +104,7 @@ async def _serve(
             raise MisuseError(f"--metrics: {error}") from None
         companions = (*companions, partial(serve_metrics, host, port, tls, samples))
     stop = asyncio.Event()
-    handle_stop_signals(lambda _: stop.set())
+    handle_stop_signals(lambda _: stop.set(), survives_hangup=True)
     serving = serve_replica(replica, routes, listener, authenticates=options.authenticates, tls=tls)
     coroutines = (serving, stop.wait(), *(each(replica) for each in companions))
     tasks = [asyncio.ensure_future(each) for each in coroutines]

@@ -65,6 +65,7 @@ class Admission:
             # Some clients always send a login, even to a cluster that does not know it.
             with contextlib.suppress(HttpError):
                 return await self._log_in(request, *given)
+        gateway.credentials.refresh()
         secret = gateway.credentials.secret_of(config.http_anonymous) or ""
         return await self._log_in(request, config.http_anonymous, secret)
 
