@@ -388,6 +388,9 @@ class Agent:
         session = Session(config.masters, identity, self._rng, timeouts, self._hooks, origin=origin)
         if self._identity.may_join:
             session.join = partial(self._identity.join, agent_id)
+        session.rejoin = partial(self._identity.rejoin, agent_id)
+        session.on_accepted = self._identity.note_accepted
+        session.on_revoked = self._identity.note_revoked
         self._session = self._effects.session = session
         return session
 

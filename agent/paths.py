@@ -66,6 +66,7 @@ class Paths:
         self.network = self.work_dir / "network"
         self.executors_key = self.work_dir / "executors.key"
         self.secret = self.work_dir / "identity" / "secret"
+        self.refusal = self.work_dir / "identity" / "refusal"  # Why the masters refuse the agent.
         self.groups = self.work_dir / "groups"
 
     def container(self, launch: int) -> Path:

@@ -29,7 +29,7 @@ from protocol.model.status_details import measure_details, without_details
 from protocol.model.task import TERMINAL
 from protocol.model.task_digest import TASKS_DIFFER, digest_tasks
 from protocol.resources import EMPTY, Resources
-from protocol.security.handshake import LinkIdentity
+from protocol.security.handshake import WRONG_SECRET, LinkIdentity
 from protocol.transport.connection import Peer
 from protocol.transport.master_connections import MasterConnections
 from protocol.transport.reconnecting_client import ConnectionTimeouts
@@ -42,6 +42,8 @@ DETAILS_BYTES_PER_MESSAGE = 128 << 10  # A master records this much in one decis
 GONE = "AGENT_GONE"  # The only refusal reason that is permanent.
 # After a restart or reboot, this refusal lasts only until the old connection times out.
 ID_IN_USE, ID_IN_USE_RETRY_S = "AGENT_ID_IN_USE", 2.0
+REVOKED = "REVOKED"  # A master closes the connection of a removed principal with this code.
+REJOIN_FIRST_S, REJOIN_MAX_S = 0.25, 5.0
 
 
 class Session:
@@ -50,10 +52,14 @@ class Session:
     The owner sets these callbacks:
     - `on_leader()`: a registration must be sent.
     - `on_led(is_led)`: a leader accepted the agent, or the leader was lost.
+    - `on_accepted()`: a leader accepted the agent's secret.
+    - `on_revoked()`: the leader closed the connection because the secret is no longer valid.
     - `on_gone()`: the master marked this agent as gone.
     - `on_message(message, size_bytes)`: any other message arrived.
 
     If the owner sets `join`, it is awaited before the first connection and returns the identity.
+    `rejoin` is awaited repeatedly from a refusal of the secret until a leader is found. It returns
+    a new identity, or None to keep the present one.
     """
 
     def __init__(
@@ -75,8 +81,12 @@ class Session:
         self.on_led: Callable[[bool], None] = lambda is_led: None
         self.on_message: Callable[[AgentMessage, int], None] = lambda message, size_bytes: None
         self.join: Callable[[], Awaitable[LinkIdentity]] | None = None
+        self.rejoin: Callable[[], Awaitable[LinkIdentity | None]] | None = None
+        self.on_accepted: Callable[[], None] = lambda: None
+        self.on_revoked: Callable[[], None] = lambda: None
         self.grants = GrantVerifier(identity.name)
         self._joining: asyncio.Task[None] | None = None
+        self._is_stopped = False
         self._agent_id = identity.name
         self._instance = rng.randrange(1, 2**63)
         self._hooks = hooks
@@ -111,8 +121,19 @@ class Session:
         self._connections = self._make_connections(await join())
         self._connections.start()
 
+    async def _rejoin(self, rejoin: Callable[[], Awaitable[LinkIdentity | None]]) -> None:
+        delay_s = REJOIN_FIRST_S
+        while self._peer is None:
+            if identity := await rejoin():
+                await self._connections.stop()
+                self._connections = self._make_connections(identity, origin=self.origin)
+                self._connections.start()
+            await asyncio.sleep(delay_s)
+            delay_s = min(2 * delay_s, REJOIN_MAX_S)
+
     async def stop(self) -> None:
         """Close all connections."""
+        self._is_stopped = True
         self._cancel_retry()
         if self._joining is not None:
             self._joining.cancel()
@@ -195,12 +216,15 @@ class Session:
     def leader_found(self, peer: Peer, epoch: int) -> None:
         """Register with the new leader."""
         self._peer, self._epoch = peer, epoch
+        self.on_accepted()
         self._may_send_digest = peer.announcement.accepts_digest
         self._request_registration()
 
     def leader_lost(self) -> None:
         """Stop sending until a new leader is found. Tasks keep running."""
         was_registered, self.is_registered = self.is_registered, False
+        if self._peer is not None and self._peer.refusal and self._peer.refusal.code == REVOKED:
+            self.on_revoked()
         self._peer = None
         self._cancel_retry()
         if was_registered:
@@ -234,7 +258,10 @@ class Session:
         self.on_message(message, len(payload))
 
     def refused(self, address: str, code: str, text: str) -> None:
-        """Do nothing. The connection has logged the refusal and retries with a long delay."""
+        """Try to join again if the secret was refused. The connection logs and retries itself."""
+        is_joining = self._joining is not None and not self._joining.done()
+        if code == WRONG_SECRET and self.rejoin and not is_joining and not self._is_stopped:
+            self._joining = asyncio.create_task(self._rejoin(self.rejoin))
 
     def _on_registered(self, message: AgentRegistered) -> None:
         if message.agent_id != self._agent_id:

@@ -9,6 +9,7 @@ from importlib import metadata
 from typing import TYPE_CHECKING, Any
 
 from observability.diagnosis.certificates import check_certificates
+from observability.diagnosis.refused_agents import check_refused_agents
 from observability.diagnosis.results import error, ok, summarize, warning
 from observability.diagnosis.settings import (
     AgentSettings,
@@ -34,6 +35,7 @@ def diagnose_member(member: ServedMember[Any], config: MemberConfig, call: int) 
     checks = [*check_member_settings(config), *_check_server(config, member.server)]
     if config.NOUN == "master":
         checks += check_master_credentials(member.server.credentials)
+        checks += check_refused_agents(member.server.refused_agents.recent(time.monotonic()))
     if reason := member.explain_unready():
         checks.append(
             warning("readiness", reason, "see `quorate master list` and the member's log")

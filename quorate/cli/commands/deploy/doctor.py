@@ -7,7 +7,9 @@ from importlib import metadata
 from pathlib import Path
 
 from agent.config import AgentConfig
+from agent.paths import Paths
 from master.config import MasterConfig
+from observability.diagnosis.refused_agents import check_refusal_file
 from observability.diagnosis.results import ok, warning
 from quorate.cli.client import run
 from quorate.cli.commands.deploy import host_checks
@@ -61,4 +63,5 @@ def _examine_host(files: Sequence[str]) -> list[Report]:
             checks += host_checks.check_disk(directory)
         if isinstance(config, AgentConfig):
             checks += check_kernel(existing)
+            checks += check_refusal_file(Paths(config.work_dir).refusal)
     return [Report(f"host {socket.gethostname()}", checks), *(report for _, report in checked)]
