@@ -27,9 +27,9 @@ def parse_array(text: str) -> Sequence[int]:
     if len(ranges) == 1:
         return ranges[0]
     indexes = sorted(itertools.chain(*ranges))
-    for first, second in itertools.pairwise(indexes):
-        if first == second:
-            raise ValueError(f"the index {first} appears twice; remove one")
+    if len(set(indexes)) < count:
+        repeated = next(first for first, second in itertools.pairwise(indexes) if first == second)
+        raise ValueError(f"the index {repeated} appears twice; remove one")
     return indexes
 
 

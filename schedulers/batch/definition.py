@@ -12,12 +12,13 @@ from msgspec import Meta
 from protocol.messages.values import Container, Image, TaskDescription, Uri, Variable
 from protocol.parsing.constraints import parse_constraints
 from protocol.resources import Resources
-from schedulers.sdk import InstanceSpec, Record
+from schedulers.sdk import InstanceSpec, Record, stored_size
 from schedulers.sdk.placement import Need
 
 MEBIBYTE = 1 << 20
 YEAR_S = 365 * 86_400
 LOST_AFTER_S = 60.0  # on an unreachable agent
+ITEM_BYTES = 70  # A spec's variable, URI or constraint is at most this much larger than a job's.
 
 Text = Annotated[str, Meta(max_length=256)]
 
@@ -45,7 +46,7 @@ class Definition(Record, frozen=True, rename="camel", forbid_unknown_fields=True
     uris: Annotated[tuple[str, ...], Meta(max_length=64)] = ()
     image: Annotated[str, Meta(max_length=1024)] = ""
     user: Text = ""  # The Unix user. Empty: the agent's default.
-    role: Text = ""  # Empty: the scheduler's first role.
+    role: Text = ""  # Empty: the scheduler's first role at the time of the submission.
 
 
 def need_of(job: Definition) -> Need:
@@ -63,7 +64,7 @@ def _make_need(cpus: float, mem: float, disk: float, gpus: int, rules: tuple[str
 
 def name_of(job: Definition) -> str:
     """Return the job's name, or else the name of its program."""
-    words = job.command.split() if isinstance(job.command, str) else job.command
+    words = job.command.split(maxsplit=1) if isinstance(job.command, str) else job.command
     program = (words[0] if words else job.image).rpartition("/")[2]
     return job.name or "".join(filter(str.isprintable, program[:64])) or "job"
 
@@ -72,6 +73,14 @@ def make_container(job: Definition) -> Container:
     """Return the container options of the job's tasks."""
     is_shell = bool(job.image and job.command and isinstance(job.command, str))
     return Container(image=Image(job.image, ignores_entrypoint=is_shell))
+
+
+def estimate_spec_bytes(job: Definition) -> int:
+    """Return the size of the part of the spec that depends on the job.
+
+    Only running jobs have a spec, so the cluster's size bounds the total of the constant parts.
+    """
+    return stored_size(job) + ITEM_BYTES * (len(job.env) + len(job.uris) + len(job.constraints))
 
 
 def make_spec(job: Definition, role: str) -> InstanceSpec:

@@ -41,6 +41,7 @@ class Dispatcher(Backlog):
         self.holds: list[Hold] = []
         self._term, self._start = term, start
         self._hosts: list[Host] = []
+        self._hosts_by_size: list[tuple[Resources, list[Host]]] = []
         self._totals: Counter[str] = Counter()
         self._possible: dict[Need, bool] = {}
 
@@ -58,8 +59,11 @@ class Dispatcher(Backlog):
         if hosts == self._hosts:
             return
         self._hosts, self._totals = hosts, Counter()
+        by_size: dict[frozenset[tuple[str, int]], list[Host]] = {}
         for host in hosts:
             self._totals.update(host.total.scalars)
+            by_size.setdefault(frozenset(host.total.scalars.items()), []).append(host)
+        self._hosts_by_size = [(each[0].total, each) for each in by_size.values()]
         self._possible.clear()
         for accounts in self.accounts.values():
             for account in accounts.values():
@@ -72,7 +76,8 @@ class Dispatcher(Backlog):
             if len(self._possible) >= POSSIBLE_CACHED_MAX:
                 self._possible.clear()
             known = self._possible[need] = not self._hosts or any(
-                host.total.contains(need.resources) and need.admits(host) for host in self._hosts
+                total.contains(need.resources) and any(map(need.admits, hosts))
+                for total, hosts in self._hosts_by_size
             )
         return known
 

@@ -5,10 +5,11 @@ from collections.abc import Iterator, Sequence
 from enum import IntEnum
 
 from schedulers.batch.arrays import parse_array
-from schedulers.batch.definition import need_of
+from schedulers.batch.definition import estimate_spec_bytes, need_of
 from schedulers.batch.records import JobRecord
 
 RETRYING_MAX = 1000  # An array with this many elements in their retry delay starts no others.
+COUNTERS_BYTES = 80  # of a stored run without its attempts
 
 
 class State(IntEnum):
@@ -45,6 +46,13 @@ class Job:
     def is_array(self) -> bool:
         """Whether the job was submitted with indexes."""
         return bool(self.record.definition.array)
+
+    @property
+    def reserved_bytes(self) -> int:
+        """The room that it needs for its spec, its results and its retries, beyond its record."""
+        definition, elements = self.record.definition, len(self.states)
+        retrying = min(elements, RETRYING_MAX) if definition.retries else 0
+        return estimate_spec_bytes(definition) + elements + retrying * COUNTERS_BYTES
 
     @property
     def unfinished(self) -> int:

@@ -1,18 +1,18 @@
-"""The stored jobs, their results, and the bounded history of the ended ones."""
+"""The stored jobs, with the results and the attempts of their elements."""
 
+from collections import Counter
 from collections.abc import Iterator, Mapping
+from itertools import islice
 
 from msgspec.structs import replace
 
+from schedulers.batch.history import History
 from schedulers.batch.job import Job, State
 from schedulers.batch.records import JobRecord, Run
-from schedulers.sdk import Term
+from schedulers.sdk import Term, stored_size
 
 CHUNK = 1024  # results per stored row, so that one result does not rewrite a whole array
-HISTORY_S = 7 * 86_400.0
-ENDED_JOBS_MAX = 20_000
-ENDED_ELEMENTS_MAX = 1_000_000
-ENDED_RUNS_MAX = 20_000  # An older element keeps its result, but not its attempts.
+PRUNED_MAX = 1000  # deletions without a pause for the lease's renewal
 NO_RUN = Run()
 # Running and retrying elements are stored as queued. Their instances and runs tell them apart.
 _AS_STORED = bytes.maketrans(bytes([State.RUNNING, State.RETRYING]), bytes(2))
@@ -23,17 +23,19 @@ class Jobs(Mapping[int, Job]):
 
     def __init__(self, term: Term) -> None:
         self._term = term
-        self._records = term.store.table("jobs", JobRecord, is_checked=False)
-        self._results = term.store.table("results", bytes, is_checked=False)
-        self._counters = term.store.table("counters", int)
-        self.runs = term.store.table("runs", Run, is_checked=False)  # by element ID
         self._jobs: dict[int, Job] = {}
+        table = term.store.table
+        self._records = table("jobs", JobRecord, is_checked=False, role_of=lambda _, job: job.role)
+        self._results = table("results", bytes, is_checked=False, role_of=self._role_of_row)
+        self._counters = table("counters", int)
+        self.runs = table("runs", Run, is_checked=False, role_of=self._role_of_row)  # by element ID
         self._by_key: dict[tuple[str, str], Job] = {}
-        self._ended: dict[int, Job] = {}  # oldest first
-        self._ended_runs: dict[str, None] = {}  # oldest first
         self._run_ids: dict[int, set[str]] = {}  # by job
-        self._ended_elements = 0
-        self.active_elements = 0  # of the jobs that have not ended
+        # These describe the jobs that have not ended, by role.
+        self.active_jobs: Counter[str] = Counter()
+        self.active_elements: Counter[str] = Counter()
+        self.reserved_bytes: Counter[str] = Counter()
+        self._history = History(term, self.reserved_bytes)
         self._load()
 
     def __getitem__(self, job_id: int) -> Job:
@@ -48,7 +50,12 @@ class Jobs(Mapping[int, Job]):
     @property
     def active_count(self) -> int:
         """The number of jobs that have not ended."""
-        return len(self._jobs) - len(self._ended)
+        return self.active_jobs.total()
+
+    @property
+    def roles(self) -> list[str]:
+        """The roles that have had a stored job in this term."""
+        return list(self.active_jobs)
 
     def with_key(self, owner: str, key: str) -> Job | None:
         """Return the job that the owner has submitted with this key."""
@@ -66,50 +73,53 @@ class Jobs(Mapping[int, Job]):
         """Return an element's attempts."""
         return self.runs.get(job.element_id(position), NO_RUN)
 
-    def add(self, record: JobRecord) -> Job:
-        """Store a new job. IDs are never reused."""
-        job_id = self._counters["last_id"] = self._counters.get("last_id", 0) + 1
-        self._records[str(job_id)] = record
-        return self._index(job_id, record)
+    def add(self, job: Job) -> None:
+        """Store a new job and set its ID. IDs are never reused."""
+        job.id = self._counters["last_id"] = self._counters.get("last_id", 0) + 1
+        self._records[str(job.id)] = job.record
+        self._index(job)
 
     def put_run(self, job: Job, position: int, run: Run) -> None:
         """Store an element's attempts."""
         self.runs[job.element_id(position)] = run
         self._run_ids.setdefault(job.id, set()).add(job.element_id(position))
 
+    def has_room(self, role: str) -> bool:
+        """Return whether the role has more room than its unfinished jobs will need."""
+        return self._term.store.free_bytes(role) > self.reserved_bytes[role]
+
     def end_element(self, job: Job, position: int, state: State) -> None:
         """Store an element's result."""
         job.set_state(position, state)
         if job.element_id(position) in self.runs:
-            self._ended_runs[job.element_id(position)] = None
+            self._mark_run_ended(job, job.element_id(position))
         self._store_results(job, [position // CHUNK])
 
     def cancel_waiting(self, job: Job) -> None:
         """Cancel all of the job's elements that are queued or wait for a retry."""
         for element_id in sorted(self._run_ids.get(job.id, ())):
             if job.states[self.element(element_id)[1]] in (State.QUEUED, State.RETRYING):
-                self._ended_runs[element_id] = None
+                self._mark_run_ended(job, element_id)
         for state in (State.QUEUED, State.RETRYING):
             job.states = job.states.replace(bytes([state]), bytes([State.CANCELLED]))
         job.recount()
         self._store_results(job, list(range(-(-len(job.states) // CHUNK))))
 
-    def prune(self) -> None:
-        """Forget the oldest history beyond its limits, and all of it while the store is full."""
-        is_full = self._term.store.is_full
-        while len(self._ended_runs) > ENDED_RUNS_MAX:
-            element_id = next(iter(self._ended_runs))
-            del self._ended_runs[element_id], self.runs[element_id]
-            self._run_ids[self.element(element_id)[0].id].remove(element_id)
-        # A client that waits for a job must still find its result, even in a full store.
-        oldest = self._term.now() - (60 if is_full else HISTORY_S)
-        while job := next(iter(self._ended.values()), None):
-            is_excess = (
-                len(self._ended) > ENDED_JOBS_MAX or self._ended_elements > ENDED_ELEMENTS_MAX
-            )
-            if not is_excess and job.record.ended_at > oldest:
-                return
-            self._forget(job)
+    def prune(self) -> bool:
+        """Delete some of the history that exceeds its limits. Return whether more may be left."""
+        count = 0
+        for each in islice(self._history.excess(), PRUNED_MAX):
+            count += 1
+            if isinstance(each, Job):
+                self._forget(each)
+            else:
+                job = self.element(each)[0]
+                self._run_ids[job.id].remove(each)
+                self._forget_run(job, each)
+        return count == PRUNED_MAX
+
+    def _role_of_row(self, key: str, _: object) -> str:
+        return self._jobs[int(key.partition("/")[0].partition(".")[0])].record.role
 
     def _store_results(self, job: Job, chunks: list[int]) -> None:
         for chunk in chunks:
@@ -119,30 +129,41 @@ class Jobs(Mapping[int, Job]):
             job.record = self._records[str(job.id)] = replace(job.record, ended_at=self._term.now())
             self._mark_ended(job)
 
-    def _index(self, job_id: int, record: JobRecord) -> Job:
-        job = self._jobs[job_id] = Job(job_id, record)
-        self.active_elements += len(job.states)
-        if record.definition.key:
-            self._by_key[record.owner, record.definition.key] = job
-        return job
+    def _index(self, job: Job) -> None:
+        self._jobs[job.id] = job
+        self._count_active(job, 1)
+        if key := job.record.definition.key:
+            self._by_key[job.record.owner, key] = job
+
+    def _count_active(self, job: Job, sign: int) -> None:
+        role = job.record.role
+        self.active_jobs[role] += sign
+        self.active_elements[role] += sign * len(job.states)
+        self.reserved_bytes[role] += sign * job.reserved_bytes
 
     def _mark_ended(self, job: Job) -> None:
-        self._ended[job.id] = job
-        self.active_elements -= len(job.states)
-        self._ended_elements += len(job.states)
+        self._count_active(job, -1)
+        self._history.add_job(job, stored_size(job.record) + len(job.states))
+
+    def _mark_run_ended(self, job: Job, element_id: str) -> None:
+        self._history.add_run(job.record.role, element_id, stored_size(self.runs[element_id]))
 
     def _forget(self, job: Job) -> None:
-        del self._jobs[job.id], self._ended[job.id], self._records[str(job.id)]
-        self._ended_elements -= len(job.states)
         self._by_key.pop((job.record.owner, job.record.definition.key), None)
         for start in range(0, len(job.states), CHUNK):
             self._results.pop(f"{job.id}/{start // CHUNK}", None)
         for element_id in self._run_ids.pop(job.id, ()):
-            del self.runs[element_id], self._ended_runs[element_id]
+            self._forget_run(job, element_id)
+        self._history.remove_job(job)
+        del self._records[str(job.id)], self._jobs[job.id]
+
+    def _forget_run(self, job: Job, element_id: str) -> None:
+        del self.runs[element_id]
+        self._history.remove_run(job.record.role, element_id)
 
     def _load(self) -> None:
         for job_id in sorted(map(int, self._records)):
-            self._index(job_id, self._records[str(job_id)])
+            self._index(Job(job_id, self._records[str(job_id)]))
         started: set[int] = set()
         for key, states in self._results.items():
             job_id, chunk = map(int, key.split("/"))
@@ -156,4 +177,4 @@ class Jobs(Mapping[int, Job]):
             job, position = self.element(element_id)
             self._run_ids.setdefault(job.id, set()).add(element_id)
             if State(job.states[position]).is_ended:
-                self._ended_runs[element_id] = None
+                self._mark_run_ended(job, element_id)

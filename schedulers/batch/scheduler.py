@@ -9,13 +9,12 @@ from msgspec.structs import replace
 
 from protocol.messages.values import TaskDescription, Variable
 from schedulers.batch.accounts import Account
-from schedulers.batch.definition import Definition, make_spec
+from schedulers.batch.definition import make_spec
 from schedulers.batch.dispatcher import Dispatcher
 from schedulers.batch.job import Job, State
 from schedulers.batch.jobs import Jobs
 from schedulers.batch.outcomes import after_attempt
 from schedulers.batch.rebalancer import Rebalancer
-from schedulers.batch.records import JobRecord
 from schedulers.sdk import DeclarativeScheduler, Instance, Term
 from schedulers.sdk.agents import POLL_S_PER_AGENT
 
@@ -32,7 +31,8 @@ class BatchScheduler(DeclarativeScheduler):
     ) -> None:
         super().__init__(term)
         self.jobs = Jobs(term)
-        self.weights = self.store.table("weights", dict[str, float])  # by role and owner
+        # By role and owner.
+        self.weights = self.store.table("weights", dict[str, float], role_of=lambda role, _: role)
         self.backlog = self.dispatcher = Dispatcher(term, self._start)
         self.outcome_counts: Counter[tuple[str, str]] = Counter()  # by role and outcome
         preempt = self._preempt if preempts else None
@@ -60,15 +60,14 @@ class BatchScheduler(DeclarativeScheduler):
             if self.is_subscribed and self.instances.reconciliation.is_done:
                 self._requeue_unlaunched()
                 self._rebalancer.run_round()
-            self.jobs.prune()
+            while self.jobs.prune():  # noqa: ASYNC110 - The pause lets the lease be renewed.
+                await asyncio.sleep(0)
             await asyncio.sleep(max(self._round_s, POLL_S_PER_AGENT * len(self.agents.hosts or ())))
 
-    def submit(self, owner: str, definition: Definition) -> Job:
-        """Queue a valid job."""
-        role = definition.role or self.term.framework.roles[0]
-        job = self.jobs.add(JobRecord(owner, role, definition, round(self.now(), 1)))
+    def submit(self, job: Job) -> None:
+        """Queue a valid job, and set its ID."""
+        self.jobs.add(job)
         self._enqueue(job)
-        return job
 
     def cancel(self, job: Job, position: int | None = None) -> None:
         """Cancel one element, or all unfinished ones. Running elements end after their kill."""
@@ -101,7 +100,10 @@ class BatchScheduler(DeclarativeScheduler):
     def set_weight(self, role: str, owner: str, weight: float) -> None:
         """Store a user's weight in a role."""
         weights = self.weights.get(role, {}) | {owner: weight}
-        self.weights[role] = {name: each for name, each in weights.items() if each != 1}
+        if kept := {name: each for name, each in weights.items() if each != 1}:
+            self.weights[role] = kept
+        else:
+            self.weights.pop(role, None)
         if account := self.dispatcher.accounts.get(role, {}).get(owner):
             account.weight = weight
             self.dispatcher.on_change()
@@ -140,6 +142,8 @@ class BatchScheduler(DeclarativeScheduler):
         else:  # It was never launched.
             state = State.CANCELLED if run.stopped_as == "cancelled" else State.QUEUED
             run = replace(run, stopped_as="")
+        if not state.is_ended and not self.jobs.has_room(job.record.role):
+            run = replace(run, latest=())  # Only the counters have reserved room.
         self.jobs.put_run(job, position, run)
         if state.is_ended:
             self.jobs.end_element(job, position, state)

@@ -18,6 +18,10 @@ CONSTRAINTS_MAX = 8  # leaves room in a resource request for the scheduler's own
 
 def find_faults(job: Definition, roles: Sequence[str]) -> Iterator[tuple[str, str]]:
     """Yield the field and the description of each fault."""
+    if len(msgspec.json.encode(job)) > DEFINITION_BYTES_MAX:
+        fields = ("command", "env", "uris", "array")
+        largest = max(fields, key=lambda each: len(str(getattr(job, each))))
+        yield largest, f"the job exceeds {DEFINITION_BYTES_MAX} bytes; fetch large input with uris"
     words = (job.command,) if isinstance(job.command, str) else job.command
     if not (words and words[0].strip()) and (job.command or not job.image):
         yield "command", "the job has no command; give a shell command or a list of arguments"
@@ -43,9 +47,6 @@ def find_faults(job: Definition, roles: Sequence[str]) -> Iterator[tuple[str, st
             yield f"uris[{index}]", f"it must have 1 to {URI_CHARACTERS_MAX} printable characters"
     if job.image and (problem := validate_container(make_container(job))):
         yield "image", problem
-    if len(msgspec.json.encode(job)) > DEFINITION_BYTES_MAX:
-        largest = max(("command", "env", "uris"), key=lambda each: len(str(getattr(job, each))))
-        yield largest, f"the job exceeds {DEFINITION_BYTES_MAX} bytes; fetch large input with uris"
     yield from _constraint_faults(job)
 
 

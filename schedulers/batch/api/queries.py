@@ -37,9 +37,15 @@ def find(scheduler: BatchScheduler, request: Request, text: str) -> tuple[Job, i
     return job, position
 
 
+def visible_roles(scheduler: BatchScheduler, caller: Caller) -> list[str]:
+    """Return the roles that the caller may view, including former ones that still have records."""
+    roles = (*scheduler.term.framework.roles, *scheduler.jobs.roles, *scheduler.weights)
+    return [each for each in dict.fromkeys(roles) if caller.may("view", each)]
+
+
 def list_jobs(scheduler: BatchScheduler, request: Request) -> dict[str, Any]:
     """Return one page of the visible jobs that match the query, ordered by ID."""
-    query, caller = request.query_params, request.state.caller
+    query, roles = request.query_params, set(visible_roles(scheduler, request.state.caller))
     after, limit = _number(request, "after", 0), min(_number(request, "limit", PAGE_MAX), PAGE_MAX)
     if unknown := [each for each in query.getlist("state") if each not in STATES]:
         raise HttpError(400, f"{show(unknown[0])} is not one of {', '.join(STATES)}", field="state")
@@ -47,16 +53,15 @@ def list_jobs(scheduler: BatchScheduler, request: Request) -> dict[str, Any]:
     owner, name = query.get("owner"), query.get("name")
     listed: list[dict[str, Any]] = []
     for job in scheduler.jobs.values():
-        if job.id <= after or owner not in (None, job.record.owner):
+        if job.id <= after or job.record.role not in roles or owner not in (None, job.record.owner):
             continue
         if (states and job.state not in states) or (
             name and name_of(job.record.definition) != name
         ):
             continue
-        if caller.may("view", job.record.role):
-            if len(listed) == limit:
-                return {"jobs": listed, "more": True}
-            listed.append(views.summarize(job))
+        if len(listed) == limit:
+            return {"jobs": listed, "more": True}
+        listed.append(views.summarize(job))
     return {"jobs": listed, "more": False}
 
 
@@ -69,9 +74,7 @@ def get_job(scheduler: BatchScheduler, request: Request) -> dict[str, Any]:
 
 def list_users(scheduler: BatchScheduler, request: Request) -> list[dict[str, Any]]:
     """Return the users that have unfinished jobs or a weight, in the visible roles."""
-    roles = [
-        each for each in scheduler.term.framework.roles if request.state.caller.may("view", each)
-    ]
+    roles = visible_roles(scheduler, request.state.caller)
     return [each for role in roles for each in views.describe_users(scheduler, role)]
 
 

@@ -14,12 +14,13 @@ from schedulers.sdk.http import make_app
 class Batch:
     """A client of the leading replica."""
 
-    def __init__(self, cluster, **options):
-        self.cluster = cluster
+    def __init__(self, cluster, roles=("default",), **options):
+        self.cluster, self.roles = cluster, roles
         self._make = functools.partial(BatchScheduler, **{"preempt_after_s": 2} | options)
 
     async def start(self):
-        self.leader = self.cluster.start_replica(self._make)
+        framework = self.cluster.framework(roles=self.roles)
+        self.leader = self.cluster.start_replica(self._make, framework)
         await self.cluster.until(lambda: self.scheduler and self.scheduler.is_subscribed)
         transport = httpx.ASGITransport(make_app(self.leader.replica, ROUTES))
         self.http = httpx.AsyncClient(transport=transport, base_url="http://batch")

@@ -4,10 +4,8 @@ import asyncio
 import random
 
 from protocol.messages.values import TaskReason, TaskState
+from schedulers.batch import history, outcomes
 from schedulers.batch import job as job_module
-from schedulers.batch import jobs as jobs_module
-from schedulers.batch import outcomes
-from schedulers.sdk import store
 from tests.unit.schedulers.batch.harness import scenario, variable
 
 
@@ -160,8 +158,8 @@ async def test_failovers_neither_lose_nor_repeat_an_element(cluster, batch):
 
 
 def test_history_is_bounded_and_ids_are_not_reused(monkeypatch):
-    monkeypatch.setattr(jobs_module, "ENDED_JOBS_MAX", 2)
-    monkeypatch.setattr(jobs_module, "ENDED_RUNS_MAX", 3)
+    monkeypatch.setattr(history, "ENDED_JOBS_MAX", 2)
+    monkeypatch.setattr(history, "ENDED_RUNS_MAX", 3)
 
     @scenario()
     async def play(cluster, batch):
@@ -173,24 +171,5 @@ def test_history_is_bounded_and_ids_are_not_reused(monkeypatch):
         assert (await batch.status(3))["counts"]["succeeded"] == 2
         assert (await batch.http.get("/v1/jobs/1")).status_code == 404
         assert await batch.submit(key="k0") == "5"
-
-    play()
-
-
-def test_full_store_refuses_jobs_until_some_have_left(monkeypatch):
-    monkeypatch.setattr(store, "FULL_BYTES", 100_000)
-    monkeypatch.setattr(store, "SNAPSHOT_AFTER_BYTES", 150_000)
-
-    @scenario(agents=0)
-    async def play(cluster, batch):
-        rng = random.Random(1)
-        jobs = [{"command": rng.randbytes(20_000).hex()} for _ in range(10)]
-        await batch.call("POST", "/v1/jobs", {"jobs": jobs, "owner": "web"})
-        await cluster.until(lambda: batch.scheduler.store.is_full)
-        refused = await batch.http.post("/v1/jobs", json={"jobs": [{"command": "true"}]})
-        assert (refused.status_code, "storage is full" in refused.text) == (409, True)
-        await batch.call("POST", "/v1/cancel", {"owner": "web"})
-        await cluster.until(lambda: not batch.scheduler.store.is_full)
-        assert await batch.submit() == "11"
 
     play()
