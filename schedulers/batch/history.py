@@ -68,5 +68,7 @@ class History:
 
     def _is_too_large(self, role: str) -> bool:
         """History leaves at least its own size free, so that it does not keep new jobs out."""
-        spare_bytes = self._term.store.free_bytes(role) - self._reserved_bytes[role]
+        store = self._term.store
+        margin_bytes = store.limit_bytes(role) // 10  # History must not raise the storage alert.
+        spare_bytes = store.free_bytes(role) - self._reserved_bytes[role] - margin_bytes
         return self._bytes[role] > spare_bytes

@@ -52,11 +52,6 @@ class Jobs(Mapping[int, Job]):
         """The number of jobs that have not ended."""
         return self.active_jobs.total()
 
-    @property
-    def roles(self) -> list[str]:
-        """The roles that have had a stored job in this term."""
-        return list(self.active_jobs)
-
     def with_key(self, owner: str, key: str) -> Job | None:
         """Return the job that the owner has submitted with this key."""
         return self._by_key.get((owner, key))

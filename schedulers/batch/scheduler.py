@@ -58,6 +58,7 @@ class BatchScheduler(DeclarativeScheduler):
                 await self.agents.refresh()
             self.dispatcher.update_hosts()
             if self.is_subscribed and self.instances.reconciliation.is_done:
+                self.store.require_room({})
                 self._requeue_unlaunched()
                 self._rebalancer.run_round()
             while self.jobs.prune():  # noqa: ASYNC110 - The pause lets the lease be renewed.

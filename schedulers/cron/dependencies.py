@@ -7,8 +7,9 @@ from collections.abc import Mapping
 from msgspec.structs import replace
 
 from schedulers.cron.job import Job
-from schedulers.cron.records import JobState
 from schedulers.cron.validation import InvalidJob
+
+NEVER = "R0//"
 
 
 def check_graph(changed: dict[str, Job], existing: Mapping[str, Job]) -> None:
@@ -32,17 +33,6 @@ def check_graph(changed: dict[str, Job], existing: Mapping[str, Job]) -> None:
         raise InvalidJob("parents", message, culprit) from None
 
 
-def note_parent(child: Job, state: JobState, parent: str) -> tuple[JobState, bool]:
-    """Record that a parent has succeeded. Return the child's state and whether it is due.
-
-    A child is due when each parent has succeeded at least once since the child was last due.
-    """
-    done = {*state.done_parents, parent}
-    if done.issuperset(child.parents):
-        return replace(state, done_parents=()), True
-    return replace(state, done_parents=tuple(sorted(done))), False
-
-
 def without_parent(child: Job, parent: Job) -> Job:
     """Return the child with the parent's own parents, or with its schedule if none remain."""
     parents = dict.fromkeys(each for each in child.parents + parent.parents if each != parent.name)
@@ -50,3 +40,9 @@ def without_parent(child: Job, parent: Job) -> Job:
         return replace(child, parents=tuple(parents))
     zone = parent.schedule_time_zone
     return replace(child, parents=(), schedule=parent.schedule, schedule_time_zone=zone)
+
+
+def detached(child: Job, parent: Job) -> Job:
+    """Return the child without the parent. It is disabled, so that it cannot run too early."""
+    parents = tuple(each for each in child.parents if each != parent.name)
+    return replace(child, parents=parents, schedule="" if parents else NEVER, disabled=True)

@@ -1,6 +1,7 @@
 """Decide which due times run and which are missed. All functions are pure."""
 
 import math
+import re
 from dataclasses import dataclass
 
 from msgspec.structs import replace
@@ -10,6 +11,7 @@ from schedulers.cron.records import JobState
 from schedulers.cron.schedules import Interval, parse_schedule
 
 CATCH_UP_MAX = 100  # runs of one job after an outage; the earlier ones are missed
+_ONCE = re.compile(r"\s*R0*1/[^/]", re.IGNORECASE)
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,9 +28,14 @@ def reschedule(old: Job | None, new: Job, state: JobState, now: float) -> JobSta
 
     An unchanged schedule keeps its position. Times before a job was created or enabled are not due.
     The exception is a new interval's latest time while its window is open, so that a start of "now"
-    runs at once.
+    runs at once. A one-time job runs at its own time or never.
     """
-    state = replace(state, done_parents=tuple(p for p in state.done_parents if p in new.parents))
+    parents = set(new.parents) if len(new.parents) > 1 else set()
+    state = replace(
+        state,
+        done_parents=tuple(each for each in state.done_parents if each in parents),
+        unmatched={name: each for name, each in state.unmatched.items() if name in parents},
+    )
     if not new.schedule:
         return replace(state, next_due=None, final_due=None)
     written = (new.schedule, new.schedule_time_zone)
@@ -47,7 +54,19 @@ def reschedule(old: Job | None, new: Job, state: JobState, now: float) -> JobSta
             first = latest
         if calendar.repeats is not None:
             final = calendar.at(calendar.count_until(first) - 2 + calendar.repeats)
+    if (only := only_due_time(new)) is not None:
+        is_open = only > state.decided_until and now < only + new.window_s
+        first, final = only if is_open else math.inf, only
     return replace(state, set_at=now, next_due=_unless_exhausted(first, final), final_due=final)
+
+
+def only_due_time(job: Job) -> float | None:
+    """Return the time of a schedule that names one time, such as `R1/2026-06-01T12:00:00Z/`."""
+    if not _ONCE.match(job.schedule):
+        return None
+    calendar = parse_schedule(job.schedule, job.schedule_time_zone, 0)
+    assert isinstance(calendar, Interval)
+    return calendar.start
 
 
 def plan_due(job: Job, state: JobState, now: float) -> DuePlan:

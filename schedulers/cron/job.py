@@ -11,6 +11,7 @@ from msgspec import Meta
 from schedulers.cron.schedules import seconds_of
 
 MEGABYTES_MAX = 1 << 30
+PARENTS_MAX = 1000
 
 Name = Annotated[str, Meta(max_length=128)]
 Short = Annotated[str, Meta(max_length=256)]
@@ -70,7 +71,7 @@ class Job(Definition, frozen=True):
     description: str = ""
     schedule: Short = ""
     schedule_time_zone: Short = ""
-    parents: Annotated[tuple[Name, ...], Meta(max_length=1000)] = ()
+    parents: Annotated[tuple[Name, ...], Meta(max_length=PARENTS_MAX)] = ()
     epsilon: Short = "PT60S"
     missed_runs: MissedRuns = "skip"
     concurrent: bool = False

@@ -17,9 +17,8 @@ RELAUNCH_S = 1.0  # after a dropped launch or an interruption
 def end(run: Run, state: EndState, message: str, at: float) -> Run:
     """Return the run in a final state."""
     message = message[:MESSAGE_CHARACTERS_MAX]
-    return replace(
-        run, state=state, message=message, ended_at=at, instance="", start_by=0, cancellation=""
-    )
+    run = replace(run, instance="", start_by=0, cancellation="", arguments=None)
+    return replace(run, state=state, message=message, ended_at=at)
 
 
 def after_attempt(job: Job, run: Run, launch: Launch, now: float, chance: float) -> Run:

@@ -1,12 +1,26 @@
 """The stored state of jobs and runs. A field is never renamed, and a new field has a default."""
 
-from typing import Literal
+from typing import Literal, NamedTuple
+
+import msgspec
 
 from schedulers.sdk import Record
 
 Trigger = Literal["schedule", "parents", "manual"]
 ActiveState = Literal["queued", "pending", "running", "retrying"]
 EndState = Literal["succeeded", "failed", "killed", "lost", "missed"]
+
+
+class Origin(NamedTuple):
+    """A run of a job with several children, as the runs that descend from it name it."""
+
+    job: int  # The CRC-32 of the job's name, which is shorter than the name.
+    number: int
+    # False behind a job that also waits for unrelated parents, and so skips some of these runs.
+    is_exact: bool
+
+
+Lineage = tuple[Origin, ...]  # oldest first
 
 
 class JobState(Record, frozen=True):
@@ -16,7 +30,10 @@ class JobState(Record, frozen=True):
     next_due: float | None = None  # The first due time that has not been decided yet.
     final_due: float | None = None  # The last due time of a schedule with a repeat count.
     decided_until: float = 0  # The latest due time that has been decided.
-    done_parents: tuple[str, ...] = ()  # The parents that have succeeded since the last trigger.
+    done_parents: tuple[str, ...] = ()  # The parents that have succeeded for the job's next run.
+    # The lineages of the successes that have not made the job due yet, by parent and newest first.
+    unmatched: dict[str, tuple[Lineage, ...]] = msgspec.field(default_factory=dict)
+    passed_run: int = 0  # The number of the latest run that counted for the job's children.
     runs: int = 0  # The number of the latest run.
     successes: int = 0
     errors: int = 0
@@ -41,6 +58,7 @@ class Run(Record, frozen=True):
     last_due_at: float = 0  # One missed run stands for all due times from `due_at` to this one.
     start_by: float = 0  # The deadline for the start of the first attempt. 0: there is none.
     arguments: tuple[str, ...] | None = None  # They replace the job's arguments.
+    lineage: Lineage = ()
     failures: int = 0  # Failed attempts that were retried.
     interruptions: int = 0  # Attempts that the cluster stopped. They use up no retry.
     instance: str = ""  # The SDK instance of the current attempt.

@@ -14,6 +14,7 @@ from schedulers.sdk import Instance, Instances, Term
 
 ACTIVE_MAX = 100  # runs of one job; further ones are missed
 OVERLAP_MESSAGE = "an earlier run had not ended"
+FULL_MESSAGE = "an earlier run had not ended, and the role has no room to store another one"
 
 
 class Runner:
@@ -28,10 +29,12 @@ class Runner:
         instances: Instances,
         jobs: Mapping[str, Job],
         runs: RunTable,
+        has_room: Callable[[Job], bool],
         on_ended: Callable[[Run], None],
     ) -> None:
         self._term, self._instances, self._jobs, self._runs = term, instances, jobs, runs
-        self._on_ended = on_ended
+        self._has_room, self._on_ended = has_room, on_ended
+        self._implicit_role = term.implicit_role
         # A name is never reused, because the instance of a removed job may still be stopping.
         self._counters = term.store.table("cron.counters", int)
 
@@ -45,10 +48,16 @@ class Runner:
         if len(active) >= ACTIVE_MAX or (active and is_skipped):
             self.save(outcomes.end(run, "missed", OVERLAP_MESSAGE, now))
             return
+        if active and policy != "replace" and not self._has_room(job):
+            self.save(outcomes.end(run, "missed", FULL_MESSAGE, now))
+            return
         if policy == "replace":
             self.cancel(run.job, f"replaced by run {run.number}")
         self._runs.put(run)
-        self._review(run.key)
+        if run.trigger == "parents":  # One success can make thousands of jobs due.
+            self.review_soon(run.key)
+        else:
+            self._review(run.key)
 
     def cancel(self, job: str, reason: str) -> None:
         """Stop all active runs of a job. They are not retried."""
@@ -142,8 +151,11 @@ class Runner:
     def _begin_attempt(self, job: Job, run: Run) -> Run:
         serial = self._counters["instances"] = self._counters.get("instances", 0) + 1
         name = f"{job.name}.{serial}"
+        spec = tasks.make_spec(job, run.arguments)
+        if not spec.role and self._implicit_role != self._term.framework.roles[0]:
+            spec = replace(spec, role=self._implicit_role)  # The SDK would choose the first role.
         try:
-            self._instances.declare(name, tasks.make_spec(job, run.arguments), group=run.key)
+            self._instances.declare(name, spec, group=run.key)
         except ValueError as error:  # A stored job outlives a change of the scheduler's roles.
             run = outcomes.end(run, "missed", str(error), self._term.now())
             self.save(run)

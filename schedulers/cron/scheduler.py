@@ -12,11 +12,15 @@ from schedulers.cron import dependencies, due, outcomes, tasks
 from schedulers.cron.history import RunTable
 from schedulers.cron.job import Job
 from schedulers.cron.notifications import Channel, Outbox
+from schedulers.cron.pipelines import Pipelines
 from schedulers.cron.records import JobState, Run, Trigger
 from schedulers.cron.runner import OVERLAP_MESSAGE, Runner
+from schedulers.cron.usage import Usage
 from schedulers.sdk import DeclarativeScheduler, Instance, Term
 
 LOW_PRIORITY_DELAY_S = 0.001  # puts a run behind the high-priority runs with the same due time
+TRIM_S = 60.0
+PAST_MESSAGE = "its only time had passed when the job was applied"
 
 Change = Literal["created", "updated", "unchanged"]
 
@@ -31,21 +35,31 @@ class CronScheduler(DeclarativeScheduler):
     def __init__(self, term: Term, channels: Sequence[Channel] = ()) -> None:
         """`channels` receive a notification for each run that fails or is missed."""
         super().__init__(term)
-        self.jobs = self.store.table("cron.jobs", Job)
-        self.states = self.store.table("cron.states", JobState)
-        self.runs = RunTable(self.store)
-        self.runner = Runner(term, self.instances, self.jobs, self.runs, self._run_ended)
+        self._implicit_role = term.implicit_role
+        table = self.store.table
+        self.jobs = table("cron.jobs", Job, role_of=lambda _, job: self.role_of(job))
+        self.states = table("cron.states", JobState, role_of=lambda name, _: self._role_named(name))
+        self.usage = Usage(term, self.role_of, self.jobs.values())
+        self.runs = RunTable(term, self.usage, self._role_named)
+        self.pipelines = Pipelines(self.jobs, self.states, self.runs)
+        self.runner = Runner(
+            term, self.instances, self.jobs, self.runs, self._has_room, self._run_ended
+        )
         self.outbox = Outbox(term, channels)
         # The ended runs of each job during this term.
         self.outcome_counts: defaultdict[str, Counter[str]] = defaultdict(Counter)
-        self._children: defaultdict[str, dict[str, None]] = defaultdict(dict)
 
     def started(self) -> None:
         for job in self.jobs.values():
-            self._link(None, job)
+            state, only = self.states[job.name], due.only_due_time(job)
+            if only is not None and state.next_due not in (None, only):
+                # Earlier releases moved a past time to the next period.
+                self.states[job.name] = replace(state, next_due=None, final_due=only)
+                self._note_past_time(job)
             self._set_timer(job)
             for run in self.runs.active(job.name):
                 self.runner.review_soon(run.key)
+        self.timers.soon("trim", self._trim_history)
 
     async def run(self) -> None:
         await self.outbox.deliver()
@@ -63,78 +77,94 @@ class CronScheduler(DeclarativeScheduler):
 
     def role_of(self, job: Job) -> str:
         """Return the role in which a job runs."""
-        return job.role or self.term.framework.roles[0]
+        return job.role or self._implicit_role
 
-    def with_descendants(self, names: Iterable[str]) -> list[str]:
-        """Return these jobs and all that depend on them, directly or not."""
-        found: dict[str, None] = {}
-        waiting = list(names)[::-1]
-        while waiting:
-            if (child := waiting.pop()) not in found:
-                found[child] = None
-                waiting += self.children_of(child)
-        return list(found)
+    def with_role(self, job: Job) -> Job:
+        """Return a definition as it is stored. Without a role, it keeps its job's role.
 
-    def children_of(self, name: str) -> list[str]:
-        """Return the jobs that have this job as a parent."""
-        return list(self._children.get(name, ()))
+        A new job gets the first role. The implicit role stays empty, as in older records.
+        """
+        if job.role:
+            return job
+        if (old := self.jobs.get(job.name)) is not None:
+            return replace(job, role=old.role)
+        first = self.term.framework.roles[0]
+        return job if first == self._implicit_role else replace(job, role=first)
 
-    def apply(self, jobs: Iterable[Job]) -> dict[str, Change]:
-        """Create or replace jobs that have passed `validate`, all or none. Raises: InvalidJob."""
+    def apply(self, jobs: Iterable[Job], now: float) -> dict[str, Change]:
+        """Create or replace valid jobs that have their roles, all or none. Raises: InvalidJob.
+
+        `now` is the time of their validation, for which their due times are cached.
+        """
         changed = {job.name: job for job in jobs}
         dependencies.check_graph(changed, self.jobs)
-        return {name: self._put(job) for name, job in changed.items()}
+        for job in changed.values():
+            if job.name in self.jobs and job != self.jobs[job.name]:
+                self._decide_due(job.name)  # The old definition decides the times that are due.
+        changes = {name: self._put(job, now) for name, job in changed.items()}
+        for name, change in changes.items():
+            if change != "unchanged":
+                self._note_past_time(changed[name])
+        self.timers.soon("trim", self._trim_history)
+        return changes
 
-    def remove(self, name: str, children: Literal["delete", "reparent"]) -> None:
-        """Remove a job and kill its tasks. Its descendants are removed or get its own trigger."""
-        job, waiting = self.jobs[name], [name]
-        if children == "reparent":
-            for child in self.children_of(name):
-                self._put(dependencies.without_parent(self.jobs[child], job))
-        while waiting:
-            if (name := waiting.pop()) in self.jobs:
-                waiting += self._children.pop(name, ())
-                self._link(self.jobs.pop(name), None)
-                del self.states[name]
-                self.outcome_counts.pop(name, None)
-                self.timers.cancel(("due", name))
-                self.runner.forget(name)
+    def remove(self, name: str) -> None:
+        """Remove a job and kill its tasks. The same step must remove or change its children."""
+        self.runner.forget(name)
+        self.timers.cancel(("due", name))
+        self.outcome_counts.pop(name, None)
+        del self.states[name]
+        job = self.jobs.pop(name)
+        self.pipelines.link(job, None)
+        self.usage.update(job, None)
 
     def run_now(self, name: str, arguments: tuple[str, ...] | None = None) -> int:
         """Create a run outside the schedule, and return its number."""
-        run = self._new_run(name, "manual", self.now(), arguments=arguments)
+        run = self._new_manual_run(name, arguments)
         self.runner.submit(run)
         return run.number
 
     def mark_succeeded(self, name: str) -> None:
         """Record a successful run without running the job, which triggers its children."""
-        run = self._new_run(name, "manual", self.now())
+        run = self._new_manual_run(name, None)
         self.runner.save(outcomes.end(run, "succeeded", "marked as successful", self.now()))
 
-    def _put(self, job: Job) -> Change:
+    def _role_named(self, name: str) -> str:
+        return self.role_of(self.jobs[name])
+
+    def _has_room(self, job: Job) -> bool:
+        return self.usage.spare_bytes(self.role_of(job)) > 0
+
+    def _put(self, job: Job, now: float) -> Change:
         old = self.jobs.get(job.name)
         if job == old:
             return "unchanged"
-        if old is not None:
-            self._decide_due(job.name)  # The old definition decides the times that are already due.
-        state = self.states.get(job.name, JobState())
-        self.jobs[job.name], self.states[job.name] = (
-            job,
-            due.reschedule(old, job, state, self.now()),
-        )
-        self._link(old, job)
+        state = due.reschedule(old, job, self.states.get(job.name, JobState()), now)
+        self.jobs[job.name], self.states[job.name] = job, state
+        self.pipelines.link(old, job)
+        self.usage.update(old, job)
+        if old is not None and self.role_of(old) != self.role_of(job):
+            self.runs.move_job(job.name, self.role_of(old))
         self._set_timer(job)
         for run in self.runs.active(job.name):
             self.runner.review_soon(run.key)
         return "created" if old is None else "updated"
 
-    def _link(self, old: Job | None, new: Job | None) -> None:
-        if old is not None:
-            for parent in old.parents:
-                self._children.get(parent, {}).pop(old.name, None)
-        if new is not None:
-            for parent in new.parents:
-                self._children[parent][new.name] = None
+    def _note_past_time(self, job: Job) -> None:
+        """Record a missed run, once, for a one-time job that came too late for its time."""
+        state, only = self.states[job.name], due.only_due_time(job)
+        if only is not None and state.next_due is None and state.decided_until < only:
+            self.states[job.name] = replace(state, decided_until=only)
+            run = self._new_run(job.name, "schedule", only)
+            self.runner.save(outcomes.end(run, "missed", PAST_MESSAGE, self.now()))
+
+    def _trim_history(self) -> None:
+        """Trim the idle jobs too of the roles that are short of room."""
+        if roles := {each for each in self.usage.jobs if self.runs.is_too_large(each)}:
+            for job in self.jobs.values():
+                if self.role_of(job) in roles:
+                    self.runs.trim(job.name)
+        self.timers.set("trim", self.now() + TRIM_S, self._trim_history)
 
     def _set_timer(self, job: Job) -> None:
         next_due = self.states[job.name].next_due
@@ -163,24 +193,22 @@ class CronScheduler(DeclarativeScheduler):
         state = self.states[name] = replace(self.states[name], runs=self.states[name].runs + 1)
         return Run(name, state.runs, due_at, trigger, **fields)
 
+    def _new_manual_run(self, name: str, arguments: tuple[str, ...] | None) -> Run:
+        lineage = self.pipelines.latest_lineage(name)
+        return self._new_run(name, "manual", self.now(), arguments=arguments, lineage=lineage)
+
     def _run_ended(self, run: Run) -> None:
         job, is_error = self.jobs[run.job], outcomes.is_error(run)
         state = self.states[job.name] = outcomes.count(self.states[job.name], run)
         is_skipped = run.state == "missed" and run.message == OVERLAP_MESSAGE
         self.outcome_counts[job.name]["skipped" if is_skipped else run.state] += 1
-        self.runs.trim(job.name, len(self.jobs))
+        self.runs.trim(job.name)
         if is_error and 0 < job.disable_after_failures <= state.errors_since_success:
-            job = self.jobs[job.name] = replace(job, disabled=True)
+            self.usage.update(job, disabled := replace(job, disabled=True))
+            job = self.jobs[job.name] = disabled
             self._set_timer(job)
         if is_error or (run.state == "missed" and not is_skipped):
             self.outbox.add(job, run)
         if run.state == "succeeded" or (is_error and job.soft_error):
-            for child in self.children_of(job.name):
-                self._parent_done(self.jobs[child], job.name)
-
-    def _parent_done(self, child: Job, parent: str) -> None:
-        if not child.disabled:
-            state, is_due = dependencies.note_parent(child, self.states[child.name], parent)
-            self.states[child.name] = state
-            if is_due:
-                self.runner.submit(self._new_run(child.name, "parents", self.now()))
+            for name, lineage in self.pipelines.pass_on(run, self._has_room):
+                self.runner.submit(self._new_run(name, "parents", self.now(), lineage=lineage))

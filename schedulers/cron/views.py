@@ -38,6 +38,7 @@ def job_view(job: Job, state: JobState) -> Json:
 def summary_view(job: Job, state: JobState, active: Sequence[Run]) -> Json:
     """Return one entry of the job summary."""
     status = "failure" if state.errors_since_success else "success" if state.successes else "fresh"
+    done_parents = set(state.done_parents)
     is_running = any(run.state == "running" for run in active)
     return {
         "name": job.name,
@@ -49,7 +50,7 @@ def summary_view(job: Job, state: JobState, active: Sequence[Run]) -> Json:
         "disabled": job.disabled,
         "exhausted": bool(job.schedule) and state.next_due is None,
         "nextRun": "" if job.disabled else format_time(state.next_due),
-        "waitingFor": [each for each in job.parents if each not in state.done_parents],
+        "waitingFor": [each for each in job.parents if each not in done_parents],
         "successCount": state.successes,
         "errorCount": state.errors,
         "missedCount": state.missed,

@@ -39,7 +39,7 @@ def find(scheduler: BatchScheduler, request: Request, text: str) -> tuple[Job, i
 
 def visible_roles(scheduler: BatchScheduler, caller: Caller) -> list[str]:
     """Return the roles that the caller may view, including former ones that still have records."""
-    roles = (*scheduler.term.framework.roles, *scheduler.jobs.roles, *scheduler.weights)
+    roles = (*scheduler.term.framework.roles, *scheduler.store.roles)
     return [each for each in dict.fromkeys(roles) if caller.may("view", each)]
 
 

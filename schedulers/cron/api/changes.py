@@ -7,19 +7,19 @@ from typing import Annotated, Any
 import msgspec
 from msgspec.structs import replace
 
-from schedulers.cron import validation
+from schedulers.cron import dependencies, validation
+from schedulers.cron.api import limits
 from schedulers.cron.api.permissions import Access
 from schedulers.cron.api.queries import find_job
-from schedulers.cron.job import Definition, Job
+from schedulers.cron.job import PARENTS_MAX, Definition, Job
 from schedulers.cron.runner import ACTIVE_MAX
 from schedulers.cron.scheduler import Change, CronScheduler
 from schedulers.cron.validation import InvalidJob
 from schedulers.sdk.http import HttpError, Request, Response, convert, json_response, read_json
 
-JOBS_MAX = 20_000
 BATCH_MAX = 1000  # jobs in one request; they are stored without a pause for the lease's renewal
-YIELD_EVERY = 50  # jobs that are validated before other work gets a turn
 CHILDREN_NAMED_MAX = 10
+CHOICES = "delete, reparent or detach"
 
 
 class RunRequest(Definition, frozen=True):
@@ -36,39 +36,44 @@ class Progress(Definition, frozen=True):
 
 def put_scheduled_job(scheduler: CronScheduler, request: Request) -> None:
     """Create or replace a job with a schedule."""
-    job = _parse(scheduler, read_json(request), "")
+    job = _parse(scheduler, read_json(request), "", now := scheduler.now())
     if not job.schedule:
         raise HttpError(400, "post a job with parents to /dependency", field="schedule")
-    _store(scheduler, request, [job], {job.name: ""})
+    _store(scheduler, request, [job], {job.name: ""}, now)
 
 
 def put_dependent_job(scheduler: CronScheduler, request: Request) -> None:
     """Create or replace a job with parents."""
-    job = _parse(scheduler, read_json(request), "")
+    job = _parse(scheduler, read_json(request), "", now := scheduler.now())
     if not job.parents:
         raise HttpError(400, "post a job with a schedule to /iso8601", field="parents")
-    _store(scheduler, request, [job], {job.name: ""})
+    _store(scheduler, request, [job], {job.name: ""}, now)
 
 
 async def apply_jobs(scheduler: CronScheduler, request: Request) -> dict[str, Change]:
     """Create or replace a job, a list of jobs or `{"jobs": [...]}`, all or none."""
-    body: Any = read_json(request)
+    try:
+        body: Any = read_json(request)
+    except HttpError as error:
+        if not error.field.startswith("["):
+            raise
+        raise HttpError(error.status, error.message, field=f"jobs{error.field}") from None
     if isinstance(body, dict) and list(body) == ["jobs"]:
         body = body["jobs"]
     is_list = isinstance(body, list)
     if is_list and len(body) > BATCH_MAX:
         raise HttpError(400, f"a request holds at most {BATCH_MAX} jobs; split it", field="jobs")
-    jobs, paths = [], {}
+    jobs, paths, parents, now = [], {}, 0, scheduler.now()
     for index, value in enumerate(body if is_list else [body]):
         path = f"jobs[{index}]." if is_list else ""
-        job = _parse(scheduler, value, path)
+        job = _parse(scheduler, value, path, now)
         if job.name in paths:
             raise HttpError(400, f"the job {job.name} is defined twice", field=f"{path}name")
         jobs.append(job)
         paths[job.name] = path
-        if len(jobs) % YIELD_EVERY == 0:
-            await asyncio.sleep(0)
-    return _store(scheduler, request, jobs, paths)
+        limits.check_request_size(parents := parents + len(job.parents))
+        await asyncio.sleep(0)  # One job can take milliseconds, and the lease must be renewed.
+    return _store(scheduler, request, jobs, paths, now)
 
 
 def run_job(scheduler: CronScheduler, request: Request) -> None:
@@ -90,6 +95,7 @@ def create_run(scheduler: CronScheduler, request: Request) -> Response:
 def mark_succeeded(scheduler: CronScheduler, request: Request) -> None:
     """Record a success without running the job."""
     job = find_job(scheduler, request, "run")
+    scheduler.store.require_room({})  # The job and its children have reserved room for a run.
     scheduler.mark_succeeded(job.name)
     Access(scheduler, request).audit("run", "record a success of", [job])
 
@@ -102,6 +108,7 @@ def report_progress(scheduler: CronScheduler, request: Request) -> None:
     for run in scheduler.runs.active(job.name):
         instance = scheduler.instances.get(run.instance)
         if instance is not None and instance.launch and task in instance.launch.task_ids:
+            scheduler.store.require_room({})
             scheduler.runs.put(replace(run, elements=min(run.elements + added, 1 << 53)))
             return
     raise HttpError(404, f"the job {job.name} has no running task {task}")
@@ -117,20 +124,27 @@ def kill_runs(scheduler: CronScheduler, request: Request) -> None:
 def remove_job(scheduler: CronScheduler, request: Request) -> None:
     """Remove a job. If it has children, the query's `children` must say what happens to them."""
     job, choice = find_job(scheduler, request, "kill"), request.query_params.get("children", "")
-    if choice not in ("", "delete", "reparent"):
-        raise HttpError(400, "expected delete or reparent", field="children")
-    if (children := sorted(scheduler.children_of(job.name))) and not choice:
-        named = ", ".join(children[:CHILDREN_NAMED_MAX])
-        message = f"other jobs depend on {job.name} ({named}); set children to delete or reparent"
-        raise HttpError(409, message)
-    access = Access(scheduler, request)
-    if choice == "reparent":
-        access.require("run", [scheduler.jobs[name] for name in children])
-        access.audit("kill", "remove", [job])
-        access.audit("run", "reparent", [scheduler.jobs[name] for name in children])
-        scheduler.remove(job.name, "reparent")
-    else:
+    if choice not in ("", "delete", "reparent", "detach"):
+        raise HttpError(400, f"expected {CHOICES}", field="children")
+    access, names = Access(scheduler, request), scheduler.pipelines.children_of(job.name)
+    if names and not choice:
+        named = ", ".join(each.name for each in access.jobs(names)[:CHILDREN_NAMED_MAX])
+        subject = f"other jobs depend on {job.name} ({named or 'in other roles'})"
+        raise HttpError(409, f"{subject}; set children to {CHOICES}")
+    if choice in ("", "delete"):
         _remove_with_descendants(scheduler, access, [job.name])
+        return
+    children = [scheduler.jobs[name] for name in names]
+    if choice == "reparent":
+        access.require("run", children)
+        changed = _reparent(scheduler, children, job)
+    else:  # This needs no permission for the children, so that no role can prevent a removal.
+        changed = [dependencies.detached(each, job) for each in children]
+    access.audit("kill", "remove and detach" if choice == "detach" else "remove", [job])
+    if choice == "reparent":
+        access.audit("run", "reparent", children)
+    scheduler.apply(changed, scheduler.now())
+    scheduler.remove(job.name)
 
 
 def remove_all_jobs(scheduler: CronScheduler, request: Request) -> None:
@@ -139,36 +153,47 @@ def remove_all_jobs(scheduler: CronScheduler, request: Request) -> None:
     _remove_with_descendants(scheduler, access, [job.name for job in access.jobs()])
 
 
+def _reparent(scheduler: CronScheduler, children: list[Job], parent: Job) -> list[Job]:
+    """Return the children with their parent's trigger, if there is room. Raises: HttpError."""
+    limits.check_request_size(len(children) * len(parent.parents))
+    changed = [dependencies.without_parent(each, parent) for each in children]
+    for each in changed:
+        if len(each.parents) > PARENTS_MAX:
+            problem = f"{each.name} would have more than {PARENTS_MAX} parents"
+            raise HttpError(409, f"{problem}; change that job first, or detach it")
+    limits.require_room(scheduler, changed)
+    return changed
+
+
 def _remove_with_descendants(scheduler: CronScheduler, access: Access, names: list[str]) -> None:
-    jobs = [scheduler.jobs[name] for name in scheduler.with_descendants(names)]
+    jobs = [scheduler.jobs[name] for name in scheduler.pipelines.with_descendants(names)]
     access.require("kill", jobs)
     access.audit("kill", "remove", jobs)
-    for name in names:
-        if name in scheduler.jobs:
-            scheduler.remove(name, "delete")
+    for job in jobs:
+        scheduler.remove(job.name)
 
 
-def _parse(scheduler: CronScheduler, value: Any, path: str) -> Job:
+def _parse(scheduler: CronScheduler, value: Any, path: str, now: float) -> Job:
     try:
         job: Job = convert(validation.normalize(value), Job, field=path.removesuffix("."))
-        validation.validate(job, scheduler.term.framework.roles, scheduler.now())
+        # A job may keep a role that the scheduler no longer has.
+        old = scheduler.jobs.get(job.name)
+        keeps_role = old is not None and job.role == scheduler.role_of(old)
+        validation.validate(job, (job.role,) if keeps_role else scheduler.term.framework.roles, now)
     except InvalidJob as error:
         raise HttpError(400, error.message, field=path + error.field) from None
     return job
 
 
 def _store(
-    scheduler: CronScheduler, request: Request, jobs: list[Job], paths: dict[str, str]
+    scheduler: CronScheduler, request: Request, jobs: list[Job], paths: dict[str, str], now: float
 ) -> dict[str, Change]:
     """Store valid jobs. `paths` has each job's prefix for the fields in errors."""
-    known, access = scheduler.jobs, Access(scheduler, request)
+    jobs, access = [scheduler.with_role(job) for job in jobs], Access(scheduler, request)
     access.require_for_definitions(jobs)
-    if len(known) + sum(job.name not in known for job in jobs) > JOBS_MAX:
-        raise HttpError(409, f"a scheduler holds at most {JOBS_MAX} jobs; remove some")
-    if scheduler.store.is_full and any(_grows(known.get(job.name), job) for job in jobs):
-        raise HttpError(409, "the scheduler's state is full; remove jobs or shorten them")
+    limits.require_room(scheduler, jobs)
     try:
-        changes = scheduler.apply(jobs)
+        changes = scheduler.apply(jobs, now)
     except InvalidJob as error:
         raise HttpError(400, error.message, field=paths[error.job] + error.field) from None
     for change, verb in (("created", "create"), ("updated", "update")):
@@ -176,19 +201,14 @@ def _store(
     return changes
 
 
-def _grows(old: Job | None, new: Job) -> bool:
-    """Return whether a change takes more space. Disabling a job is always possible."""
-    sizes = [
-        len(msgspec.msgpack.encode(each and replace(each, disabled=False))) for each in (old, new)
-    ]
-    return sizes[1] > sizes[0]
-
-
 def _start(scheduler: CronScheduler, request: Request, arguments: tuple[str, ...] | None) -> int:
     job = find_job(scheduler, request, "run")
     if arguments is not None:
-        _parse(scheduler, msgspec.to_builtins(replace(job, arguments=arguments)), "")
+        _parse(
+            scheduler, msgspec.to_builtins(replace(job, arguments=arguments)), "", scheduler.now()
+        )
     if len(scheduler.runs.active(job.name)) >= ACTIVE_MAX:
         raise HttpError(409, f"the job has {ACTIVE_MAX} active runs; wait for them or kill them")
+    limits.require_room_for_run(scheduler, job, arguments)
     Access(scheduler, request).audit("run", "start", [job])
     return scheduler.run_now(job.name, arguments)

@@ -1,5 +1,6 @@
 """The handlers of requests that change nothing."""
 
+import asyncio
 from collections import Counter
 
 from schedulers.cron import views
@@ -11,6 +12,8 @@ from schedulers.sdk import Replica
 from schedulers.sdk.http import HttpError, PlainTextResponse, Request, Response
 from schedulers.sdk.http.redaction import redact
 from schedulers.sdk.replica import ADDRESS_LABEL
+
+LISTED_MAX = 50  # definitions between two pauses
 
 
 def find_job(scheduler: CronScheduler, request: Request, action: str = "view") -> Job:
@@ -25,9 +28,9 @@ def find_job(scheduler: CronScheduler, request: Request, action: str = "view") -
     return scheduler.jobs[name]
 
 
-def list_jobs(scheduler: CronScheduler, request: Request) -> list[Json]:
+async def list_jobs(scheduler: CronScheduler, request: Request) -> list[Json]:
     """List all definitions."""
-    return [_definition(scheduler, request, job) for job in Access(scheduler, request).jobs()]
+    return await _definitions(scheduler, request, Access(scheduler, request).jobs())
 
 
 def summarize_jobs(scheduler: CronScheduler, request: Request) -> Json:
@@ -35,7 +38,7 @@ def summarize_jobs(scheduler: CronScheduler, request: Request) -> Json:
     return {"jobs": [_summary(scheduler, job) for job in Access(scheduler, request).jobs()]}
 
 
-def search_jobs(scheduler: CronScheduler, request: Request) -> list[Json]:
+async def search_jobs(scheduler: CronScheduler, request: Request) -> list[Json]:
     """List the jobs whose name or command contains a text, ignoring case."""
     name, command, either = (
         request.query_params.get(each, "").lower() for each in ("name", "command", "any")
@@ -48,7 +51,7 @@ def search_jobs(scheduler: CronScheduler, request: Request) -> list[Json]:
         and (either in job.name.lower() or either in job.command.lower())
     ]
     page = found[_number(request, "offset", 0) :][: _number(request, "limit", len(found))]
-    return [_definition(scheduler, request, job) for job in page]
+    return await _definitions(scheduler, request, page)
 
 
 def get_job(scheduler: CronScheduler, request: Request) -> Json:
@@ -68,7 +71,8 @@ def get_status(scheduler: CronScheduler, request: Request) -> Json:
     return _summary(scheduler, job) | {
         "command": job.command,
         "children": [
-            each.name for each in Access(scheduler, request).jobs(scheduler.children_of(job.name))
+            each.name
+            for each in Access(scheduler, request).jobs(scheduler.pipelines.children_of(job.name))
         ],
         "runTimes": views.run_times(scheduler.runs.of_job(job.name)),
     }
@@ -132,6 +136,17 @@ def get_metrics(scheduler: CronScheduler, request: Request) -> Json:
         "gauges": {name: {"value": value} for name, value in gauges.items()},
         "counters": {name: {"count": value} for name, value in counters.items()},
     }
+
+
+async def _definitions(scheduler: CronScheduler, request: Request, jobs: list[Job]) -> list[Json]:
+    """Return the jobs that still exist at their turn. The pauses let the lease be renewed."""
+    listed = []
+    for index, job in enumerate(jobs, 1):
+        if job.name in scheduler.jobs:
+            listed.append(_definition(scheduler, request, job))
+        if index % LISTED_MAX == 0:
+            await asyncio.sleep(0)
+    return listed
 
 
 def _definition(scheduler: CronScheduler, request: Request, job: Job) -> Json:

@@ -206,7 +206,10 @@ def test_removing_a_job_does_not_remove_the_children_of_another_team(teams):
     for children, action in (("delete", "kill"), ("reparent", "run")):
         refusal = teams.refusal("data-team", "DELETE", f"{JOBS}/job/load?children={children}")
         assert f"`{action}` in role web" in refusal
-    teams.call("operator", "DELETE", f"{JOBS}/job/load?children=delete")
+    assert "publish" not in teams.send("data-team", "DELETE", f"{JOBS}/job/load").text
+    teams.call("data-team", "DELETE", f"{JOBS}/job/load?children=detach")
+    assert teams.call("operator", "GET", f"{JOBS}/job/publish")["disabled"]
+    teams.call("operator", "DELETE", f"{JOBS}/job/publish")
 
 
 def test_commands_send_a_token_over_tls_and_changes_are_audited(teams):

@@ -123,3 +123,12 @@ def test_agent_drops_a_launch_after_its_start_deadline(cluster):
 
     status = asyncio.run(main())
     assert status.state == TaskState.DROPPED and "start deadline" in status.message
+
+
+def test_apply_warns_of_a_one_time_job_whose_time_is_past(cluster, tmp_path):
+    path = tmp_path / "job.yaml"
+    path.write_text("{name: migrate, command: 'true', schedule: 'R1/2020-06-01T12:00:00Z/'}")
+    applied = cluster.quorate("cron", "apply", str(path))
+    assert (applied.returncode, applied.stdout) == (0, "migrate created\n")
+    assert "migrate will not run: its only time had passed" in applied.stderr
+    cron(cluster, "remove", "migrate")

@@ -16,17 +16,26 @@ POLL_S = 0.3
 
 def apply(scheduler: SchedulerTarget, file: str) -> None:
     """Apply a definition file and print the effect on each job. Raises: CommandError."""
-    definition = read_definition(file)
+    definition, client = read_definition(file), SchedulerClient(scheduler)
     try:
-        changes = SchedulerClient(scheduler).request(
-            "POST", f"{API}/jobs", definition.value, is_idempotent=True
-        )
+        changes = client.request("POST", f"{API}/jobs", definition.value, is_idempotent=True)
     except ApiError as error:
         if error.status != 400:
             raise
         raise definition.refusal(error.body, escape(str(error))) from None
     for name, change in changes.items():
         typer.echo(f"{name} {change}")
+    _warn_of_past_times(client, {name for name, each in changes.items() if each != "unchanged"})
+
+
+def _warn_of_past_times(client: SchedulerClient, names: set[str]) -> None:
+    for job in client.get(f"{API}/jobs/summary")["jobs"] if names else ():
+        if (name := job["name"]) in names and job["exhausted"] and job["missedCount"]:
+            for latest in client.get(f"{API}/runs/{name}", {"limit": 1}):
+                if latest["state"] == "missed":
+                    remedy = f"change its schedule, or use `quorate cron run {name}`"
+                    text = f"warning: {name} will not run: {latest['message']}; {remedy}"
+                    typer.echo(escape(text), err=True)
 
 
 def run(scheduler: SchedulerTarget, job: str, arguments: list[str] | None, *, waits: bool) -> None:

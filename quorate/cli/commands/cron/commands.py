@@ -149,9 +149,10 @@ def remove(
     scheduler: SchedulerTarget,
     job: JobName,
     children: Annotated[
-        Literal["delete", "reparent"] | None,
+        Literal["delete", "reparent", "detach"] | None,
         typer.Option(
-            help="Remove the dependent jobs too, or give them this job's parents or schedule.",
+            help="Remove the dependent jobs too (delete), give them this job's parents or schedule "
+            "(reparent), or disable them (detach).",
             show_default="refuse to remove a job with children",
         ),
     ] = None,

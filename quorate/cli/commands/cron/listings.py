@@ -118,7 +118,7 @@ def show_graph(scheduler: SchedulerTarget, output: str) -> None:
         typer.echo(client.get(f"{API}/graph/{output}"), nl=False)
         return
     jobs = {each["name"]: each for each in client.get(f"{API}/jobs/summary")["jobs"]}
-    parents = {name: each["parents"] for name, each in jobs.items()}
+    parents = {name: jobs.keys() & job["parents"] for name, job in jobs.items()}  # visible ones
     for name in graphlib.TopologicalSorter(parents).static_order():
         jobs[name]["stage"] = 1 + max((jobs[each]["stage"] for each in parents[name]), default=0)
     _show(GRAPH_COLUMNS, sorted(jobs.values(), key=lambda each: each["stage"]), output)

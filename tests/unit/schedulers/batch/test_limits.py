@@ -49,6 +49,7 @@ def test_full_role_is_refused_whole_and_finishes_its_jobs_within_its_room(monkey
         assert batch.scheduler.store.free_bytes("web") > -30_000  # the specs' constant parts
         await asyncio.sleep(10)
         assert (await post(batch, large(1), large(2))).is_success
+        assert (await batch.status(count + 1))["state"] == "succeeded"
 
     simulate(play, agents=0)
 

@@ -32,9 +32,13 @@ class Cron:
         self.http = httpx.AsyncClient(transport=transport, base_url="http://cron/v1/scheduler")
 
     @classmethod
-    async def start(cls, cluster, make_scheduler=CronScheduler):
-        cluster.start_replica(make_scheduler)
+    async def start(cls, cluster, make_scheduler=CronScheduler, **framework):
+        cluster.start_replica(make_scheduler, cluster.framework(**framework))
         return cls(cluster, await cluster.leading_replica())
+
+    async def fail_over(self, **framework):
+        self.cluster.kill(self.host)
+        return await Cron.start(self.cluster, **framework)
 
     async def apply(self, *jobs):
         response = await self.http.post("/jobs", json=[{"command": "true"} | each for each in jobs])

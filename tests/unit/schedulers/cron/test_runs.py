@@ -5,6 +5,7 @@ import random
 from itertools import pairwise
 
 import pytest
+from msgspec.structs import replace
 
 from schedulers.cron import history
 from schedulers.cron.scheduler import CronScheduler
@@ -195,3 +196,38 @@ async def test_run_is_missed_if_the_scheduler_no_longer_has_the_role_of_its_job(
     cron = await Cron.start(cluster)
     await cron.reaches("a", "missed")
     assert "lacks the role 'old'" in cron.runs("a")[0].message
+
+
+@pytest.mark.parametrize("period", ["", "PT24H", "PT1S"])
+@scenario(agents=1)
+async def test_one_time_job_whose_time_is_past_is_missed_once(cluster, period):
+    cron = await Cron.start(cluster)
+    job = {"name": "a", "schedule": f"R1/2020-06-01T12:00:00+02:00/{period}"}
+    await cron.apply(job)
+    await cron.apply(job | {"cpus": 1})
+    [run], status = await cron.get("/runs/a"), await cron.get("/status/a")
+    assert (run["state"], status["nextRun"], status["exhausted"]) == ("missed", "", True)
+    assert "had passed" in run["message"] and run["due"].startswith("2020-06-01T10")
+
+
+@scenario(agents=1)
+async def test_one_time_job_runs_only_within_its_window(cluster):
+    cron, once = await Cron.start(cluster), "R1/2026-01-01T00:00:10Z/PT2S"
+    await cron.apply({"name": "off", "schedule": once, "epsilon": "PT5S", "disabled": True})
+    await asyncio.sleep(20)
+    await cron.apply(
+        {"name": "off", "schedule": once, "epsilon": "PT5S"}, {"name": "open", "schedule": once}
+    )
+    await cron.reaches("open", "succeeded")
+    assert cron.states("off") == ["missed"]
+
+
+@scenario(agents=1)
+async def test_past_time_that_an_earlier_release_postponed_does_not_run(cluster):
+    cron = await Cron.start(cluster)
+    await cron.apply({"name": "a", "schedule": "R1/2020-06-01T12:00:00Z/"})
+    states, due = cron.scheduler.states, cluster.now() + 10
+    states["a"] = replace(states["a"], next_due=due, final_due=due)
+    await cron.scheduler.store.flush()
+    cron = await cron.fail_over()
+    assert (await cron.get("/status/a"))["nextRun"] == ""
