@@ -73,9 +73,22 @@ class HierarchyV1:
         absent = self._absent(limits.extras)
         for directory in self._distinct():
             if directory not in absent:
-                self._files.make(f"{directory}/{container}")
+                self._make(directory, container)
         if limits.extras.cpus and (directory := self._directories.get("cpuset", "")):
             Cpuset().limit(self._files, f"{directory}/{container}", limits)
+
+    def _make(self, directory: str, container: str) -> None:
+        """Create a container's cgroup, and its parents if they are gone.
+
+        When it starts or reloads units, systemd removes the empty cgroups of a hierarchy that no
+        unit uses.
+        """
+        try:
+            self._files.make(f"{directory}/{container}")
+        except FileNotFoundError:
+            lost = {name: each for name, each in self._directories.items() if each == directory}
+            HierarchyV1(lost, self._files).prepare()
+            self._files.make(f"{directory}/{container}")
 
     def limit(self, container: str, limits: Limits) -> None:
         absent = self._absent(limits.extras)

@@ -397,3 +397,11 @@ def test_v2_keeps_a_revocable_task_behind_all_others() -> None:
     written = {os.path.basename(path): value for path, value in tree.log}
     assert written["cpu.weight"] == "1"
     assert "memory.low" not in written
+
+
+def test_v1_creates_parents_again_that_systemd_removed_while_they_were_empty() -> None:
+    tree, hierarchy = v1_tree()
+    hierarchy.remove_empty()
+    assert "/cg/memory/quorate" not in tree.groups
+    create(hierarchy, "c1", LIMITS)
+    assert tree.groups["/cg/memory/quorate/t/c1"]["memory.limit_in_bytes"] == str(64 << 20)
