@@ -37,6 +37,7 @@ from agent.core.state import State
 from agent.core.tasks import ContainerEnded, ContainerStarted
 from agent.disk.gc import GarbageCollector
 from agent.host_resources import new_agent_id
+from agent.host_shutdown import stop_tasks
 from agent.metrics_hooks import AgentHooks
 from agent.paths import Paths
 from agent.rpc.advertised_address import AdvertisedAddress
@@ -145,6 +146,7 @@ class Agent:
         self._operators: OperatorServer
         self._oversubscription: Oversubscription | None = None
         self._session: Session | None = None
+        self._is_host_stopping = False
         self._background_tasks: list[asyncio.Task[None]] = []
 
     @property
@@ -219,6 +221,7 @@ class Agent:
 
     def _connect_handlers(self, session: Session, statistics: Statistics) -> None:
         handlers = Handlers(self._loop, session, self._build_registration())
+        handlers.is_host_stopping = lambda: self._is_host_stopping
         handlers.on_registered = statistics.backlog.requeue
         handlers.on_usage_counted = statistics.backlog.acknowledge
         self._starter.find_host = lambda: split_address(self.address)[0]
@@ -249,6 +252,11 @@ class Agent:
         listen_host = split_address(self._config.listen, port_min=0)[0]
         following = advertised.follow(self._server, listen_host, handlers.register)
         self._background_tasks.append(asyncio.create_task(following))
+
+    async def stop_tasks(self, announce_wait: Callable[[float], None]) -> None:
+        """Drop further launches and stop all tasks, because the host is shutting down."""
+        self._is_host_stopping = True
+        await stop_tasks(self._loop, announce_wait)
 
     async def stop(self) -> None:
         """Stop immediately. Tasks keep running and are adopted at the next start."""

@@ -48,7 +48,7 @@ from protocol.model.metrics_endpoint import metrics_entry
 from protocol.resources import format_resources, parse_resources
 from protocol.support import flags
 from protocol.support.fd_limit import raise_descriptor_limit
-from protocol.support.service_manager import ServiceNotifier
+from protocol.support.service_manager import ServiceNotifier, is_host_stopping
 from protocol.support.settings import ConfigError
 from protocol.support.stop_signals import handle_stop_signals, ignore_hangup_during_startup
 from protocol.transport.sockets import ANY_IPV4, ANY_IPV6, choose_listen_host
@@ -58,6 +58,7 @@ from rlog.storage.writer import INLINE_WRITE_S_MAX, LogWriter
 log = structlog.get_logger()
 # An empty flag leaves the setting to the config file, so the help shows the defaults from here.
 DEFAULTS = AgentConfig()
+STOP_S_MAX = 30.0  # The time that the agent asks of systemd for its own stop, after its tasks'.
 
 app = typer.Typer(
     add_completion=False,
@@ -214,7 +215,8 @@ def run(
 ) -> None:
     """Run an agent, which offers this host's resources to the cluster and runs tasks on it.
 
-    Tasks keep running when the agent is stopped or restarted.
+    Tasks keep running when the agent is stopped or restarted. When the host shuts down, each task
+    gets its grace period.
     """
     given = locals()
     ignore_hangup_during_startup()
@@ -349,6 +351,9 @@ async def serve_until_stopped(config: AgentConfig, *, follows_address: bool = Fa
         reason = await reasons.get()
         if isinstance(reason, Broken):
             raise reason
+        if await is_host_stopping():
+            await agent.stop_tasks(lambda wait_s: notifier.extend_timeout(wait_s + STOP_S_MAX))
+            return
         log.info("agent stopping; tasks keep running", reason=reason, tasks=len(agent.state.live))
     finally:
         notifier.stop()

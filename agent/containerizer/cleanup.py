@@ -3,13 +3,13 @@
 import asyncio
 import os
 import shutil
-import signal
 
 import structlog
 
 from agent.cgroups.hierarchy import Hierarchy
 from agent.containerizer.container import kill_directly
-from agent.containerizer.linux.processes import has_ended, open_process, send_signal
+from agent.containerizer.grace_period import request_kill
+from agent.containerizer.linux.processes import has_ended, open_process
 from agent.containerizer.runtime_dir import PidRecord
 
 END_TRIES_MAX = 2000  # At PAUSE_S each: a killed container gets 10 s to become empty.
@@ -70,8 +70,8 @@ async def remove_orphans(containers: str, hierarchy: Hierarchy | None) -> None:
 
 
 async def _end_supervisor(supervisor: int) -> None:
-    """Send SIGTERM to a supervisor's pidfd, which kills its container, and wait for it to exit."""
-    send_signal(supervisor, signal.SIGTERM)
+    """Make the supervisor with this pidfd kill its container, and wait for it to exit."""
+    request_kill(supervisor)
     for _ in range(END_TRIES_MAX):
         if has_ended(supervisor):
             return

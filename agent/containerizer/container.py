@@ -15,6 +15,7 @@ from agent.containerizer.grace_period import (
     STOPPING,
     find_task_processes,
     find_unsupervised,
+    request_kill,
     signal_once,
 )
 from agent.containerizer.interface import Exited, Started
@@ -74,6 +75,7 @@ def describe_exit(record: ExitRecord, usage: ContainerUsage = CONTAINER_USAGE_UN
         memory_peak_bytes=record.memory_peak_bytes,
         is_out_of_memory=is_out_of_memory,
         message=message,
+        was_interrupted=record.is_interrupted,
         usage=replace(
             usage,
             cpu_ns=record.cpu_ns,
@@ -216,7 +218,7 @@ class ContainerWatch:
 
     def kill_tree(self, hierarchy: Hierarchy | None, container: str) -> None:
         """Kill every process of the container, through the supervisor if it is alive."""
-        if self._supervisor is not None and send_signal(self._supervisor, signal.SIGTERM):
+        if self._supervisor is not None and request_kill(self._supervisor):
             pause_s = SUPERVISOR_END_S
         else:
             kill_directly(self.record, hierarchy, container)

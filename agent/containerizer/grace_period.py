@@ -2,6 +2,9 @@
 
 The agent sends STOPPING to the supervisor before it signals the task. The supervisor then waits for
 all processes instead of only the main one, which is often a shell that exits at once.
+
+The agent ends the period with KILLING followed by SIGTERM. SIGTERM alone comes from an init system
+that shuts the host down and signals every process. The supervisor then times the period itself.
 """
 
 import contextlib
@@ -9,9 +12,20 @@ import os
 import signal
 
 from agent.cgroups.hierarchy import Hierarchy
-from agent.containerizer.linux.processes import find_descendants, find_session, kill_all
+from agent.containerizer.linux.processes import (
+    find_descendants,
+    find_session,
+    kill_all,
+    send_signal,
+)
 
-STOPPING = signal.SIGURG  # It is ignored by default, so it cannot harm an older supervisor.
+# Both are ignored by default, so they cannot harm an older supervisor.
+STOPPING, KILLING = signal.SIGURG, signal.SIGWINCH
+
+
+def request_kill(supervisor: int) -> bool:
+    """Make the supervisor with this pidfd kill its container. Return False if it is gone."""
+    return send_signal(supervisor, KILLING) and send_signal(supervisor, signal.SIGTERM)
 
 
 def find_task_processes(supervisor: int, hierarchy: Hierarchy | None, container: str) -> list[int]:

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from typing import Protocol
 
 from agent.containerizer.exec_request import ExecRequest
+from agent.containerizer.runtime_dir import DEFAULT_GRACE_S
 from agent.usage.pressure import Memory
 from protocol.errors import Broken, Unavailable
 from protocol.messages.values import CONTAINER_USAGE_UNSET, ContainerUsage, Isolation
@@ -49,6 +50,7 @@ class ContainerSpec:
     - `output_bytes_max`: the number of newest bytes to keep of stdout and of stderr.
     - `working_directory`: created if it is missing. The default is the sandbox.
     - `hidden`: host paths that the container never sees, whatever its user and mounts are.
+    - `grace_s`: the task's time to exit if the host shuts down without a kill from the agent.
     """
 
     container: str
@@ -79,6 +81,7 @@ class ContainerSpec:
     groups: tuple[int, ...] = ()  # Supplementary group ids.
     hidden: tuple[str, ...] = ()
     agent_host: str = ""
+    grace_s: float = DEFAULT_GRACE_S
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,7 +116,8 @@ class Exited:
     """The exit of a container. `exit_code` is valid if `signal` is 0.
 
     `was_lost` means that the exit status is unknown, because the supervisor died or the host
-    rebooted. `usage` is the final usage, if it is known.
+    rebooted. `was_interrupted` means that the host's init system stopped the container. `usage` is
+    the final usage, if it is known.
     """
 
     exit_code: int
@@ -124,6 +128,7 @@ class Exited:
     message: str
     was_lost: bool = False
     usage: ContainerUsage = CONTAINER_USAGE_UNSET
+    was_interrupted: bool = False
 
 
 class ExecHandle(Protocol):

@@ -287,6 +287,7 @@ class NativeContainerizer:
         cpus, containers = "", f"{self._work_dir}/{CONTAINERS}"
         if spec.isolation.is_pinned:
             cpus = choose_cpus(containers, spec.cpus_milli, self._hierarchy)
+        runtime_dir.write_grace(spec.directory, spec.grace_s)
         runtime_dir.write_spec(spec.directory, build_launch_spec(spec, self._chosen, cpus))
 
     def _handle_launch_reply(self, container: str, reply: Message) -> Started | LaunchFailed:

@@ -5,7 +5,10 @@
         claim       created once by the launcher and locked for as long as the supervisor lives
         pid.json    written before the command starts
         exit.json   the exit status, or the reason why the command never started
+        grace       the grace period in seconds, if it is not the default
+        interrupted an empty file that shows that the host's init system stopped the container
 
+The last two are files of their own because earlier releases refuse unknown keys in the records.
 The field names of the records are the JSON keys and must not change. The files survive the death of
 any process but are not fsynced: after a power loss, the agent's checkpoint shows that its tasks are
 gone. The exception is an exit while no agent is running, which has no other record.
@@ -24,6 +27,8 @@ from typing import NamedTuple
 from agent.cgroups.files import parse_keyed, parse_number
 
 CLAIM, SPEC, PID, EXIT = "claim", "spec.json", "pid.json", "exit.json"
+GRACE, INTERRUPTED = "grace", "interrupted"
+DEFAULT_GRACE_S = 5.0
 AGENT_LOCK = "containers.lock"  # In the work directory. The running agent holds its lock.
 # The supervisors of release 0.1.0 ("monitors") write the exit into the claim file, and can still be
 # running after an upgrade. Slot 0 holds the pids of task and init, a flag that the task has exited,
@@ -109,6 +114,7 @@ class ExitRecord(NamedTuple):
     oom_kills: int = 0
     text: str = ""
     failed_step: str = ""
+    is_interrupted: bool = False  # Stored as the file INTERRUPTED.
 
 
 def write_spec(directory: str, spec: LaunchSpec) -> None:
@@ -137,6 +143,20 @@ def decode_spec(content: bytes) -> LaunchSpec:
         if isinstance(value, list) and name != "argv":  # JSON has no tuples.
             fields[name] = tuple(tuple(each) if isinstance(each, list) else each for each in value)
     return LaunchSpec(**fields)
+
+
+def write_grace(directory: str, grace_s: float) -> None:
+    """Record the grace period. Raises: OSError."""
+    if grace_s != DEFAULT_GRACE_S:
+        _overwrite(f"{directory}/{GRACE}", repr(grace_s).encode(), is_synced=False)
+
+
+def read_grace(directory: str) -> float:
+    """Return the grace period in seconds."""
+    try:
+        return float(_read(f"{directory}/{GRACE}"))
+    except (OSError, ValueError):
+        return DEFAULT_GRACE_S
 
 
 def take_claim(directory: str) -> int:
@@ -205,7 +225,10 @@ def write_pid(directory: str, record: bytes) -> None:
 def write_exit(directory: str, record: ExitRecord) -> None:
     """Write exit.json atomically. It is fsynced if no agent is running."""
     is_unobserved = not is_agent_running(directory)
-    content = json.dumps(record._asdict()).encode()
+    fields = record._asdict()
+    if fields.pop("is_interrupted"):
+        _overwrite(f"{directory}/{INTERRUPTED}", b"", is_synced=is_unobserved)
+    content = json.dumps(fields).encode()
     temporary = f"{directory}/{EXIT}.tmp"
     try:
         _overwrite(temporary, content, is_synced=is_unobserved)
@@ -248,7 +271,8 @@ def read_exit(directory: str) -> ExitRecord | None:
     try:
         if record := _read_monitor_exit(directory):
             return record
-        return ExitRecord(**json.loads(_read(f"{directory}/{EXIT}")))
+        fields = json.loads(_read(f"{directory}/{EXIT}"))
+        return ExitRecord(**fields, is_interrupted=os.path.exists(f"{directory}/{INTERRUPTED}"))
     except (FileNotFoundError, ValueError):
         return None
 

@@ -60,8 +60,13 @@ def end_executor_tasks(
     text = f"its executor has ended: {ended.message or ended.state.name.lower()}"
     for record in tasks_of(state, executor):
         kill = record.kill or executor.kill
-        kind = TaskState.KILLED if kill else TaskState.FAILED
-        reason = kill.reason if kill else TaskReason.EXECUTOR_ENDED
+        reason = kill.reason if kill else ended.reason
+        if reason is TaskReason.AGENT_RESTARTED:
+            kind = TaskState.FAILED
+        elif kill:
+            kind = TaskState.KILLED
+        else:
+            kind, reason = TaskState.FAILED, TaskReason.EXECUTOR_ENDED
         status = replace(next_status(record, kind, reason, text, now_ns), exit_code=0, signal=0)
         events.append(StateChanged(status, record.start_ticks))
         effects += (SendStatuses((status,)), destroy(record))

@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 from agent.core.effects import Effect, KillContainer, ResizeExecutor, SendStatuses, SendToExecutor
 from agent.core.events import CheckpointEvent, StateChanged
 from agent.core.executor_tasks import end_executor_tasks, executor_of, tasks_of
-from agent.core.kills import FAILURE_REASONS, AcceptKill, decide_kill_dependents, kill_of
+from agent.core.kills import AcceptKill, decide_kill_dependents, kill_of, state_after_kill
 from agent.core.state import Reason, State, TaskRecord
 from agent.core.status_updates import Outcome, next_status, plan_retry
 from agent.core.tasks import end_task
@@ -248,10 +248,11 @@ def _last_status(
 ) -> TaskStatus:
     """Return a task's terminal status from its executor's report and any pending kill."""
     kill = record.kill or executor.kill
-    if reported is TaskState.FINISHED:
+    # A task that exits cleanly when its host shuts down has not finished its work.
+    is_interrupted = kill is not None and kill.reason is TaskReason.AGENT_RESTARTED
+    if reported is TaskState.FINISHED and not is_interrupted:
         return next_status(record, reported, TaskReason.NONE, text, now_ns)
     if kill is None:
         return next_status(record, TaskState.FAILED, TaskReason.NONE, text, now_ns)
-    kind = TaskState.FAILED if kill.reason in FAILURE_REASONS else TaskState.KILLED
     message = "; ".join(filter(None, (kill.text, text)))
-    return next_status(record, kind, kill.reason, message, now_ns)
+    return next_status(record, state_after_kill(kill.reason), kill.reason, message, now_ns)

@@ -9,13 +9,13 @@ from agent.core.events import CheckpointEvent, KillAccepted, StateChanged
 from agent.core.state import KillIntent, Reason, State, TaskRecord
 from agent.core.status_updates import Decided, Outcome, find_live, next_status, plan_retry
 from protocol.messages.agent import Kill, Launch
-from protocol.messages.values import TaskReason, TaskState, TaskStatus, Verdict
+from protocol.messages.values import TaskDescription, TaskReason, TaskState, TaskStatus, Verdict
 from protocol.model.ids import task_key
 from protocol.model.task import members_of
 from protocol.support.decision import Decision, Refused
 
 GRACE_NS_MAX = 3600 * 1_000_000_000  # Grace periods are capped at one hour.
-# A task that is killed for one of these reasons ends as FAILED instead of KILLED.
+# These reasons for a kill are the task's own failure.
 FAILURE_REASONS = (TaskReason.COMPLETION_TIME, TaskReason.UNHEALTHY, TaskReason.DISK_LIMIT)
 
 
@@ -76,6 +76,18 @@ def kill_of(
     return AcceptKill(Kill(record.framework_id, task_id, record.launch, grace_ns, reason), text)
 
 
+def grace_of(state: State, description: TaskDescription, requested_ns: int = 0) -> int:
+    """Return the grace period of a kill: the requested one, the task's own or the default."""
+    grace_ns = requested_ns or description.kill_grace_ns or state.grace_ns
+    return max(0, min(grace_ns, GRACE_NS_MAX))
+
+
+def state_after_kill(reason: TaskReason) -> TaskState:
+    """Return the terminal state of a killed task. A shutdown gives the same state as a reboot."""
+    has_failed = reason in FAILURE_REASONS or reason is TaskReason.AGENT_RESTARTED
+    return TaskState.FAILED if has_failed else TaskState.KILLED
+
+
 def kill_together(state: State, commands: Iterable[AcceptKill], now_ns: int) -> Decided:
     """Kill live tasks and the group members that end with them. Each task is killed once."""
     kills = {command.kill.launch: command for command in commands}
@@ -97,8 +109,9 @@ def kills_after(state: State, record: TaskRecord, status: TaskStatus) -> Iterabl
     has_finished = status.state is TaskState.FINISHED
     text = f"task {status.task_id} of its group has {'finished' if has_finished else 'ended'}"
     text += f": {status.message}" if status.message and not has_finished else ""
+    is_interrupted = status.reason is TaskReason.AGENT_RESTARTED
     return [
-        kill_of(other, TaskReason.GROUP_ENDED, text)
+        kill_of(other, status.reason if is_interrupted else TaskReason.GROUP_ENDED, text)
         for other in groups.dependents_of(state, record, has_finished=has_finished)
         if not other.kill
     ]
@@ -133,8 +146,7 @@ def _kill(
 ) -> None:
     kill = command.kill
     record = state.tasks[kill.launch]
-    grace_ns = kill.grace_ns or record.description.kill_grace_ns or state.grace_ns
-    grace_ns = max(0, min(grace_ns, GRACE_NS_MAX))
+    grace_ns = grace_of(state, record.description, kill.grace_ns)
     if record.kill and record.kill.deadline_ns <= now_ns + grace_ns:
         return  # The earlier kill has the same or an earlier deadline, and the tick retries it.
     if not groups.is_complete(state, record.launch_message):  # Its container was never requested.

@@ -33,6 +33,7 @@ from agent.core.executors import (
     SubscriptionDeadlineSet,
 )
 from agent.core.health_checks import CheckCompleted, CheckStatesChanged
+from agent.core.host_shutdown import ShutDownHost, decide_shutdown
 from agent.core.kills import AcceptKill, KillAll, LimitExceeded, PropagateExits
 from agent.core.recovery import JoinCluster, KillExcessTasks, NameAgent, Recover
 from agent.core.resizes import AcceptResize, ContainerResized
@@ -70,6 +71,7 @@ Command = (
     | AcceptLaunch
     | AcceptKill
     | KillAll
+    | ShutDownHost
     | KillExcessTasks
     | LimitExceeded
     | PropagateExits
@@ -121,6 +123,8 @@ def decide(state: State, command: Command, now_ns: int) -> Outcome:
             return recovery.decide_kill_excess(state, command, now_ns)
         case KillAll():
             return kills.decide_kill_all(state, now_ns)
+        case ShutDownHost():
+            return decide_shutdown(state, now_ns)
         case SetMasterConnected():
             return deadlines.decide_master_connected(state, command, now_ns)
         case PropagateExits():

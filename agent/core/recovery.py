@@ -1,6 +1,6 @@
 """Startup decisions: the agent's identity, container recovery and reduced resources."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from agent.core import groups
 from agent.core.effects import Effect, KillContainer, StartContainer
@@ -19,6 +19,8 @@ from agent.core.volumes import unfinished
 from protocol.messages.values import TaskReason, TaskState
 from protocol.resources import Resources, format_resources, sum_resources
 from protocol.support.decision import Decision, Refused
+
+SHUTDOWN_SIGNALS = (9, 15)  # SIGKILL and SIGTERM
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,8 +78,8 @@ def decide_recover(state: State, command: Recover, now_ns: int) -> Outcome:
             effects.append(destroy(record))
             continue
         finding = found.get(record.launch)
-        if not is_same_boot and not _is_seen_end(finding):
-            finding = None  # No process survives a reboot.
+        if not is_same_boot:
+            finding = _end_before_reboot(finding)
         changed, wanted = _recover_task(state, record, finding, is_same_boot, now_ns)
         events += changed
         effects += wanted
@@ -85,9 +87,14 @@ def decide_recover(state: State, command: Recover, now_ns: int) -> Outcome:
     return Decision(events=tuple(events), effects=tuple(effects))
 
 
-def _is_seen_end(finding: ContainerStarted | ContainerEnded | None) -> bool:
-    """Return whether an exit status was recorded. It remains valid after a reboot."""
-    return isinstance(finding, ContainerEnded) and not finding.is_lost
+def _end_before_reboot(finding: ContainerStarted | ContainerEnded | None) -> ContainerEnded | None:
+    """Return the recorded exit, if any. It remains valid after a reboot, which ends all processes.
+
+    A supervisor of release 0.2.0 or earlier does not record a shutdown, only the fatal signal.
+    """
+    if not isinstance(finding, ContainerEnded) or finding.is_lost:
+        return None
+    return replace(finding, is_interrupted=True) if finding.signal in SHUTDOWN_SIGNALS else finding
 
 
 def _recover_task(

@@ -16,7 +16,7 @@ from agent.core.events import (
     TaskAccepted,
     TaskForgotten,
 )
-from agent.core.kills import FAILURE_REASONS, destroy, kill_each, kills_after, kills_of_waiting
+from agent.core.kills import destroy, kill_each, kills_after, kills_of_waiting, state_after_kill
 from agent.core.state import TASKS_MAX, Reason, State, TaskRecord
 from agent.core.status_updates import Decided, Outcome, find_live, next_status, plan_retry
 from agent.core.volumes import validate_volume_mounts
@@ -43,6 +43,7 @@ class AcceptLaunch:
     """The master requests that a task run on this agent."""
 
     launch: Launch
+    is_host_stopping: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,7 +66,10 @@ class LaunchFailed:
 
 @dataclass(frozen=True, slots=True)
 class ContainerEnded:
-    """A container exited. `is_lost` means that its exit status is unknown."""
+    """A container exited. `is_lost` means that its exit status is unknown.
+
+    `is_interrupted` means that the host's init system stopped it, so no exit code means success.
+    """
 
     launch: int
     exit_code: int = 0
@@ -74,6 +78,7 @@ class ContainerEnded:
     is_lost: bool = False
     message: str = ""
     totals: TaskTotals = TASK_TOTALS_UNSET
+    is_interrupted: bool = False
 
 
 def decide_launch(state: State, command: AcceptLaunch, now_ns: int) -> Outcome:
@@ -93,6 +98,8 @@ def decide_launch(state: State, command: AcceptLaunch, now_ns: int) -> Outcome:
         return _reject(
             state, launch, TaskState.DROPPED, "the launch has already ended on this agent"
         )
+    if command.is_host_stopping:
+        return _reject(state, launch, TaskState.DROPPED, "the host is shutting down")
     if launch.launch < 1 or len(state.tasks) >= TASKS_MAX:
         return _reject(state, launch, TaskState.DROPPED, f"the agent has {TASKS_MAX} tasks")
     if live := state.live.get(task_key(launch.framework_id, launch.description.task_id)):
@@ -179,10 +186,13 @@ def ended_status(record: TaskRecord, ended: ContainerEnded, now_ns: int) -> Task
     text = ended.message or _exit_text(ended)
     if record.kill:
         reason = record.kill.reason
-        kind = TaskState.FAILED if reason in FAILURE_REASONS else TaskState.KILLED
+        kind = state_after_kill(reason)
         text = "; ".join(filter(None, (record.kill.text, text)))
     elif ended.is_out_of_memory:
         kind, reason = TaskState.FAILED, TaskReason.MEMORY_LIMIT
+    elif ended.is_interrupted:
+        kind, reason = TaskState.FAILED, TaskReason.AGENT_RESTARTED
+        text = "; ".join(filter(None, ("the host shut down or stopped the supervisor", text)))
     elif ended.is_lost:
         kind, reason = TaskState.FAILED, TaskReason.SUPERVISOR_LOST
     elif ended.exit_code == 0 and ended.signal == 0:

@@ -53,6 +53,7 @@ class Handlers:
         self._session = session
         self._registration = registration
         self._registrations = 0
+        self.is_host_stopping: Callable[[], bool] = lambda: False
         self.on_framework_message: Callable[[int, bytes], None] = lambda executor, content: None
         self.on_registered: Callable[[], None] = lambda: None
         self.on_usage_counted: Callable[[int], None] = lambda number: None
@@ -92,7 +93,8 @@ class Handlers:
         match message:
             case LaunchTasks(launches):
                 for launch in launches:
-                    self._submit(AcceptLaunch(launch), size_bytes // len(launches))
+                    command = AcceptLaunch(launch, self.is_host_stopping())
+                    self._submit(command, size_bytes // len(launches))
             case KillTasks(kills):
                 for kill in kills:
                     self._submit(AcceptKill(kill))

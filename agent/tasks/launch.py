@@ -19,6 +19,7 @@ from agent.containerizer.network.network import Network, NetworkConfig
 from agent.containerizer.supervisor.console import INPUT, TERMINAL
 from agent.containerizer.supervisor.log_trim import HOLE_BYTES
 from agent.core.executor_tasks import total_resources
+from agent.core.kills import grace_of
 from agent.core.state import State, TaskRecord
 from agent.core.tasks import ContainerEnded, ContainerStarted, LaunchFailed
 from agent.disk.enforcer import DiskEnforcer
@@ -278,6 +279,7 @@ class TaskStarter:
             hidden=self.provisioner.masked.secrets(),
             changes=changes,
             agent_host=host,
+            grace_s=grace_of(state, launch.description) / 1e9,
         )
 
     def explain_failure(self, record: TaskRecord) -> str:
@@ -384,4 +386,5 @@ def ended_of(launch: int, found: Exited) -> ContainerEnded:
         is_lost=found.was_lost,
         message=found.message,
         totals=totals,
+        is_interrupted=found.was_interrupted,
     )

@@ -3,12 +3,16 @@
 import asyncio
 import os
 import socket
+import subprocess
 from collections.abc import Callable, MutableMapping
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
-from functools import cache
+from functools import cache, partial
 from typing import NamedTuple
 
 STATUS_INTERVAL_S = 1.0
+SYSTEMD_DIRECTORY = "/run/systemd/system"  # It exists only while systemd is running.
+QUERY_S_MAX = 10.0  # systemd answers at once, unless the host is overloaded.
 
 
 class ServiceManager(NamedTuple):
@@ -45,6 +49,19 @@ def find_service_manager() -> ServiceManager:
     return take_from(os.environ)
 
 
+async def is_host_stopping() -> bool:
+    """Return whether systemd is shutting the host down. Without an answer, it is not."""
+    if not os.path.isdir(SYSTEMD_DIRECTORY):
+        return False
+    command = ("systemctl", "is-system-running")
+    query = partial(subprocess.run, command, capture_output=True, timeout=QUERY_S_MAX)
+    # The default executor's threads may all be blocked, for example on a slow server.
+    with ThreadPoolExecutor(1) as thread, suppress(OSError, subprocess.TimeoutExpired):
+        done = await asyncio.get_running_loop().run_in_executor(thread, query)
+        return done.stdout.strip() == b"stopping"
+    return False
+
+
 class ServiceNotifier:
     """Reports the start, the readiness and the shutdown of a daemon.
 
@@ -66,6 +83,10 @@ class ServiceNotifier:
         """Report that the daemon has started, and keep its status current."""
         if self._manager.address:
             self._report()
+
+    def extend_timeout(self, duration_s: float) -> None:
+        """Ask for at least this much time, from now, before the daemon is killed."""
+        self._manager.notify(f"EXTEND_TIMEOUT_USEC={int(duration_s * 1e6)}")
 
     def stop(self) -> None:
         """Report that the daemon is shutting down."""

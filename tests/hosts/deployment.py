@@ -1,11 +1,16 @@
 """Deploy a cluster on a test bed with the commands of the deployment page."""
 
+import json
 import re
+from functools import partial
 
+from tests.hosts.host import wait_until
 from tests.hosts.software import ROOT
 
 PAGE = ROOT / "docs/operations/deploy.md"
 MASTERS_MAX = 3
+POLL = "curl -fs --retry 120 --retry-delay 1 --retry-all-errors"
+SCHEDULERS = ("service", "cron", "batch")
 
 
 def page_commands(heading):
@@ -41,4 +46,27 @@ def deploy(bed):
 
 def wait_for_agent(host):
     """Wait until the host's agent has recovered its tasks and is registered."""
-    host.run("curl -fs --retry 120 --retry-delay 1 --retry-all-errors http://127.0.0.1:9710/ready")
+    host.run(f"{POLL} http://127.0.0.1:9710/ready")
+
+
+def wait_for_master(host):
+    """Wait until the host's master leads or has caught up with the leader."""
+    host.run(f"{POLL} http://127.0.0.1:9700/ready")
+
+
+def start_schedulers(bed):
+    """Run the services, cron and batch schedulers as units beside the masters, after `deploy`."""
+    bed.client.run(page_variables(bed.servers[:MASTERS_MAX]) + page_commands("Run the schedulers"))
+    wait_for_schedulers(bed)
+
+
+def wait_for_schedulers(bed):
+    """Wait until each scheduler has a leader that serves requests."""
+    for scheduler in SCHEDULERS:
+        listing = partial(bed.client.attempt, f"quorate {scheduler} list")
+        wait_until(lambda listing=listing: listing().returncode == 0, f"the {scheduler} scheduler")
+
+
+def query(bed, command):
+    """Run `quorate COMMAND` on the client, and return its JSON output."""
+    return json.loads(bed.client.run(f"quorate {command} -o json"))

@@ -20,7 +20,7 @@ from agent.cgroups.hierarchy import Counters, Hierarchy
 from agent.cgroups.mounts import restore_hierarchy
 from agent.containerizer import runtime_dir
 from agent.containerizer.cgroup_setup import decode_cgroup_paths
-from agent.containerizer.grace_period import STOPPING, find_task_processes
+from agent.containerizer.grace_period import KILLING, STOPPING, find_task_processes
 from agent.containerizer.linux.namespaces import (
     CLONE_NEWPID,
     block_all_signals,
@@ -76,7 +76,7 @@ class ChildLostError(Exception):
 
 
 class Supervisor:
-    """Runs one container. All signals stay blocked, and SIGTERM means "kill the container"."""
+    """Runs one container. All signals stay blocked; see `grace_period` for their meanings."""
 
     def __init__(self, state: LauncherState) -> None:
         """Create a supervisor that has no container yet."""
@@ -87,6 +87,8 @@ class Supervisor:
         self._control: socket.socket | None = None
         self._console: Console | None = None
         self._forwarder: LogForwarder | None = None
+        self._is_interrupted = False  # Whether the host's init system has sent SIGTERM.
+        self._kill_at_s: float | None = None  # The end of the grace period after that SIGTERM.
 
     def prepare(self, launcher: socket.socket, *, is_namespaced: bool) -> None:
         """Fork init and the child that will become the task, before a launch is requested.
@@ -201,7 +203,7 @@ class Supervisor:
     def _wait_for_exit(self) -> tuple[int, resource.struct_rusage]:
         """Return the task's wait status and usage. Keep a log forwarder running until then.
 
-        During the grace period of a kill, also wait for the other processes of the container.
+        During a grace period, also wait for the other processes of the container.
         """
         forwarder = self._forwarder
         start_at_s = time.monotonic() + FORWARDER_DELAY_S if forwarder else None
@@ -214,7 +216,10 @@ class Supervisor:
                 return ended
             if pid == self._task and ended is None:
                 ended = status, usage
-                if STOPPING not in signal.sigpending():
+                pending = signal.sigpending()
+                if signal.SIGTERM in pending and KILLING not in pending:
+                    self._interrupt()  # The task reacted to the shutdown before this process did.
+                if STOPPING not in pending and not self._is_interrupted:
                     return ended
             elif pid == 0:
                 if ended and not self._has_processes():
@@ -225,7 +230,7 @@ class Supervisor:
                 if ended:  # Init reaps the orphans, so their exits send no SIGCHLD here.
                     wake_at_s = time.monotonic() + pause_s
                     pause_s = min(2 * pause_s, STOPPING_POLL_S_MAX)
-                if _wait_for_signal(wake_at_s) == signal.SIGTERM:
+                if self._wait_for_kill(wake_at_s):
                     if ended:
                         return ended
                     self._kill_container()
@@ -235,6 +240,24 @@ class Supervisor:
                 forwarder.pid = 0
                 if status:  # It was killed. Status 0 means that the task closed its output.
                     start_at_s = time.monotonic()
+
+    def _wait_for_kill(self, wake_at_s: float | None) -> bool:
+        """Wait for a signal or a deadline. Return whether the container must be killed now."""
+        deadlines = [each for each in (wake_at_s, self._kill_at_s) if each is not None]
+        if _wait_for_signal(min(deadlines, default=None)) == signal.SIGTERM:
+            if KILLING in signal.sigpending():
+                return True
+            self._interrupt()
+        if self._kill_at_s is None or time.monotonic() < self._kill_at_s:
+            return False
+        self._kill_at_s = None
+        return True
+
+    def _interrupt(self) -> None:
+        """Start the grace period of a shutdown. The init system signals the task itself."""
+        if not self._is_interrupted:
+            self._is_interrupted = True
+            self._kill_at_s = time.monotonic() + runtime_dir.read_grace(self._directory)
 
     def _has_processes(self) -> bool:
         """Return whether a process of the task is still running."""
@@ -284,6 +307,7 @@ class Supervisor:
             cpu_ns=counters.cpu_ns or int((usage.ru_utime + usage.ru_stime) * 1e9),
             memory_peak_bytes=counters.memory_peak_bytes or usage.ru_maxrss * 1024,
             oom_kills=counters.oom_kills,
+            is_interrupted=self._is_interrupted,
         )
         self._write_exit(record)
 

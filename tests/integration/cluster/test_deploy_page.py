@@ -19,7 +19,8 @@ def machines(tmp_path_factory):
     tools = ("curl", "useradd", "nsenter", "unshare", "ip")
     if missing := [name for name in tools if not shutil.which(name, path="/usr/sbin:/usr/bin")]:
         pytest.skip(f"needs {', '.join(missing)}")
-    blocks = re.findall(r"```sh\n(.*?)```", PAGE.read_text(), re.DOTALL)
+    installation = PAGE.read_text().partition("## Run the schedulers")[0]
+    blocks = re.findall(r"```sh\n(.*?)```", installation, re.DOTALL)
     # The machines have no network to install from, so /opt/quorate runs this source tree.
     offline = [block for block in blocks if "pip install" not in block]
     assert len(offline) == len(blocks) - 1

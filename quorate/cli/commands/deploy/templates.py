@@ -28,6 +28,11 @@ PrivateTmp=yes
 NoNewPrivileges=yes
 UMask=0077
 """
+_AGENT_ORDER = f"""\
+# When the host shuts down, the agent stops its tasks and reports their ends. These units keep
+# running until it has finished. Add any others that the tasks need.
+After=remote-fs.target nss-lookup.target dbus.service {MASTER_UNIT}
+"""
 _AGENT_CGROUPS = """\
 # Tasks outlive the agent, and a restarted agent adopts them. Do not add sandboxing options such as
 # PrivateTmp= or ProtectSystem=, because tasks would inherit them.
@@ -124,16 +129,18 @@ def master_unit(plan: Plan, address: str) -> str:
 
 def agent_unit(plan: Plan) -> str:
     """Return the systemd unit of an agent."""
-    return _unit("agent", plan.program, plan.config_dir() / AGENT_CONFIG, _AGENT_CGROUPS)
+    return _unit(
+        "agent", plan.program, plan.config_dir() / AGENT_CONFIG, _AGENT_CGROUPS, _AGENT_ORDER
+    )
 
 
-def _unit(daemon: str, program: str, config: Path, options: str) -> str:
+def _unit(daemon: str, program: str, config: Path, options: str, order: str = "") -> str:
     return f"""\
 [Unit]
 Description=Quorate {daemon}
 Wants=network-online.target
 After=network-online.target time-sync.target
-StartLimitIntervalSec=0
+{order}StartLimitIntervalSec=0
 
 [Service]
 Type=notify
