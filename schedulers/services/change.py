@@ -14,9 +14,6 @@ from schedulers.services.definitions.pod import Pod
 from schedulers.services.errors import Invalid
 from schedulers.services.records import Service
 
-# Planning blocks the event loop, which must renew the scheduler's lease in time.
-DEFINITIONS_MAX = 1000
-
 
 @dataclass(slots=True)
 class Change:
@@ -26,6 +23,7 @@ class Change:
     groups: dict[str, tuple[str, ...] | None] = field(default_factory=dict)  # their dependencies
     restarts: frozenset[str] = frozenset()  # services to restart even if nothing has changed
     paths: dict[str, str] = field(default_factory=dict)  # the place of each id in the request
+    role: str = ""  # The role that its groups count against. Empty: the scheduler's first role.
 
 
 def define(catalog: Catalog, tree: GroupTree) -> Change:
@@ -33,8 +31,6 @@ def define(catalog: Catalog, tree: GroupTree) -> Change:
 
     An empty list of pods deletes none, because Marathon's clients send one for any group.
     """
-    if len(tree.services) > DEFINITIONS_MAX:
-        raise Invalid("/", f"one request may define at most {DEFINITIONS_MAX} apps and pods")
     change = Change(dict(tree.services), paths=tree.paths)
     kept = {each for member in tree.paths for each in (member, *ids.ancestors(member))}
     for group_id, group in tree.groups.items():
@@ -73,6 +69,11 @@ def scaled(definition: App | Pod, instances: int) -> App | Pod:
     if isinstance(definition, App):
         return replace(definition, instances=instances)
     return replace(definition, scaling=replace(definition.scaling, instances=instances))
+
+
+def is_scaled_down(old: App | Pod, new: App | Pod) -> bool:
+    """Return whether the definitions differ only in that the new one has fewer instances."""
+    return new.instances < old.instances and scaled(old, new.instances) == new
 
 
 def scale_group(catalog: Catalog, group_id: str, factor: float) -> Change:

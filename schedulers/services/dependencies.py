@@ -14,6 +14,8 @@ from schedulers.services.errors import Invalid
 # for all members of a group.
 Node = tuple[Literal["service", "start", "end"], str]
 
+EDGES_MAX = 40_000  # that one change may reach. Following them blocks the event loop.
+
 
 class DependencyGraph:
     """The dependencies that hold once `change` is applied to the catalog."""
@@ -28,13 +30,19 @@ class DependencyGraph:
 
     def layers(self, changed: Collection[str]) -> list[list[str]]:
         """Split `changed` into layers that depend only on earlier ones. Raises: Invalid."""
+        if len(changed) <= 1 and not self._changes_dependencies():
+            return [list(changed)] if changed else []
         queue: list[Node] = [("service", each) for each in changed]
         queue += [("start", each) for each in self._change.groups]
         edges: dict[Node, list[Node]] = {}
+        count = 0
         while queue:
             if (node := queue.pop()) not in edges:
                 edges[node] = self._predecessors(node)
                 queue += edges[node]
+                if (count := count + len(edges[node])) > EDGES_MAX:
+                    reason = f"the change has more than {EDGES_MAX} direct and indirect ones"
+                    raise Invalid("/dependencies", f"{reason}; remove some, or split the request")
         try:
             order = list(graphlib.TopologicalSorter(edges).static_order())
         except graphlib.CycleError as error:
@@ -74,6 +82,16 @@ class DependencyGraph:
         if member in self._change.groups:
             return self._change.groups[member] is not None
         return member in self._catalog.groups
+
+    def _changes_dependencies(self) -> bool:
+        """Return whether the change adds an edge, and so could close a cycle."""
+        stored = self._catalog.services
+        return any(each is not None for each in self._change.groups.values()) or any(
+            (old := stored.get(service_id)) is None
+            or (old.app is not None and self._of_service(service_id) != old.app.dependencies)
+            for service_id, given in self._change.services.items()
+            if given is not None
+        )
 
     def _predecessors(self, node: Node) -> list[Node]:
         kind, name = node

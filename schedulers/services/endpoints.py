@@ -1,11 +1,11 @@
 """The addresses of available instances, for service discovery."""
 
 import asyncio
-from collections.abc import Sequence
 from dataclasses import dataclass
 
 from schedulers.sdk import Instance, Instances
 from schedulers.services.catalog import Catalog
+from schedulers.services.claims import name_claim, port_claim
 from schedulers.services.planning import translate
 
 
@@ -28,17 +28,19 @@ class Endpoint:
     index: int
     name: str  # Empty if the port has no name.
     protocol: str  # tcp, udp or udp,tcp
-    service_port: int  # 0 if there is none, as for a pod.
+    service_port: int  # 0 if there is none, as for a pod, or if another app owns it.
     labels: dict[str, str]  # The service's labels, overridden by the port's.
     backends: tuple[Backend, ...]
+    has_dns_name: bool = True  # False if another workload owns the name.
+    conflicts: tuple[str, ...] = ()  # Why its service port or its name is not published.
 
 
 class Endpoints:
     """A cache that is rebuilt only for the services that changed. `revision` counts the changes."""
 
-    def __init__(self, catalog: Catalog, instances: Instances, roles: Sequence[str]) -> None:
+    def __init__(self, catalog: Catalog, instances: Instances) -> None:
         self.revision = 0  # It starts again with each term as leader.
-        self._catalog, self._instances, self._roles = catalog, instances, roles
+        self._catalog, self._instances = catalog, instances
         self._cache: dict[str, tuple[Endpoint, ...]] = {}
         self._changed = asyncio.Event()
 
@@ -73,10 +75,12 @@ class Endpoints:
 
     def _build(self, service_id: str) -> tuple[Endpoint, ...]:
         definition = self._catalog.services[service_id].definition
-        blueprint = translate(definition, self._roles)
+        blueprint = translate(definition, self._catalog.roles.implicit)
         group = sorted(self._instances.in_group(service_id), key=lambda each: each.name)
         launches = [(each.name, each.launch) for each in group if each.is_available and each.launch]
         names = {port.name for port in blueprint.spec.ports}
+        claims = self._catalog.claims
+        name_conflict = claims.conflict(name_claim(service_id), service_id)
         endpoints = []
         for index, port in enumerate(blueprint.ports):
             backends = tuple(
@@ -88,10 +92,18 @@ class Endpoints:
                     )
                 )
             )
-            labels = definition.labels | port.labels
+            port_conflict = claims.conflict(port_claim(port.service_port), service_id)
             endpoints.append(
                 Endpoint(
-                    service_id, index, port.name, port.protocol, port.service_port, labels, backends
+                    service_id,
+                    index,
+                    port.name,
+                    port.protocol,
+                    0 if port_conflict else port.service_port,
+                    definition.labels | port.labels,
+                    backends,
+                    not name_conflict,
+                    tuple(filter(None, (port_conflict, name_conflict))),
                 )
             )
         return tuple(endpoints)

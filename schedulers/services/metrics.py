@@ -9,7 +9,7 @@ from schedulers.services.scheduler import ServicesScheduler
 def samples(scheduler: ServicesScheduler) -> Iterator[families.Sample]:
     """Yield the samples. Counters start at zero with each term as leader."""
     for service_id, service in scheduler.catalog.services.items():
-        labels = (service.role(scheduler.term.framework.roles), service_id)
+        labels = (scheduler.catalog.role_of(service), service_id)
         group = scheduler.instances.in_group(service_id)
         counts = {
             "wanted": service.definition.instances,
@@ -21,7 +21,7 @@ def samples(scheduler: ServicesScheduler) -> Iterator[families.Sample]:
         yield families.FAILURES, labels, scheduler.failure_counts[service_id]
     for set_id, stateful in scheduler.stateful.records.items():
         labels, states = (
-            (stateful.role(scheduler.stateful.roles), set_id),
+            (scheduler.stateful.role_of(stateful), set_id),
             scheduler.stateful.states(stateful),
         )
         active = states[: stateful.definition.instances]

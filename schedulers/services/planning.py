@@ -1,7 +1,8 @@
 """Validate a change and turn it into the steps of a deployment. Nothing here changes any state."""
 
 import dataclasses
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 
 from msgspec.structs import replace
@@ -9,20 +10,21 @@ from msgspec.structs import replace
 from schedulers.sdk import InstanceSpec, ReplicaSets
 from schedulers.sdk.validation import checked_spec
 from schedulers.services.catalog import Catalog
-from schedulers.services.change import Change, scaled
+from schedulers.services.change import Change, is_scaled_down, scaled
+from schedulers.services.claims import NameCheck, name_claims
 from schedulers.services.definitions import ids
 from schedulers.services.definitions.app import App
 from schedulers.services.definitions.pod import Pod
 from schedulers.services.dependencies import DependencyGraph
+from schedulers.services.effort import check_effort, count_ports
 from schedulers.services.errors import Conflict, Invalid, located
+from schedulers.services.limits import check_published_labels, check_totals
 from schedulers.services.records import Action, ActionKind, Group, Service
 from schedulers.services.service_ports import ServicePorts
 from schedulers.services.translation.app import translate_app
 from schedulers.services.translation.blueprint import Blueprint
 from schedulers.services.translation.labels import read_extensions
 from schedulers.services.translation.pod import translate_pod
-
-TOTAL_INSTANCES_MAX = 25_000  # The state of this many fits in the scheduler's space in the log.
 
 
 @dataclass(slots=True)
@@ -53,60 +55,72 @@ def _check_spec(spec: InstanceSpec) -> None:
         raise Invalid("", str(error)) from None
 
 
-def translate(definition: App | Pod, roles: Sequence[str]) -> Blueprint:
+def translate(definition: App | Pod, implicit_role: str) -> Blueprint:
     """Return the blueprint of an app or a pod. Raises: Invalid."""
     if isinstance(definition, App):
-        return translate_app(definition, roles)
-    return translate_pod(definition, roles)
+        return translate_app(definition, implicit_role)
+    return translate_pod(definition, implicit_role)
 
 
 class Planner:
     """Plans against the catalog and the replica sets."""
 
     def __init__(self, catalog: Catalog, sets: ReplicaSets) -> None:
-        self._catalog, self._sets, self._roles = catalog, sets, [catalog.roles.implicit]
+        self._catalog, self._sets, self._roles = catalog, sets, catalog.roles
+        self._starting: Plan | None = None
+
+    @contextmanager
+    def starting(self, plan: Plan) -> Iterator[None]:
+        """Let `blueprint_of` reuse the translations of a plan while its deployment starts."""
+        self._starting = plan
+        try:
+            yield
+        finally:
+            self._starting = None
 
     def blueprint_of(self, service: Service) -> Blueprint:
         """Return the blueprint with which to apply a stored service to its replica set."""
-        blueprint = translate(service.definition, self._roles)
+        if (plan := self._starting) and plan.services.get(service.id) is service:
+            blueprint = plan.blueprints[service.id]
+        else:
+            blueprint = translate(service.definition, self._roles.implicit)
         current = self._sets.get(service.id)
         running = self._sets.spec_of(service.id) if current and not current.is_removed else None
         if running is not None and running.volumes != blueprint.spec.volumes:
             running = None  # It belongs to a deleted service, and is about to be removed.
-        return dataclasses.replace(
-            blueprint, spec=self._catalog.roles.for_sdk(blueprint.spec, running)
-        )
+        return dataclasses.replace(blueprint, spec=self._roles.for_sdk(blueprint.spec, running))
 
     def plan(self, change: Change, version: str) -> Plan:
         """Return the plan for a requested change. Raises: Invalid, Conflict."""
-        plan, graph = Plan(version), DependencyGraph(self._catalog, change)
+        catalog, plan = self._catalog, Plan(version)
+        check_effort(catalog.services, change.services, len(change.groups))
+        graph = DependencyGraph(catalog, change)
         _check_ids(change, graph)
-        ports = ServicePorts(self._catalog, change)
+        ports = ServicePorts(catalog, change)
+        deleted = {each for each, given in change.services.items() if given is None}
+        names = NameCheck(catalog.claims, deleted)
         for service_id, given in change.services.items():
-            old = self._catalog.services.get(service_id)
+            old = catalog.services.get(service_id)
             if given is None:
                 if old is not None:
                     plan.services[service_id] = None
                 continue
             with located(change.paths.get(service_id, ""), service_id):
-                definition = ports.assign(given) if isinstance(given, App) else given
-                is_restart = service_id in change.restarts
-                is_same = old is not None and old.definition == definition
-                if is_restart or not is_same or self._is_interrupted(service_id):
-                    blueprint = plan.blueprints[service_id] = translate(definition, self._roles)
-                    self._catalog.roles.require_current(self._catalog.roles.of(definition))
-                    _check_spec(blueprint.spec)
-                    new = self._next(old, definition, blueprint, version, is_restart=is_restart)
-                    plan.services[service_id] = new
+                in_role = self._roles.assign(given, old.definition if old else None)
+                definition = ports.assign(in_role) if isinstance(in_role, App) else in_role
+                names.require_free(service_id, self._roles.of(definition), name_claims(definition))
+                self._add(plan, old, definition, is_restart=service_id in change.restarts)
         for group_id, dependencies in change.groups.items():
-            stored = self._catalog.groups.get(group_id)
+            stored = catalog.groups.get(group_id)
             if dependencies != (stored.dependencies if stored else None):
+                # Dependencies can be large, so they count against the role that sets them.
+                role = change.role or self._roles.current[0]
                 plan.groups[group_id] = (
-                    None if dependencies is None else Group(version, dependencies)
+                    None if dependencies is None else Group(version, dependencies, role)
                 )
-        self._check_total(plan)
+        check_totals(catalog, plan.services, plan.groups)
         plan.steps = self._steps(plan, graph.layers(_deployed(plan)))
-        plan.warnings = graph.warnings()
+        plan.warnings = graph.warnings() + ports.warnings
         return plan
 
     def plan_return(
@@ -130,6 +144,26 @@ class Planner:
         plan.steps = self._steps(plan, layers)
         return plan
 
+    def _add(
+        self, plan: Plan, old: Service | None, definition: App | Pod, *, is_restart: bool
+    ) -> None:
+        """Add a service to the plan, unless its definition is deployed already."""
+        is_same = old is not None and old.definition == definition
+        if is_same and not is_restart and not self._is_interrupted(definition.id):
+            return
+        blueprint = plan.blueprints[definition.id] = translate(definition, self._roles.implicit)
+        if is_restart or old is None or not is_scaled_down(old.definition, definition):
+            self._roles.require_current(self._roles.of(definition))
+        if (
+            old is None
+            or old.definition.labels != definition.labels
+            or count_ports(definition) > count_ports(old.definition)
+        ):
+            check_published_labels(definition)
+        _check_spec(blueprint.spec)
+        new = self._next(old, definition, blueprint, plan.version, is_restart=is_restart)
+        plan.services[definition.id] = new
+
     def _next(
         self,
         old: Service | None,
@@ -146,16 +180,22 @@ class Planner:
             kind = "an app" if old.app else "a pod"
             raise Conflict(f"{old.id} is {kind}; delete it first, or choose another id")
         kept = (
-            translate(old.definition, self._roles).spec.volumes
+            translate(old.definition, self._roles.implicit).spec.volumes
             if old.definition.has_volumes
             else ()
         )
         if kept != blueprint.spec.volumes:
             reason = "persistent volumes cannot change; delete the service, or choose another id"
             raise Invalid("/container/volumes" if app else "/volumes", reason)
+        if kept and self._roles.of(definition) != (role := self._catalog.role_of(old)):
+            reason = f"its volumes are reserved for the role {role}; keep it, or choose another id"
+            raise Invalid("/role", reason)
         is_scaling = not is_restart and scaled(old.definition, definition.instances) == definition
         same = (each for each in self._recent(old) if self._runs(each, blueprint))
-        revision = version if is_restart else next((each.revision for each in same), version)
+        if is_scaling:
+            revision = old.revision
+        else:
+            revision = version if is_restart else next((each.revision for each in same), version)
         configured = old.configured if is_scaling else version
         return Service(version, revision, old.created, version, configured, app, pod)
 
@@ -170,21 +210,12 @@ class Planner:
                 return
 
     def _runs(self, service: Service, blueprint: Blueprint) -> bool:
-        return translate(service.definition, self._roles).runs_same_tasks(blueprint)
+        return translate(service.definition, self._roles.implicit).runs_same_tasks(blueprint)
 
     def _is_interrupted(self, service_id: str) -> bool:
         """Return whether the service's last update was given up."""
         replica_set = self._sets.get(service_id)
         return replica_set is not None and replica_set.state in ("paused", "failed")
-
-    def _check_total(self, plan: Plan) -> None:
-        growth = sum(
-            _instances(new) - _instances(self._catalog.services.get(service_id))
-            for service_id, new in plan.services.items()
-        )
-        if growth > 0 and self._catalog.instance_count + growth > TOTAL_INSTANCES_MAX:
-            reason = f"one scheduler runs at most {TOTAL_INSTANCES_MAX} instances; start another"
-            raise Invalid("/instances", f"{reason} one under its own --name")
 
     def _steps(self, plan: Plan, layers: list[list[str]]) -> tuple[tuple[Action, ...], ...]:
         """Stop first, to free resources; but delete volumes last, when no rollback can follow."""

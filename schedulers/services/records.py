@@ -1,6 +1,5 @@
 """The stored state of the services scheduler. A field is never renamed; a new one has a default."""
 
-from collections.abc import Sequence
 from datetime import UTC, datetime
 from typing import Literal
 
@@ -38,17 +37,14 @@ class Service(Record, frozen=True):
         """The id, which also names the replica set."""
         return self.definition.id
 
-    def role(self, roles: Sequence[str]) -> str:
-        """Return the role in which a scheduler with these roles runs the service."""
-        named = self.definition.role
-        return named if named and named != "*" else roles[0]
-
 
 class Group(Record, frozen=True):
     """A group. Its members are the services and groups whose ids start with its own."""
 
     version: str
     dependencies: tuple[str, ...] = ()
+    role: str = ""  # The role against whose room it counts. Empty: the implicit role.
+    is_implied: bool = False  # Only the id of a member created it.
 
 
 class Action(Record, frozen=True):

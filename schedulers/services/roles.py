@@ -25,7 +25,11 @@ class Roles:
 
     def of(self, definition: App | Pod) -> str:
         """Return the role of a stored definition."""
-        return _named(definition) or self.implicit
+        return self.resolve(definition.role)
+
+    def resolve(self, named: str | None) -> str:
+        """Return the role that the field `role` of a stored definition stands for."""
+        return named if named and named != "*" else self.implicit
 
     def inherited(self, old: App | Pod | None) -> str:
         """Return the role of a request that names none, for a workload that is `old` or new."""
@@ -34,7 +38,8 @@ class Roles:
     def assign(self, given: D, old: App | Pod | None) -> D:
         """Return a requested definition as it is stored, with the role that it inherits."""
         role = self.inherited(old)
-        return given if _named(given) or role == self.implicit else replace(given, role=role)
+        is_named = given.role not in (None, "", "*")
+        return given if is_named or role == self.implicit else replace(given, role=role)
 
     def require_current(self, role: str) -> None:
         """Raises: Invalid unless the scheduler gets offers in the role."""
@@ -50,7 +55,3 @@ class Roles:
         """
         is_implied = self.current[0] == self.implicit if running is None else not running.role
         return spec if spec.role or is_implied else replace(spec, role=self.implicit)
-
-
-def _named(definition: App | Pod) -> str:
-    return "" if definition.role in (None, "*") else str(definition.role)

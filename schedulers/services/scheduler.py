@@ -1,5 +1,6 @@
 """The services scheduler, which connects the catalog and the deployments to the SDK."""
 
+import math
 from collections import Counter
 from collections.abc import Sequence
 
@@ -8,6 +9,7 @@ from schedulers.sdk import DeclarativeScheduler, Instance, ReplicaSet, Term, is_
 from schedulers.services import marathon_events
 from schedulers.services.catalog import Catalog
 from schedulers.services.change import Change, scaled
+from schedulers.services.claims import service_claims
 from schedulers.services.deployments import Deployments, Moment
 from schedulers.services.endpoints import Endpoints
 from schedulers.services.errors import Conflict, Invalid
@@ -15,9 +17,11 @@ from schedulers.services.events import EventBus
 from schedulers.services.feasibility import UNCHECKED, find_obstacles
 from schedulers.services.marathon_names import state_of
 from schedulers.services.planning import Plan, Planner
-from schedulers.services.records import Deployment, TaskFailure
+from schedulers.services.records import Deployment, TaskFailure, seconds_of
 from schedulers.services.roles import Roles
 from schedulers.services.stateful.controller import StatefulSets, is_stateful
+from schedulers.services.stateful.records import set_claims
+from schedulers.services.storage import Storage
 from schedulers.services.translation.variables import describe_launch
 
 # Listing the agents costs time for each agent, so a larger cluster's list is reused for longer.
@@ -32,27 +36,44 @@ class ServicesScheduler(DeclarativeScheduler):
 
     def __init__(self, term: Term) -> None:
         super().__init__(term)
-        roles = term.framework.roles
-        self.catalog = Catalog(self.store, Roles(term))
+        self.roles = Roles(term)
+        self.catalog = Catalog(self.store, self.roles)
         self.planner = Planner(self.catalog, self.replica_sets)
         self.deployments = Deployments(term, self.catalog, self.replica_sets, self.planner)
-        self.endpoints = Endpoints(self.catalog, self.instances, roles)
+        self.storage = Storage(term, self.catalog, self.deployments)
+        self.endpoints = Endpoints(self.catalog, self.instances)
         self.events = EventBus(term)
-        self.failures = self.store.table("services.failures", TaskFailure)
-        self.stateful = StatefulSets(term, self.instances)
-        self.catalog.on_change = self.stateful.on_change = self.endpoints.invalidate
+        self.failures = self.store.table(
+            "services.failures", TaskFailure, role_of=lambda key, _: self.role_of_set(key)
+        )
+        self.stateful = StatefulSets(term, self.instances, self.catalog)
+        self._load_claims()
+        self.catalog.on_change = self._service_changed
+        self.catalog.claims.on_change = self.stateful.on_change = self.endpoints.invalidate
         self.deployments.on_progress = self._deployment_progressed
         self.failure_counts: Counter[str] = Counter()  # by service, during this term
         self.outcome_counts: Counter[str] = Counter()  # of the deployments that ended in this term
         self._listed_at = 0.0
 
+    def started(self) -> None:
+        self.storage.trim()  # An earlier release may have stored more history than now fits.
+
+    def known_roles(self) -> list[str]:
+        """Return the scheduler's roles, and then the former ones that still have records."""
+        return list(dict.fromkeys([*self.roles.current, *self.store.roles]))
+
     def roles_of(self, deployment: Deployment) -> Sequence[str]:
         """Return the roles that a deployment concerns, or all roles if it does not record them."""
-        return deployment.roles or (self.term.framework.roles if deployment.actions else ())
+        return deployment.roles or (self.known_roles() if deployment.actions else ())
 
     def role_of_instance(self, instance: Instance) -> str:
         """Return the role in which an instance runs."""
-        return self._role_of_spec(instance.spec_id)
+        return self.instances.role_of(instance.spec_id)
+
+    def role_of_set(self, service_id: str) -> str:
+        """Return the role of a service's replica set, or "" if it has none."""
+        replica_set = self.replica_sets.get(service_id)
+        return self.instances.role_of(replica_set.target.spec_id) if replica_set else ""
 
     async def refresh_agents(self) -> None:
         """Update the list of agents. Await it before building the change for `deploy`."""
@@ -80,19 +101,19 @@ class ServicesScheduler(DeclarativeScheduler):
         services from other deployments, and starts even if the cluster has no room. Pass `plan` if
         it was just made for this change.
 
-        Raises: ServiceError, in which case nothing has changed.
+        Raises: ServiceError or StoreFullError, in which case nothing has changed.
         """
         plan = plan or self.plan(change)
-        if not plan.services and not plan.groups:
-            if running := self.deployments.conflicts(change.services):
-                return self.deployments.running[running[-1]]
-        elif self.store.is_full and any(
-            each.kind == "start" for step in plan.steps for each in step
-        ):
-            raise Conflict("the scheduler's storage is full; delete services that are not needed")
+        is_repeated = not plan.services and not plan.groups
+        if is_repeated and (running := self.deployments.conflicts(change.services)):
+            return self.deployments.running[running[-1]]
         if not is_forced:
             self._require_possible(plan)
-        deployment = self.deployments.start(plan)
+        self.storage.require_for_plan(plan)
+        before = {each: self.catalog.services.get(each) for each in plan.services}
+        with self.planner.starting(plan):
+            deployment = self.deployments.start(plan)
+        self.storage.promise(deployment.id, plan, before)
         fields = {"groupId": "/", "version": plan.version}
         self.events.publish("group_change_success", fields, self.roles_of(deployment))
         return deployment
@@ -139,6 +160,8 @@ class ServicesScheduler(DeclarativeScheduler):
                 self.events.publish(*event, [self.role_of_instance(before)])
         if before is None or after is None or after.last is None or after.last is before.last:
             return
+        if self.role_of_instance(after) != self.role_of_set(after.group):
+            return  # The service has moved to another role, which must not see this failure.
         if is_failure(launch := after.last) and (status := launch.status) is not None:
             self.failure_counts[after.group] += 1
             self.failures[after.group] = TaskFailure(
@@ -157,11 +180,32 @@ class ServicesScheduler(DeclarativeScheduler):
         if after is None and before is not None:
             self.failures.pop(before.name, None)
             self.failure_counts.pop(before.name, None)
-            roles = [self._role_of_spec(before.target.spec_id)]
+            roles = [self.instances.role_of(before.target.spec_id)]
             self.events.publish("app_terminated_event", {"appId": before.name}, roles)
 
-    def _role_of_spec(self, spec_id: str) -> str:
-        return self.instances.spec_of(spec_id).role or self.term.framework.roles[0]
+    def _load_claims(self) -> None:
+        """Among the records of earlier releases, the oldest workload owns a port or a name."""
+        aged = [
+            (
+                seconds_of(each.created),
+                each.id,
+                self.catalog.role_of(each),
+                service_claims(each.definition),
+            )
+            for each in self.catalog.services.values()
+        ]
+        for each in self.stateful.records.values():
+            times = (instance.created_at for instance in self.instances.in_group(each.group))
+            role = self.stateful.role_of(each)
+            aged.append((min(times, default=math.inf), each.id, role, set_claims(each.definition)))
+        self.catalog.claims.load(each[1:] for each in sorted(aged))
+
+    def _service_changed(self, service_id: str) -> None:
+        self.endpoints.invalidate(service_id)
+        self.timers.soon("services.trim", self.storage.trim)
+        service = self.catalog.services.get(service_id)
+        if service is not None and self.catalog.role_of(service) != self.role_of_set(service_id):
+            self.failures.pop(service_id, None)  # It belongs to the id's previous role.
 
     def _require_possible(self, plan: Plan) -> None:
         if conflicts := self.deployments.conflicts(plan.services):
@@ -177,6 +221,8 @@ class ServicesScheduler(DeclarativeScheduler):
     def _deployment_progressed(self, deployment: Deployment, moment: Moment) -> None:
         if moment == "ended" and deployment.outcome:
             self.outcome_counts[deployment.outcome] += 1
+            self.storage.release(deployment.id)
+            self.timers.soon("services.trim", self.storage.trim)
         if self.events.has_subscribers:
             for event in marathon_events.deployment_events(deployment, moment):
                 self.events.publish(*event, self.roles_of(deployment))

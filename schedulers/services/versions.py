@@ -1,5 +1,7 @@
 """Look up the earlier versions of services and groups."""
 
+from msgspec.structs import replace
+
 from schedulers.services.catalog import Catalog
 from schedulers.services.definitions import ids
 from schedulers.services.errors import Invalid, Missing
@@ -10,7 +12,7 @@ def versions_of(catalog: Catalog, service_id: str) -> list[Service]:
     """Return the stored versions of a service since its creation, newest first."""
     current = catalog.services[service_id]
     earlier = (each for each in catalog.history.versions(service_id) if each >= current.created)
-    stored = (catalog.history.get(service_id, each) for each in earlier)
+    stored = (_earlier(catalog, service_id, each) for each in earlier)
     return [current, *reversed([each for each in stored if each is not None])]
 
 
@@ -18,7 +20,7 @@ def find_version(catalog: Catalog, service_id: str, version: str) -> Service:
     """Return one version of a service. Raises: Missing."""
     version = canonical_version(version)
     current = catalog.services[service_id]
-    found = current if current.version == version else catalog.history.get(service_id, version)
+    found = current if current.version == version else _earlier(catalog, service_id, version)
     if found is None or found.created != current.created:
         raise Missing(f"{service_id} has no version {version}")
     return found
@@ -46,11 +48,15 @@ def group_at(catalog: Catalog, group_id: str, version: str) -> dict[str, Service
         if current is not None and current.version <= version:
             members[service_id] = current
         elif earlier := [each for each in versions if each <= version]:
-            members[service_id] = history.get(service_id, earlier[-1])
+            members[service_id] = _earlier(catalog, service_id, earlier[-1])
+            later = versions[len(earlier) :]
+            following = history.get(service_id, later[0]) if later else current
+            if following is not None and earlier[-1] < following.configured <= version:
+                raise _trimmed(service_id, version)
         else:
             oldest = history.get(service_id, versions[0]) if versions else current
             if oldest is None or oldest.created <= version:
-                raise Missing(f"the definition of {service_id} at {version} is no longer stored")
+                raise _trimmed(service_id, version)
             members[service_id] = None
     return members
 
@@ -61,6 +67,21 @@ def canonical_version(text: str) -> str:
         return timestamp(seconds_of(text))
     except (ValueError, OverflowError, OSError):
         raise Invalid("/version", "expected a time such as 2024-05-01T12:00:00.000Z") from None
+
+
+def _earlier(catalog: Catalog, service_id: str, version: str) -> Service | None:
+    """Return a replaced version. It names its role if deploying it would give it another one."""
+    found, current = catalog.history.get(service_id, version), catalog.services.get(service_id)
+    roles = catalog.roles
+    inherited = roles.inherited(current.definition if current else None)
+    if found is None or (role := catalog.role_of(found)) == inherited:
+        return found
+    app, pod = found.app, found.pod
+    return replace(found, app=app and replace(app, role=role), pod=pod and replace(pod, role=role))
+
+
+def _trimmed(service_id: str, version: str) -> Missing:
+    return Missing(f"the definition of {service_id} at {version} is no longer stored")
 
 
 def _past_members(catalog: Catalog, group_id: str) -> list[str]:

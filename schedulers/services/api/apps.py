@@ -21,6 +21,7 @@ from schedulers.services.definitions.app import App
 from schedulers.services.definitions.app_reader import read_app
 from schedulers.services.definitions.decoding import Json, fields_of
 from schedulers.services.definitions.group import GroupTree
+from schedulers.services.effort import effort_of, require_effort
 from schedulers.services.errors import Conflict, Invalid, located
 from schedulers.services.records import Service
 from schedulers.services.scheduler import ServicesScheduler
@@ -96,6 +97,11 @@ async def update_apps(scheduler: ServicesScheduler, request: Request) -> Respons
 
     def make_change() -> Change:
         tree = GroupTree()
+        tree.expect(services=len(documents))
+        # A partial update reads the whole stored definition again, even if it changes nothing.
+        named = (ids.absolute(str(each.get("id"))) for each in documents if isinstance(each, dict))
+        stored = filter(None, map(scheduler.catalog.services.get, named))
+        require_effort(sum(effort_of(each.definition) for each in stored))
         for index, document in enumerate(documents):
             with located(f"/({index})"):
                 app = _updated(scheduler, request, fields_of(document))
@@ -139,7 +145,7 @@ def _publish(
     scheduler: ServicesScheduler, request: Request, uri: str, service: Service, definition: Json
 ) -> None:
     fields = {"clientIp": request.client.host if request.client else "", "uri": uri}
-    roles = [service.role(scheduler.term.framework.roles)]
+    roles = [scheduler.catalog.role_of(service)]
     # The definition has the values of the environment, so `view` is not enough to receive it.
     scheduler.events.publish("api_post_event", fields | {"appDefinition": definition}, roles, "run")
 

@@ -43,6 +43,7 @@ async def apply(scheduler: ServicesScheduler, request: Request) -> Response | Js
     plan = Access(scheduler, request).plan(change)
     report: Json = {"steps": status_json.plan_steps(scheduler, plan), "warnings": plan.warnings}
     if is_dry:
+        scheduler.storage.require_for_plan(plan, is_dry=True)
         obstacles = [
             {"id": each.service_id or None, "reason": each.reason}
             for each in find_obstacles(scheduler, plan)

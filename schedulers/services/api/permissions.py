@@ -8,7 +8,7 @@ from protocol.model.access import os_user_of
 from schedulers.sdk import Instance
 from schedulers.sdk.http import Caller, Request
 from schedulers.services.change import Change, scaled
-from schedulers.services.planning import Plan, translate
+from schedulers.services.planning import Plan
 from schedulers.services.records import Deployment, Service
 from schedulers.services.scheduler import ServicesScheduler
 
@@ -21,11 +21,10 @@ class Access:
     def __init__(self, scheduler: ServicesScheduler, request: Request) -> None:
         self.caller: Caller = request.state.caller
         self.scheduler, self._catalog = scheduler, scheduler.catalog
-        self._roles = scheduler.term.framework.roles
 
     def role_of(self, service: Service) -> str:
         """Return the role in which a service runs."""
-        return service.role(self._roles)
+        return self._catalog.role_of(service)
 
     def sees(self, service: Service) -> bool:
         """Return whether lists include the service."""
@@ -72,16 +71,20 @@ class Access:
 
         Existing services are checked first, so that no validation error describes a hidden one.
         """
-        self.caller.require_any("run" if any(change.services.values()) else "view", self._roles)
+        roles = self.scheduler.known_roles()
+        self.caller.require_any("run" if any(change.services.values()) else "view", roles)
         for service_id, definition in change.services.items():
             if (old := self._catalog.services.get(service_id)) is not None:
                 self.require("kill" if definition is None else "run", old)
+            elif definition is not None:
+                self._require_for_reuse(service_id)
+        change.role = next((each for each in roles if self.caller.may("run", each)), "")
         plan = self.scheduler.plan(change)
         self._require_for_plan(plan)
         for group_id, group in plan.groups.items():
             stored = self._catalog.groups.get(group_id)
             if group is not None or not self._members(group_id):
-                self.caller.require_any("run", self._roles)
+                self.caller.require_any("run", roles)
             if group is not None and stored is not None:  # Its dependencies order its members.
                 for member in self._members(group_id):
                     self.require("run", member)
@@ -99,7 +102,8 @@ class Access:
         for (permitted, role), parts in texts.items():
             self.caller.audit(permitted, role, ", ".join(parts))
         if plan.groups and not texts:
-            role = next((each for each in self._roles if self.caller.may("run", each)), "")
+            roles = self.scheduler.known_roles()
+            role = next((each for each in roles if self.caller.may("run", each)), "")
             self.caller.audit("run", role, f"change the groups {', '.join(plan.groups)}")
 
     def audit_deployment(self, action: str, verb: str, deployment: Deployment) -> None:
@@ -115,6 +119,12 @@ class Access:
         for role, listed in names.items():
             self.caller.audit("kill", role, f"{verb} {', '.join(listed)}")
 
+    def _require_for_reuse(self, service_id: str) -> None:
+        """The instances and volumes of a deleted service stay its role's until they are gone."""
+        if role := self.scheduler.role_of_set(service_id):
+            subject = f"{service_id} is still being deleted"
+            self.caller.require([Permission("run", role)], subject)
+
     def _members(self, group_id: str) -> list[Service]:
         return list(filter(None, map(self._catalog.services.get, self._catalog.below(group_id))))
 
@@ -128,7 +138,9 @@ class Access:
         old, new = self._catalog.services.get(service_id), plan.services[service_id]
         if new is not None:
             role, definition = self.role_of(new), new.definition
-            spec = (plan.blueprints.get(service_id) or translate(definition, self._roles)).spec
+            spec = (
+                plan.blueprints.get(service_id) or self.scheduler.planner.blueprint_of(new)
+            ).spec
             yield from (
                 Permission("run", role, os_user_of(task.container, task.user))
                 for task in spec.tasks

@@ -121,5 +121,5 @@ def _find(scheduler: ServicesScheduler, request: Request) -> Service:
 
 def _publish(scheduler: ServicesScheduler, request: Request, kind: str, pod: Service) -> None:
     client = request.client.host if request.client else ""
-    roles = [pod.role(scheduler.term.framework.roles)]
+    roles = [scheduler.catalog.role_of(pod)]
     scheduler.events.publish(kind, {"clientIp": client, "uri": request.scope["path"]}, roles)

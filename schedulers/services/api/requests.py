@@ -14,6 +14,7 @@ from schedulers.services.records import Deployment, Service
 from schedulers.services.scheduler import ServicesScheduler
 
 DEPLOYMENT_HEADER = "Marathon-Deployment-Id"
+VALUES_MAX = 100_000  # in one request. Reading them blocks the event loop.
 
 
 def flag(request: Request, name: str, *, default: bool = False) -> bool:
@@ -25,8 +26,15 @@ def flag(request: Request, name: str, *, default: bool = False) -> bool:
 
 
 def body(request: Request) -> Any:
-    """Return the request's parsed JSON. Raises: HttpError."""
-    return read_json(request)
+    """Return the request's parsed JSON. Raises: HttpError, Invalid."""
+    document: Any = read_json(request)
+    count, containers = 0, [document] if isinstance(document, dict | list) else []
+    while containers:
+        if (count := count + len(container := containers.pop())) > VALUES_MAX:
+            raise Invalid("/", f"one request may have at most {VALUES_MAX} JSON values; split it")
+        values = container.values() if isinstance(container, dict) else container
+        containers += (each for each in values if isinstance(each, dict | list))
+    return document
 
 
 def path_id(request: Request) -> str:

@@ -109,6 +109,10 @@ HANDLERS: tuple[tuple[str, str, Handler], ...] = (
 
 def _with_statuses(handler: Handler) -> Handler:
     async def handle(scheduler: ServicesScheduler, request: Request) -> Any:
+        if request.method not in ("GET", "HEAD"):
+            # Kills, rollbacks and removals work in a full store. A request that adds data asks for
+            # its room itself, before its first change.
+            scheduler.store.require_room({})
         try:
             result = handler(scheduler, request)
             return await result if inspect.isawaitable(result) else result

@@ -20,6 +20,7 @@ from schedulers.services.omitted_counts import with_member_counts
 from schedulers.services.scheduler import ServicesScheduler
 from schedulers.services.stateful import changes
 from schedulers.services.stateful.definition import SetDefinition, read_sets
+from schedulers.services.stateful.growth import growth_of, run_bytes
 from schedulers.services.stateful.records import StatefulSet
 from schedulers.services.stateful.specs import base_spec
 from schedulers.services.stateful.status import set_status
@@ -44,7 +45,7 @@ class RunCommand(Part, frozen=True):
 def list_sets(scheduler: ServicesScheduler, request: Request) -> Json:
     """List the sets that the caller may see."""
     sets, caller = scheduler.stateful, request.state.caller
-    visible = (each for each in sets.records.values() if caller.may("view", each.role(sets.roles)))
+    visible = (each for each in sets.records.values() if caller.may("view", sets.role_of(each)))
     return {"sets": [set_status(sets, each) for each in sorted(visible, key=lambda one: one.id)]}
 
 
@@ -86,6 +87,7 @@ async def replace_member(scheduler: ServicesScheduler, request: Request) -> Json
     _find_to_change(scheduler, request, *actions)  # A refused request causes no listing.
     await scheduler.agents.refresh()  # The ports of an agent that was just added must be known.
     stateful = _find_to_change(scheduler, request, *actions)  # The set may have changed meanwhile.
+    scheduler.store.require_room({})  # A repair works in a full store.
     changes.replace_member(scheduler.stateful, stateful, index, force=flag(request, "force"))
     return _changed(scheduler, request, "kill", f"replace {_subject(stateful, index)}")
 
@@ -94,6 +96,8 @@ def run(scheduler: ServicesScheduler, request: Request) -> Json:
     """Start one of the definition's commands."""
     wanted = convert_part(body(request), RunCommand)
     stateful = _find_to_change(scheduler, request, "run")
+    size = run_bytes(stateful, wanted.arguments)
+    scheduler.storage.require({scheduler.stateful.role_of(stateful): size})
     changes.start_run(scheduler.stateful, stateful, wanted.command, wanted.arguments, wanted.member)
     text = f"run {wanted.command} for {_subject(stateful, wanted.member)}"
     return _changed(scheduler, request, "run", text)
@@ -120,13 +124,13 @@ def _define(
 ) -> None:
     sets, is_forced = scheduler.stateful, flag(request, "force")
     caller: Caller = request.state.caller
-    caller.require_any("run", sets.roles)
+    caller.require_any("run", scheduler.known_roles())
     # Existing sets are checked first, so that no validation error describes a hidden one.
     for definition in definitions.values():
         for set_id in (definition.id, *definition.dependencies):
             if (old := sets.records.get(set_id)) is not None:
                 action = "run" if set_id == definition.id else "view"
-                caller.require([Permission(action, old.role(sets.roles))], set_id)
+                caller.require([Permission(action, sets.role_of(old))], set_id)
     records = changes.define(sets, definitions, scheduler.catalog.services)
     for path, new in records.items():
         old = sets.records.get(new.id)
@@ -138,29 +142,29 @@ def _define(
         actions = ["run"] if is_growth and not (old and is_forced) else ["run", "kill"]
         actions += STORAGE_ACTIONS if old is None or count > old.definition.instances else ()
         caller.require(_permissions(scheduler, new, *actions), new.id)
-        if old is None and scheduler.store.is_full:
-            raise Conflict("the scheduler's storage is full; delete services that are not needed")
         if old is None and not is_forced and (hosts := scheduler.agents.obtainable) is not None:
             with located(path, new.id):
-                changes.check_room(new.definition, sets.roles, hosts)
+                changes.check_room(new.definition, sets.roles.implicit, hosts)
+    growth = growth_of(sets, records.values())
+    scheduler.storage.require(growth, is_dry=flag(request, "dryRun"))
     if flag(request, "dryRun"):
         return
     for new in records.values():
         sets.put(replace(new, is_forced=is_forced and new.id in sets.records))
         text = f"define {new.id} with {count_of(new.definition.instances, 'member')}"
-        caller.audit("run", new.role(sets.roles), text)
+        caller.audit("run", sets.role_of(new), text)
 
 
 def _permissions(
     scheduler: ServicesScheduler, stateful: StatefulSet, *actions: str
 ) -> Iterator[Permission]:
-    roles = scheduler.stateful.roles
-    task = base_spec(stateful.definition, roles).tasks[0]
+    role = scheduler.stateful.role_of(stateful)
     for action in actions:
         if action == "run":
-            yield Permission(action, stateful.role(roles), os_user_of(task.container, task.user))
+            task = base_spec(stateful.definition, scheduler.roles.implicit).tasks[0]
+            yield Permission(action, role, os_user_of(task.container, task.user))
         else:
-            yield Permission(action, stateful.role(roles))
+            yield Permission(action, role)
 
 
 def _find(scheduler: ServicesScheduler, request: Request) -> StatefulSet:
@@ -178,6 +182,8 @@ def _find_to_change(scheduler: ServicesScheduler, request: Request, *actions: st
         raise Conflict("this route has no dryRun")
     if stateful.is_removing:
         raise Conflict(f"{stateful.id} is being removed")
+    if "run" in actions:  # A stopped task could not start again.
+        scheduler.roles.require_current(scheduler.stateful.role_of(stateful))
     return stateful
 
 

@@ -11,6 +11,11 @@ from schedulers.services.definitions.decoding import convert_part, fields_of
 from schedulers.services.definitions.pod import Pod, read_pod
 from schedulers.services.errors import Invalid, located
 
+# The limits of one request. Reading and planning block the event loop, which must renew the lease.
+DEFINITIONS_MAX = 1000
+GROUPS_MAX = 1000
+DEPENDENCIES_MAX = 10_000
+
 
 class Group(Part, frozen=True):
     """One level of a group definition. A list that is absent leaves the existing members alone."""
@@ -32,17 +37,42 @@ class GroupTree:
     services: dict[str, App | Pod] = field(default_factory=dict)
     groups: dict[str, Group] = field(default_factory=dict)  # with absolute dependencies
     paths: dict[str, str] = field(default_factory=dict)  # the place of each id in the document
+    _dependency_count: int = 0
+
+    def expect(self, services: int = 0, groups: int = 0, dependencies: int = 0) -> None:
+        """Check that the request may define these further items, before they are read.
+
+        Raises: Invalid.
+        """
+        for subject, count, limit in (
+            ("apps and pods", len(self.services) + services, DEFINITIONS_MAX),
+            ("groups", len(self.groups) + groups, GROUPS_MAX),
+            ("dependencies", self._dependency_count + dependencies, DEPENDENCIES_MAX),
+        ):
+            if count > limit:
+                raise Invalid("/", f"one request may define at most {limit} {subject}; split it")
 
     def add_service(self, definition: App | Pod, path: str = "") -> None:
         """Add an app or pod that stands at `path` in the document. Raises: Invalid."""
+        dependencies = len(definition.dependencies) if isinstance(definition, App) else 0
+        self.expect(services=1, dependencies=dependencies)
+        self._dependency_count += dependencies
         self._claim(definition.id, path)
         self.services[definition.id] = definition
 
-    def add_group(self, document: object, base: str = ids.ROOT, path: str = "") -> str:
-        """Add a group in the group `base` with all its members; return its id. Raises: Invalid."""
+    def add_group(
+        self, document: object, base: str = ids.ROOT, path: str = "", *, is_member: bool = False
+    ) -> None:
+        """Add a group in the group `base` with all its members. Raises: Invalid."""
         with located(path):
             group = read_level(document)
+        services = len(group.apps or ()) + len(group.pods or ())
+        self.expect(services, 1 + len(group.groups or ()), len(group.dependencies or ()))
+        self._dependency_count += len(group.dependencies or ())
+        with located(path):
             group_id = ids.resolve(group.id, base)
+            if is_member:
+                _require_inside(group_id, base, "")
             if group.scale_by is not None:
                 raise Invalid("/scaleBy", "it must be the only field of a PUT to an existing group")
             if group.enforce_role:
@@ -61,9 +91,7 @@ class GroupTree:
                 _require_inside(definition.id, group_id, place)
                 self.add_service(definition, place)
         for index, member in enumerate(group.groups or ()):
-            place = f"{path}/groups({index})"
-            _require_inside(self.add_group(member, group_id, place), group_id, place)
-        return group_id
+            self.add_group(member, group_id, f"{path}/groups({index})", is_member=True)
 
     def _claim(self, member_id: str, path: str) -> None:
         if member_id in self.paths:

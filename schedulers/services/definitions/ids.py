@@ -45,6 +45,11 @@ def parent(path: str) -> str:
     return posixpath.dirname(path)
 
 
+def dns_name(path: str) -> str:
+    """Return the name below the discovery domain. `/shop/web` and `/web.shop` have the same one."""
+    return ".".join(reversed(path.strip("/").split("/")))
+
+
 def ancestors(path: str) -> Iterator[str]:
     """Yield the groups above `path`, from the nearest to the root."""
     while path != ROOT:

@@ -31,7 +31,7 @@ async def list_endpoints(scheduler: ServicesScheduler, request: Request) -> Json
     ]
     sets = scheduler.stateful
     for _, stateful in sorted(sets.records.items()):
-        if request.state.caller.may("view", stateful.role(sets.roles)):
+        if request.state.caller.may("view", sets.role_of(stateful)):
             visible += set_endpoints(sets, stateful)
     return {"index": index(), "endpoints": list(map(_endpoint_json, visible))}
 
@@ -44,6 +44,8 @@ def _endpoint_json(endpoint: Endpoint) -> Json:
         "protocol": endpoint.protocol,
         "servicePort": endpoint.service_port,
         "labels": endpoint.labels,
+        "hasDnsName": endpoint.has_dns_name,
+        "conflicts": endpoint.conflicts,
         "backends": [
             {"taskId": each.task_id, "host": each.address, "port": each.port}
             for each in endpoint.backends

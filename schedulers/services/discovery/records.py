@@ -21,6 +21,8 @@ class Endpoint(msgspec.Struct, frozen=True, rename="camel"):
     service_port: int  # 0: it has none.
     labels: dict[str, str]
     backends: tuple[Backend, ...]
+    has_dns_name: bool = True  # False if another workload owns the name.
+    conflicts: tuple[str, ...] = ()  # Why its service port or its name is not published.
 
 
 class Listing(msgspec.Struct, frozen=True):

@@ -14,6 +14,7 @@ import dns.rdataclass
 import dns.rrset
 from dns.rdatatype import RdataType
 
+from schedulers.services.definitions import ids
 from schedulers.services.discovery.records import Endpoint
 
 TTL_S = 1  # below the default delay between unpublishing an instance and killing it
@@ -37,7 +38,7 @@ class Zone:
             self._origin, TTL_S, "IN", "SOA", f"{self._origin} {self._origin} 1 60 60 60 {TTL_S}"
         )
         self._records: dict[dns.name.Name, dict[RdataType, dict[str, None]]] = {self._origin: {}}
-        for endpoint in endpoints:
+        for endpoint in (each for each in endpoints if each.has_dns_name):
             try:
                 self._add_endpoint(endpoint, resolve)
             except dns.exception.DNSException:
@@ -81,7 +82,7 @@ class Zone:
         return dns.rrset.from_text_list(name, TTL_S, "IN", kind, chosen) if chosen else None
 
     def _add_endpoint(self, endpoint: Endpoint, resolve: Callable[[str], str]) -> None:
-        service = self._declare(".".join(reversed(endpoint.service.strip("/").split("/"))))
+        service = self._declare(ids.dns_name(endpoint.service))
         owners = [service] if endpoint.port_index == 0 else []
         protocols = endpoint.protocol.split(",") if endpoint.port_name else ()
         owners += (self._declare(f"_{endpoint.port_name}._{each}", service) for each in protocols)

@@ -12,9 +12,16 @@ from msgspec.structs import replace
 
 from protocol.messages.values import TaskDescription, Variable
 from schedulers.sdk import Instance, Instances, Term
+from schedulers.services.catalog import Catalog
 from schedulers.services.stateful import specs
 from schedulers.services.stateful.addresses import choose_address, member_variables
-from schedulers.services.stateful.records import GROUP_PREFIX, Member, StatefulSet
+from schedulers.services.stateful.records import (
+    GROUP_PREFIX,
+    Address,
+    Member,
+    StatefulSet,
+    set_claims,
+)
 from schedulers.services.stateful.rollout import MemberState, Step, next_step, postpone_kill
 from schedulers.services.stateful.runs import advance_run
 
@@ -22,19 +29,32 @@ from schedulers.services.stateful.runs import advance_run
 class StatefulSets:
     """The stateful sets of one services scheduler."""
 
-    def __init__(self, term: Term, instances: Instances) -> None:
+    def __init__(self, term: Term, instances: Instances, catalog: Catalog) -> None:
         self.on_change: Callable[[str], None] = lambda set_id: None  # of a set's endpoints
-        self.records = term.store.table("services.stateful_sets", StatefulSet)
-        self.instances, self.roles = instances, term.framework.roles
-        self._term = term
+        self.records = term.store.table(
+            "services.stateful_sets", StatefulSet, role_of=lambda _, each: self.role_of(each)
+        )
+        self.instances, self.roles, self.claims = instances, catalog.roles, catalog.claims
+        self._term, self.catalog = term, catalog
+        for stateful in self.records.values():
+            catalog.instance_counts[self.role_of(stateful)] += len(stateful.members)
         for set_id in self.records:
             self._advance_soon(set_id)
+
+    def role_of(self, stateful: StatefulSet) -> str:
+        """Return the role in which a set runs."""
+        return self.roles.of(stateful.definition)
 
     def put(self, stateful: StatefulSet) -> None:
         """Store a validated record, and act on it."""
         missing = stateful.definition.instances - len(stateful.members)
         members = stateful.members + (Member(),) * missing
+        old = self.records.get(stateful.id)
         self.records[stateful.id] = replace(stateful, members=members)
+        added = len(members) - (len(old.members) if old else 0)
+        self.catalog.instance_counts[self.role_of(stateful)] += added
+        if old is None or old.definition is not stateful.definition:
+            self.claims.put(stateful.id, self.role_of(stateful), set_claims(stateful.definition))
         self.on_change(stateful.id)
         self._advance_soon(stateful.id)
 
@@ -131,6 +151,8 @@ class StatefulSets:
 
     def _place(self, stateful: StatefulSet) -> StatefulSet:
         """Give each new member a placeholder, and an address once the placeholder runs."""
+        spec = None
+        elsewhere: list[Address] | None = None  # of the members of other sets
         for index, member in enumerate(stateful.members):
             name, instance = stateful.instance_name(index), self.instance_of(stateful, index)
             if index >= stateful.definition.instances:
@@ -141,16 +163,25 @@ class StatefulSets:
                 continue
             if member.is_placed or (instance and instance.goal == "remove"):
                 continue
-            spec = specs.placeholder_spec(stateful.definition, self.roles)
+            spec = spec or specs.placeholder_spec(stateful.definition, self.roles.implicit)
             if instance is None or instance.version != spec.version:
-                self.instances.declare(name, spec, stateful.group)
+                specs.declare(self.instances, self.roles, name, spec, stateful.group)
             elif instance.launch and instance.launch.started_at and not instance.is_stopping:
-                sets = {**self.records, stateful.id: stateful}.values()
-                others = filter(None, (each.address for one in sets for each in one.members))
+                if elsewhere is None:
+                    elsewhere = self._addresses_beside(stateful)
+                others = [*elsewhere, *filter(None, (each.address for each in stateful.members))]
                 hosts = self._term.agents.hosts or ()
                 address = choose_address(spec, instance.launch, member, others, hosts)
                 stateful = with_member(stateful, index, is_placed=True, address=address)
         return stateful
+
+    def _addresses_beside(self, stateful: StatefulSet) -> list[Address]:
+        """Return the addresses of other sets' members on the agents that this set uses."""
+        launches = (each.launch for each in self.instances.in_group(stateful.group))
+        agent_ids = {each.agent_id for each in launches if each}
+        others = (each for each in self.records.values() if each.id != stateful.id)
+        addresses = (member.address for each in others for member in each.members)
+        return [each for each in addresses if each and each.agent_id in agent_ids]
 
     def _note_ready(self, stateful: StatefulSet) -> StatefulSet:
         now = self._term.now()
@@ -164,18 +195,20 @@ class StatefulSets:
         return stateful
 
     def _perform(self, stateful: StatefulSet, step: Step) -> StatefulSet:
-        base = specs.base_spec(stateful.definition, self.roles)
+        base = specs.base_spec(stateful.definition, self.roles.implicit)
         for instance in self.instances.in_group(stateful.group):
             spec = self.instances.spec_of(instance.spec_id)
             if instance.goal == "run" and spec.backoff != base.backoff:  # This restarts nothing.
                 spec = replace(spec, backoff=base.backoff)
-                self.instances.declare(instance.name, spec, stateful.group)
+                specs.declare(self.instances, self.roles, instance.name, spec, stateful.group)
         for index in step.starts:
             member = stateful.members[index]
             assert member.address is not None
             version = f"{self._version(stateful)}.{member.restarts}"
             spec = specs.member_spec(base, member.address, version)
-            self.instances.declare(stateful.instance_name(index), spec, stateful.group)
+            specs.declare(
+                self.instances, self.roles, stateful.instance_name(index), spec, stateful.group
+            )
             stateful = with_member(stateful, index, version=version, is_proven=False)
         for index in step.stops:
             self.instances.stop(stateful.instance_name(index))
@@ -189,6 +222,8 @@ class StatefulSets:
             self.instances.remove(name)
         if not any(name in self.instances for name in names):
             del self.records[stateful.id]
+            self.catalog.instance_counts[self.role_of(stateful)] -= len(stateful.members)
+            self.claims.put(stateful.id, "", ())
             self.on_change(stateful.id)
 
     def _version(self, stateful: StatefulSet) -> str:

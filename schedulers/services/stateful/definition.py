@@ -19,6 +19,7 @@ from schedulers.services.translation.labels import PREFIX
 MEMBERS_MAX = 100  # Every member's environment lists all members.
 SETS_MAX = 100  # in one request
 DEPENDENCIES_MAX = 8
+COMMANDS_MAX = 100  # Each one is translated when the set is defined.
 _COMMAND_NAME = re.compile(r"[A-Za-z0-9][-_A-Za-z0-9]{0,62}")
 # The fields of an app that have no meaning for a set, with the remedy.
 REFUSED = {
@@ -99,6 +100,8 @@ def _read_set(fields: Json) -> SetDefinition:
         raise Invalid("/dependencies", f"at most {DEPENDENCIES_MAX} dependencies are allowed")
     if label := next((each for each in app.labels if each.startswith(PREFIX)), None):
         raise Invalid(f"/labels/{label[:80]}", f"the {PREFIX}* labels apply only to services")
+    if len(definition.commands) > COMMANDS_MAX:
+        raise Invalid("/commands", f"at most {COMMANDS_MAX} commands are allowed")
     names: set[str] = set()
     for index, command in enumerate(definition.commands):
         if not _COMMAND_NAME.fullmatch(command.name):

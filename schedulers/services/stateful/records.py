@@ -1,10 +1,10 @@
 """The stored state of stateful sets. A field is never renamed, and a new field has a default."""
 
 import posixpath
-from collections.abc import Sequence
 from typing import Literal
 
 from schedulers.sdk import Record
+from schedulers.services.claims import name_claim
 from schedulers.services.stateful.definition import SetDefinition
 
 # The instance groups of services start with a slash, so these groups never collide with them.
@@ -90,7 +90,9 @@ class StatefulSet(Record, frozen=True):
         """Return a member's name, such as `db-0`."""
         return posixpath.basename(self.instance_name(index))
 
-    def role(self, roles: Sequence[str]) -> str:
-        """Return the role in which a scheduler with these roles runs the set."""
-        named = self.definition.role
-        return named if named and named != "*" else roles[0]
+
+def set_claims(definition: SetDefinition) -> list[str]:
+    """Return the claims to the DNS names of a set and of its members."""
+    name = posixpath.basename(definition.id)
+    members = (f"{definition.id}/{name}-{index}" for index in range(definition.instances))
+    return list(map(name_claim, (definition.id, *members))) if definition.port_entries else []

@@ -4,17 +4,18 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from protocol.messages.values import TaskState
+from schedulers.ends import TaskEnd, classify_end
 from schedulers.sdk import Instances, Launch
+from schedulers.services.roles import Roles
 from schedulers.services.stateful.records import Result, Run, StatefulSet
 from schedulers.services.stateful.rollout import MemberState
-from schedulers.services.stateful.specs import command_spec
+from schedulers.services.stateful.specs import command_spec, declare
 
 
 def advance_run(
     stateful: StatefulSet,
     instances: Instances,
-    roles: Sequence[str],
+    roles: Roles,
     members: Sequence[MemberState],
     *,
     may_start: bool,
@@ -32,14 +33,14 @@ def advance_run(
     address = stateful.members[index].address
     if may_start and members[index].is_ready and address is not None:
         command = next(each for each in definition.commands if each.name == run.name)
-        spec = command_spec(definition, roles, command, run.arguments, address.agent_id)
-        instances.declare(name, spec, f"{stateful.group}:command")
+        spec = command_spec(definition, roles.implicit, command, run.arguments, address.agent_id)
+        declare(instances, roles, name, spec, f"{stateful.group}:command")
     return stateful
 
 
 def _with_result(run: Run, launch: Launch) -> Run:
     status, pending = launch.status, run.pending[1:]
-    is_success = status is not None and status.state == TaskState.FINISHED
+    is_success = status is not None and classify_end(status) == TaskEnd.SUCCEEDED
     message = (status.message or status.state.name.lower()) if status else "the task was lost"
     result = Result(run.pending[0], launch.task_ids[0], is_success, message)
     run = replace(run, pending=pending, results=(*run.results, result))

@@ -8,9 +8,10 @@ import msgspec
 from msgspec.structs import replace
 
 from protocol.messages.values import Constraint
-from schedulers.sdk import InstanceSpec
+from schedulers.sdk import Instances, InstanceSpec
 from schedulers.sdk.validation import checked_spec
 from schedulers.services.errors import Invalid, located
+from schedulers.services.roles import Roles
 from schedulers.services.stateful.definition import Command, SetDefinition
 from schedulers.services.stateful.records import Address
 from schedulers.services.translation.app import translate_app
@@ -19,25 +20,22 @@ from schedulers.services.translation.task_parts import nanoseconds
 PLACEHOLDER_COMMAND = "exec sleep 2147483647"
 
 
-def base_spec(definition: SetDefinition, roles: Sequence[str]) -> InstanceSpec:
+def base_spec(definition: SetDefinition, implicit_role: str) -> InstanceSpec:
     """Return the spec that all members share. Raises: Invalid."""
-    return translate_app(definition, roles).spec
+    return translate_app(definition, implicit_role).spec
 
 
-def check_specs(definition: SetDefinition, roles: Sequence[str]) -> InstanceSpec:
+def check_specs(definition: SetDefinition, implicit_role: str) -> InstanceSpec:
     """Return the base spec if the SDK accepts it and every command's spec. Raises: Invalid."""
-    spec = base_spec(definition, roles)
-    if spec.role and spec.role not in roles:
-        reason = f"the scheduler's roles are {', '.join(roles)}; add one with --role"
-        raise Invalid("/role", reason)
+    spec = base_spec(definition, implicit_role)
     _check(spec)
     for index, command in enumerate(definition.commands):
         with located(f"/commands({index})"):
-            _check(command_spec(definition, roles, command, (), "any"))
+            _check(command_spec(definition, implicit_role, command, (), "any"))
     return spec
 
 
-def placeholder_spec(definition: SetDefinition, roles: Sequence[str]) -> InstanceSpec:
+def placeholder_spec(definition: SetDefinition, implicit_role: str) -> InstanceSpec:
     """Return the spec that creates a member's volumes and holds its resources until it starts."""
     idle = replace(
         definition,
@@ -48,7 +46,7 @@ def placeholder_spec(definition: SetDefinition, roles: Sequence[str]) -> Instanc
         readiness_checks=(),
         task_kill_grace_period_seconds=1,
     )
-    spec = base_spec(idle, roles)
+    spec = base_spec(idle, implicit_role)
     return replace(spec, version=spec.digest())
 
 
@@ -71,7 +69,7 @@ def digest(value: object) -> str:
 
 def command_spec(
     definition: SetDefinition,
-    roles: Sequence[str],
+    implicit_role: str,
     command: Command,
     arguments: Sequence[str],
     agent_id: str,
@@ -101,7 +99,7 @@ def command_spec(
         health_checks=(),
         readiness_checks=(),
     )
-    spec = base_spec(app, roles)
+    spec = base_spec(app, implicit_role)
     task = dataclasses.replace(
         spec.tasks[0],
         name=f"{definition.id} {command.name}",
@@ -110,6 +108,13 @@ def command_spec(
     )
     constraints = (Constraint("agent", (agent_id,)),)
     return InstanceSpec((task,), constraints=constraints, role=spec.role, restarts=False)
+
+
+def declare(instances: Instances, roles: Roles, name: str, spec: InstanceSpec, group: str) -> None:
+    """Declare an instance in its set's role. It waits if the scheduler no longer has that role."""
+    old = instances.get(name)
+    running = instances.spec_of(old.spec_id) if old and old.goal != "remove" else None
+    instances.declare_all([name], roles.for_sdk(spec, running), group, allows_any_role=True)
 
 
 def _check(spec: InstanceSpec) -> None:

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 
 from schedulers.sdk import Instance
+from schedulers.services.claims import name_claim
 from schedulers.services.default_deadline import progress_deadline_s
 from schedulers.services.definitions.decoding import Json
 from schedulers.services.endpoints import Backend, Endpoint
@@ -21,7 +22,7 @@ def set_status(sets: StatefulSets, stateful: StatefulSet) -> Json:
     state, reason = _state_of(sets, stateful, members)
     return {
         "id": stateful.id,
-        "role": stateful.role(sets.roles),
+        "role": sets.role_of(stateful),
         "state": state,
         "reason": reason,
         "instances": count,
@@ -36,7 +37,7 @@ def set_status(sets: StatefulSets, stateful: StatefulSet) -> Json:
 
 def set_endpoints(sets: StatefulSets, stateful: StatefulSet) -> Iterator[Endpoint]:
     """Yield each port of the set, and then of each member as the service `ID/NAME`."""
-    blueprint = translate_app(stateful.definition, sets.roles)
+    blueprint = translate_app(stateful.definition, sets.roles.implicit)
     launches = {
         stateful.member_name(index): instance.launch
         for index, member in enumerate(stateful.members)
@@ -46,6 +47,8 @@ def set_endpoints(sets: StatefulSets, stateful: StatefulSet) -> Iterator[Endpoin
     names = [*map(stateful.member_name, range(stateful.definition.instances))]
     services = {stateful.id: names} | {f"{stateful.id}/{each}": [each] for each in names}
     for service, listed in services.items():
+        conflict = sets.claims.conflict(name_claim(service), stateful.id)
+        conflicts = (conflict,) if conflict else ()
         for index, (port, spec) in enumerate(
             zip(blueprint.ports, blueprint.spec.ports, strict=True)
         ):
@@ -55,7 +58,17 @@ def set_endpoints(sets: StatefulSets, stateful: StatefulSet) -> Iterator[Endpoin
                 if (at := launches.get(name))
             )
             labels = stateful.definition.labels | port.labels
-            yield Endpoint(service, index, port.name, port.protocol, 0, labels, backends)
+            yield Endpoint(
+                service,
+                index,
+                port.name,
+                port.protocol,
+                0,
+                labels,
+                backends,
+                not conflict,
+                conflicts,
+            )
 
 
 def _state_of(sets: StatefulSets, stateful: StatefulSet, members: list[Json]) -> tuple[str, str]:

@@ -1,7 +1,6 @@
 """Translate a canonical app definition."""
 
 import re
-from collections.abc import Sequence
 
 from msgspec.structs import replace
 
@@ -18,8 +17,8 @@ from schedulers.services.translation.task_parts import nanoseconds, refuse
 _PORT_NAME = re.compile(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
 
 
-def translate_app(app: App, roles: Sequence[str]) -> Blueprint:
-    """Return the app's blueprint for a framework with these roles. Raises: Invalid."""
+def translate_app(app: App, implicit_role: str) -> Blueprint:
+    """Return the app's blueprint. Raises: Invalid."""
     _refuse_unsupported(app)
     extensions, has_volumes = read_extensions(app.labels), app.has_volumes
     is_bridged = scheduling.is_bridged(app.networks)
@@ -63,7 +62,7 @@ def translate_app(app: App, roles: Sequence[str]) -> Blueprint:
         volumes=volumes,
         constraints=constraints,
         rules=rules,
-        role=scheduling.translate_role(app.role, accepted, roles, "/acceptedResourceRoles"),
+        role=scheduling.translate_role(app.role, accepted, implicit_role, "/acceptedResourceRoles"),
         backoff=Backoff(app.backoff_seconds, app.backoff_factor, app.max_launch_delay_seconds),
         unreachable_s=scheduling.translate_unreachable(
             app.unreachable_strategy, "/unreachableStrategy", has_volumes=has_volumes

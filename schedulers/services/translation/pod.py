@@ -1,6 +1,5 @@
 """Translate a canonical pod definition. Each container becomes one task of a task group."""
 
-from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 from msgspec.structs import replace
@@ -24,8 +23,8 @@ class _Ports:
     published: list[PublishedPort] = field(default_factory=list)
 
 
-def translate_pod(pod: Pod, roles: Sequence[str]) -> Blueprint:
-    """Return the pod's blueprint for a framework with these roles. Raises: Invalid."""
+def translate_pod(pod: Pod, implicit_role: str) -> Blueprint:
+    """Return the pod's blueprint. Raises: Invalid."""
     refuse(pod.linux_info, "/linuxInfo", "the agent sets the isolation")
     refuse(pod.legacy_shared_cgroups, "/legacySharedCgroups", "each container has its own limits")
     if pod.scaling.max_instances is not None and pod.instances > pod.scaling.max_instances:
@@ -55,7 +54,7 @@ def translate_pod(pod: Pod, roles: Sequence[str]) -> Blueprint:
         constraints=constraints,
         rules=rules,
         role=scheduling.translate_role(
-            pod.role, placement.accepted_resource_roles, roles, roles_path
+            pod.role, placement.accepted_resource_roles, implicit_role, roles_path
         ),
         backoff=Backoff(backoff.backoff, backoff.backoff_factor, backoff.max_launch_delay),
         unreachable_s=scheduling.translate_unreachable(

@@ -70,14 +70,12 @@ def _positive(operator: str, value: str) -> int:
     return int(value)
 
 
-def translate_role(
-    role: str | None, accepted: Sequence[str], roles: Sequence[str], path: str
-) -> str:
-    """Return the spec's role. `accepted` stands at `path`, and `roles` are the framework's."""
+def translate_role(role: str | None, accepted: Sequence[str], implicit_role: str, path: str) -> str:
+    """Return the spec's role, which is empty for the implicit one. `accepted` stands at `path`."""
     if accepted and "*" not in accepted:
         reason = "a role's offers include unreserved resources; add *, or use a constraint"
         raise Invalid(path, reason)
-    return "" if role is None or role in ("*", roles[0]) else role
+    return "" if role is None or role in ("*", implicit_role) else role
 
 
 def is_bridged(networks: Sequence[Network]) -> bool:

@@ -25,10 +25,13 @@ class Api:
 
     def __init__(self, cluster):
         self.cluster = cluster
+        self._apps = {}  # by host
 
     async def send(self, method, path, body=None, **options):
         leader = await self.cluster.leading_replica()
-        transport = httpx.ASGITransport(make_app(leader.replica, ROUTES))
+        if leader.host not in self._apps:
+            self._apps[leader.host] = make_app(leader.replica, ROUTES)
+        transport = httpx.ASGITransport(self._apps[leader.host])
         request = httpx.Request(method, f"http://services{path}", json=body, **options)
         response = await transport.handle_async_request(request)
         await response.aread()
@@ -72,5 +75,16 @@ class Api:
 async def started(cluster, replicas=1):
     for _ in range(replicas):
         cluster.start_replica(ServicesScheduler)
+    await cluster.scheduler()
+    return Api(cluster)
+
+
+async def restarted(cluster, *roles):
+    """Replace the running replica, if there is one, with one that has these roles."""
+    if cluster.replicas:
+        leader = await cluster.leading_replica()
+        await leader.scheduler.store.flush()
+        cluster.kill(leader.host)
+    cluster.start_replica(ServicesScheduler, cluster.framework(roles=roles or ("default",)))
     await cluster.scheduler()
     return Api(cluster)

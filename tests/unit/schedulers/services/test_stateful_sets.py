@@ -358,4 +358,4 @@ async def test_bad_definitions_name_the_field_and_change_nothing(cluster):
 def test_example_is_valid(name):
     path = Path(__file__).parents[4] / f"examples/stateful/{name}.yaml"
     for definition in read_sets(read_definition(str(path)).value).values():
-        assert check_specs(definition, ["default"]).volumes
+        assert check_specs(definition, "default").volumes

@@ -201,7 +201,7 @@ def test_damaged_definitions_are_translated_or_refused():
             owner[key] = rng.choice(JUNK)
         try:
             for definition in read_documents(document).services.values():
-                msgspec.msgpack.encode((definition, translate(definition, ["default"]).spec))
+                msgspec.msgpack.encode((definition, translate(definition, "default").spec))
         except Invalid:
             assert attempt
             refused += 1
