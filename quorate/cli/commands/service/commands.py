@@ -220,12 +220,22 @@ def discover(
         str,
         typer.Option(metavar="COMMAND", help="A shell command to run after the file has changed."),
     ] = "",
+    haproxy_check_ports: Annotated[
+        bool,
+        typer.Option(
+            help="Leave out the service ports that other programs use on this host. Turn it off "
+            "if HAProxy runs on another host or in another network namespace."
+        ),
+    ] = True,
     once: Annotated[
         bool, typer.Option("--once", help="Write the HAProxy configuration once and exit.")
     ] = False,
 ) -> None:
     """Publish the endpoints through DNS or HAProxy, and keep them current."""
-    from quorate.cli.commands.service.discover import HaproxyFile, run_discovery
+    from quorate.cli.commands.service.discover import run_discovery
+    from quorate.cli.commands.service.haproxy_file import HaproxyFile
 
-    haproxy = HaproxyFile.from_flags(haproxy_config, haproxy_bind, haproxy_reload)
+    haproxy = HaproxyFile.from_flags(
+        haproxy_config, haproxy_bind, haproxy_reload, checks_ports=haproxy_check_ports
+    )
     run_discovery(scheduler, haproxy, dns, domain, is_once=once)

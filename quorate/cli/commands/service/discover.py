@@ -2,17 +2,12 @@
 
 import asyncio
 import contextlib
-import ipaddress
-import os
 import socket
-import subprocess
 import sys
 import threading
 import time
 from collections.abc import Callable
-from dataclasses import dataclass
 from functools import cache
-from pathlib import Path
 
 import msgspec
 from dns.exception import DNSException
@@ -22,57 +17,15 @@ from protocol.support.stop_signals import handle_stop_signals
 from protocol.transport.reconnecting_client import parse_address
 from quorate.cli.commands.frameworks.client import SchedulerClient
 from quorate.cli.commands.frameworks.options import SchedulerTarget
+from quorate.cli.commands.service.haproxy_file import HaproxyFile
 from quorate.cli.commands.service.paths import API
 from quorate.cli.target import CommandError, MisuseError
 from schedulers.services.discovery.dns_server import serving_dns
-from schedulers.services.discovery.haproxy import render_config
 from schedulers.services.discovery.records import Listing
 from schedulers.services.discovery.zone import Zone
 
 PAUSE_S = 0.2  # between updates, so that a burst of changes causes few reloads
 RETRY_S = 1.0
-RELOAD_S_MAX = 30.0
-
-
-@dataclass(slots=True)
-class HaproxyFile:
-    """A configuration file, and the command that makes HAProxy read it."""
-
-    path: Path
-    bind: str
-    reload: str
-    loaded: str | None = None  # The content of HAProxy's last reload.
-
-    @classmethod
-    def from_flags(cls, path: str, bind: str, reload: str) -> "HaproxyFile | None":
-        """Return None without a path. Raises: MisuseError."""
-        if reload and not path:
-            raise MisuseError("--haproxy-reload needs --haproxy-config FILE")
-        try:
-            address = str(ipaddress.ip_address(bind))
-        except ValueError:
-            raise MisuseError(f"--haproxy-bind {bind}: expected an IP address") from None
-        return cls(Path(path), address, reload) if path else None
-
-    def update(self, listing: Listing) -> None:
-        """Replace the file atomically and reload, if it changes. Raises: CommandError, OSError."""
-        content = render_config(listing.endpoints, self.bind)
-        if content == self.loaded:
-            return
-        temporary = self.path.with_name(f".{self.path.name}.{os.getpid()}")
-        try:
-            temporary.write_text(content, encoding="utf-8")
-            temporary.replace(self.path)
-        except OSError as error:
-            temporary.unlink(missing_ok=True)
-            raise OSError(error.errno, error.strerror, str(self.path)) from None
-        if self.reload:
-            try:
-                # The command is the operator's own, and contains nothing from the cluster.
-                subprocess.run(self.reload, shell=True, check=True, timeout=RELOAD_S_MAX)  # noqa: S602
-            except subprocess.SubprocessError as error:
-                raise CommandError(f"--haproxy-reload failed: {error}") from None
-        self.loaded = content
 
 
 def run_discovery(
@@ -91,14 +44,22 @@ def run_discovery(
     except (ValueError, DNSException) as error:
         raise MisuseError(f"--dns or --domain: {error}") from None
     client = SchedulerClient(scheduler)
+    reported: set[str] = set()
 
     def publish(after: str) -> str:
-        nonlocal zone
+        nonlocal zone, reported
         listing = msgspec.convert(client.get(f"{API}/discovery", {"after": after}), Listing)
         if address is not None:
             zone = Zone(domain, listing.endpoints, cache(_resolve))
+        problems = {
+            f"{each.service} is not fully published: {conflict}"
+            for each in listing.endpoints
+            for conflict in each.conflicts
+        }
         if haproxy is not None:
-            haproxy.update(listing)
+            problems.update(haproxy.update(listing))
+        sys.stderr.writelines(f"quorate: {each}\n" for each in sorted(problems - reported))
+        reported = problems
         return listing.index
 
     index = publish("")
