@@ -9,13 +9,17 @@ from agent.core.events import StateChanged
 from agent.core.kills import kill_of, kill_together
 from agent.core.state import CheckState, State, combine_verdicts, mark_running, record_result
 from agent.core.status_updates import Outcome, next_status, plan_retry
-from protocol.messages.values import Check, TaskReason, Verdict
+from protocol.messages.values import Check, TaskReason, TaskStatus, Verdict
 from protocol.model.task import describe_check
 from protocol.support.decision import Decision
+from protocol.support.text import escape
 
 CHECKS_MAX = 64  # Per decision. The remaining checks are due again immediately.
 # With this many unacknowledged updates of a launch, check results are not reported.
 PENDING_MAX = 8
+# The error of a check that does not pass may differ in every run, and each report is a log entry.
+# After a launch's first few updates, a new error is therefore reported only after a pause.
+PROMPT_UPDATES_MAX, ERROR_PAUSE_NS = 6, 60_000_000_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,7 +60,8 @@ def start_due_checks(state: State, now_ns: int) -> Iterator[tuple[RunCheck, Chec
 def decide_completed(state: State, command: CheckCompleted, now_ns: int) -> Outcome:
     """Record a check result, report a change of health or readiness, and kill an unhealthy task.
 
-    If too many updates are unacknowledged, the change is reported after a later result.
+    A new error of a check that is not passing is reported too, so that users see why a task does
+    not become available. If too many updates are unacknowledged, a later result is reported.
     """
     check_states = state.checked.get(command.launch)
     if check_states is None:
@@ -80,7 +85,9 @@ def decide_completed(state: State, command: CheckCompleted, now_ns: int) -> Outc
         health=health or record.newest.health,
         readiness=readiness or record.newest.readiness,
     )
-    if updated == record.newest or len(record.pending) >= PENDING_MAX:
+    is_passing = (updated.readiness if check.is_readiness else updated.health) is Verdict.PASSING
+    has_new_error = not is_passing and _is_new_error(command.error, record.newest, now_ns)
+    if (updated == record.newest and not has_new_error) or len(record.pending) >= PENDING_MAX:
         return Decision(soft=(changed,))
     text = _describe(check, check_state, command.error) if command.error else ""
     status = next_status(record, record.newest.state, TaskReason.CHECKED, text, now_ns)
@@ -98,6 +105,11 @@ def apply_changed(state: State, event: CheckStatesChanged) -> None:
         state.checked[event.launch] = event.check_states
 
 
+def _is_new_error(error: str, newest: TaskStatus, now_ns: int) -> bool:
+    is_due = newest.sequence < PROMPT_UPDATES_MAX or now_ns - newest.stamp_ns >= ERROR_PAUSE_NS
+    return is_due and not newest.message.endswith(escape(error))
+
+
 def _with(
     check_states: tuple[CheckState, ...], index: int, check_state: CheckState
 ) -> tuple[CheckState, ...]:
@@ -105,5 +117,7 @@ def _with(
 
 
 def _describe(check: Check, check_state: CheckState, error: str) -> str:
+    if not check_state.failures:
+        return f"check {describe_check(check)} has not passed yet, last: {error}"
     times = f"{check_state.failures} times in a row" if check_state.failures > 1 else "once"
     return f"check {describe_check(check)} failed {times}, last: {error}"

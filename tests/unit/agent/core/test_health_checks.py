@@ -7,7 +7,7 @@ import pytest
 
 from agent.core.deadlines import due
 from agent.core.effects import KillContainer, RunCheck
-from agent.core.health_checks import PENDING_MAX, CheckCompleted
+from agent.core.health_checks import ERROR_PAUSE_NS, PENDING_MAX, PROMPT_UPDATES_MAX, CheckCompleted
 from agent.core.state import INTERVAL_NS, RESULT_SLACK_NS, TIMEOUT_NS
 from agent.core.status_updates import TakeOver, Tick
 from agent.core.tasks import AcceptLaunch, ContainerEnded, ContainerStarted
@@ -109,6 +109,24 @@ def test_failures_do_not_count_in_the_grace_until_one_has_passed() -> None:
     assert life.newest().health is Verdict.PASSING
     answer(life, ["no"])
     assert life.newest().state is TaskState.KILLING
+
+
+def test_each_new_error_is_reported_until_the_check_passes() -> None:
+    life = checked_life(replace(HEALTH, grace_ns=600 * SECOND_NS))
+    answer(life, ["refused", "refused", "HTTP status 404", "HTTP status 404"])
+    assert (life.newest().sequence, life.newest().health) == (3, Verdict.UNKNOWN)
+    assert life.newest().message == "check tcp:80 has not passed yet, last: HTTP status 404"
+    answer(life, [""])
+    assert (life.newest().health, life.newest().message) == (Verdict.PASSING, "")
+
+
+def test_error_that_always_differs_is_reported_only_after_a_pause() -> None:
+    life = checked_life(replace(HEALTH, grace_ns=600 * SECOND_NS))
+    answer(life, [f"error {number}" for number in range(50)])
+    assert life.newest().sequence == PROMPT_UPDATES_MAX
+    life.now_ns += ERROR_PAUSE_NS
+    answer(life, ["later", "too soon"])
+    assert life.newest().message.endswith("last: later")
 
 
 def test_flapping_task_does_not_fill_the_log_without_a_master() -> None:
