@@ -2,26 +2,45 @@
 
 from collections.abc import Iterable, Iterator
 
-from protocol.messages.values import TaskState
 from schedulers.aurora.definition import Job
 from schedulers.aurora.keys import instance_name, number_of
 from schedulers.aurora.records import JobRecord, Schedule
-from schedulers.aurora.specs import make_spec, parent_role
-from schedulers.sdk import Instance, Instances, Launch, Term, is_failure
+from schedulers.aurora.specs import framework_roles, make_spec, parent_role, task_role
+from schedulers.ends import OWN_ENDS, TaskEnd, classify_end
+from schedulers.sdk import Instance, Instances, InstanceSpec, Launch, Term
 
 
 class Jobs:
     """An instance's group is its job's key. One that has finished for good has the goal `stop`."""
 
     def __init__(self, term: Term, instances: Instances) -> None:
-        self.records = term.store.table("jobs", JobRecord)
-        self.configs = term.store.table("configs", Job)  # by version
-        self._failures = term.store.table("failures", int)  # of batch instances, by name
         self._term, self._instances = term, instances
+        table = term.store.table
+        self.records = table("jobs", JobRecord, role_of=lambda key, _: self.task_role_of(key))
+        self.configs = table(  # by version
+            "configs", Job, role_of=lambda _, job: task_role(job, self._roles_for(job.key))
+        )
+        self._roles = table("roles", str, role_of=lambda key, _: self.task_role_of(key))  # by key
+        self._failures = table("failures", int)  # of batch instances, by name
+        for key in self.records:
+            if key not in self._roles:
+                self._roles[key] = self._find_role(key)
 
     def role_of(self, key: str) -> str:
         """Return the masters' role whose access rules apply to a job."""
+        return self._roles.get(key) or self.role_if_new(key)
+
+    def role_if_new(self, key: str) -> str:
+        """Return the role in which a job with this key would be created now."""
         return parent_role(key.split("/")[1], self._term.framework.roles)
+
+    def task_role_of(self, key: str) -> str:
+        """Return the role in which the tasks of a job's latest definition run."""
+        return task_role(self.configs[self.records[key].version], self._roles_for(key))
+
+    def spec_of(self, job: Job, role: str = "") -> InstanceSpec:
+        """Return the spec of a job's instances, below `role` or else below the job's own role."""
+        return make_spec(job, framework_roles([role or self.role_of(job.key)]))
 
     def members(self, key: str) -> dict[int, Instance]:
         """Return a job's instances by number, including the finished ones."""
@@ -40,16 +59,17 @@ class Jobs:
         """Store a job's definition without changing an instance, and return its version."""
         version = job.version()
         self.configs[version] = job.task_config()
+        self._roles[job.key] = self.role_of(job.key)
         self.records[job.key] = JobRecord(version, job.instances, self._term.now(), schedule)
         return version
 
     def start(self, key: str, numbers: Iterable[int], version: str) -> None:
         """Run these instances in a version. An instance that has a launch is restarted."""
-        spec = make_spec(self.configs[version], self._term.framework.roles)
-        for number in numbers:
-            name = instance_name(key, number)
+        names = [instance_name(key, number) for number in numbers]
+        spec = self.spec_of(self.configs[version])
+        self._instances.declare_all(names, spec, key, allows_any_role=True)
+        for name in names:
             self._failures.pop(name, None)
-            self._instances.declare(name, spec, key)
             self._instances.restart(name)
             self._instances.reset_backoff(name)
 
@@ -65,10 +85,15 @@ class Jobs:
             self._failures.pop(instance_name(key, number), None)
             self._instances.remove(instance_name(key, number))
 
+    def forget(self, key: str) -> None:
+        """Delete a job that has ended, with its finished instances."""
+        self.kill(key, self.members(key))
+        del self.records[key], self._roles[key]
+
     def launch_ended(self, instance: Instance, launch: Launch) -> None:
         """Finish a batch instance that has succeeded or has used up its attempts."""
         job = self.configs[instance.version]
-        if job.service or instance.goal != "run" or not is_failure(launch):
+        if job.service or instance.goal != "run" or not has_ended_by_itself(launch):
             return
         failures = self._failures.get(instance.name, 0) + 1
         if has_succeeded(launch) or 0 <= job.max_task_failures <= failures:
@@ -84,8 +109,22 @@ class Jobs:
         for version in [each for each in self.configs if each not in used]:
             del self.configs[version]
 
+    def _roles_for(self, key: str) -> tuple[str, ...]:
+        return framework_roles([self.role_of(key)])
+
+    def _find_role(self, key: str) -> str:
+        """Return the role of a job that release 0.2.0 stored without one."""
+        if members := self._instances.in_group(key):
+            return self._instances.role_of(members[0].spec_id).rpartition("/")[0]
+        roles = (self._term.implicit_role, *self._term.framework.roles)
+        return parent_role(key.split("/")[1], roles)
+
+
+def has_ended_by_itself(launch: Launch) -> bool:
+    """Return whether a launch's end counts as an attempt. The cluster's own acts never do."""
+    return not launch.kill_at and classify_end(launch.status) in OWN_ENDS
+
 
 def has_succeeded(launch: Launch | None) -> bool:
     """Return whether a launch has ended with the exit code 0."""
-    status = launch.status if launch else None
-    return status is not None and status.state == TaskState.FINISHED
+    return launch is not None and classify_end(launch.status) is TaskEnd.SUCCEEDED

@@ -9,6 +9,7 @@ from protocol.messages.values import Constraint, TaskDescription
 from schedulers.aurora import preemption
 from schedulers.aurora.constraints import limit_constraints
 from schedulers.aurora.cron import Cron
+from schedulers.aurora.history import History
 from schedulers.aurora.jobs import Jobs
 from schedulers.aurora.keys import number_of
 from schedulers.aurora.sla import Sla
@@ -18,7 +19,6 @@ from schedulers.sdk import DeclarativeScheduler, Instance, Term
 
 TICK_S = 0.5
 SWEEP_S = 60.0
-HISTORY_S = 2 * 86_400.0  # A job without active instances or a schedule is kept this long.
 
 
 class AuroraScheduler(DeclarativeScheduler):
@@ -40,6 +40,7 @@ class AuroraScheduler(DeclarativeScheduler):
         self.preemptor = preemption.Preemptor(
             term, self.instances, self.jobs, self.extra_constraints, preemption_delay_s
         )
+        self.history = History(term, self.instances, self.jobs, self.updates, self.preemptor)
         self.revision = 0  # It counts the changes of availability in this term.
         self.revised = asyncio.Event()
 
@@ -48,9 +49,10 @@ class AuroraScheduler(DeclarativeScheduler):
         self._sweep()
 
     async def run(self) -> None:
-        async with asyncio.TaskGroup() as group:
-            group.create_task(_repeat(self.preemptor.run_round))
-            group.create_task(_repeat(self.sla.ask_coordinators))
+        with self.store.using_reserve():  # A full store must not stop the preemptions.
+            async with asyncio.TaskGroup() as group:
+                group.create_task(_repeat(self.preemptor.run_round))
+                group.create_task(_repeat(self.sla.ask_coordinators))
 
     def instance_changed(self, before: Instance | None, after: Instance | None) -> None:
         instance = after or before
@@ -100,25 +102,8 @@ class AuroraScheduler(DeclarativeScheduler):
                 self.instances.restart(name)
 
     def _sweep(self) -> None:
-        """Forget the jobs that ended long ago, and the versions that nothing uses."""
         self.timers.set("sweep", self.now() + SWEEP_S, self._sweep)
-        for key, record in list(self.jobs.records.items()):
-            members = self.instances.in_group(key)
-            is_running = any(each.goal != "stop" for each in members)
-            if is_running or record.schedule or key in self.updates.active:
-                continue
-            ends = (
-                each.last.status.stamp_ns / 1e9
-                for each in members
-                if each.last and each.last.status
-            )
-            if max([record.changed_at, *ends]) < self.now() - HISTORY_S:
-                self.jobs.kill(key, self.jobs.members(key))
-                del self.jobs.records[key]
-                for update in self.updates.history(key):
-                    del self.updates.records[update.id]
-        held = {each.version for each in self.preemptor.holds.values()}
-        self.jobs.drop_unused_configs(self.updates.versions() | held)
+        self.history.trim()
 
 
 async def _repeat(action: Callable[[], Awaitable[None]]) -> None:

@@ -1,6 +1,7 @@
 """Describe instances with the names of Aurora's task states."""
 
 from protocol.messages.values import TaskReason, TaskState
+from schedulers import ends
 from schedulers.aurora.executor.plan import HEALTH_CHECK_FAILED
 from schedulers.aurora.jobs import has_succeeded
 from schedulers.sdk import Instance, Launch
@@ -29,4 +30,4 @@ def describe_end(launch: Launch) -> str:
         return "its agent became unreachable"
     if status.reason == TaskReason.COMMAND_EXITED and status.exit_code == HEALTH_CHECK_FAILED:
         return f"{status.message}, which means that the health check failed"
-    return status.message or (status.reason or status.state).name.lower().replace("_", " ")
+    return ends.describe_end(status)

@@ -6,12 +6,12 @@ from msgspec.structs import replace
 
 from schedulers.aurora import definition
 from schedulers.aurora.definition import Job, UpdateConfig
-from schedulers.aurora.jobs import Jobs, has_succeeded
+from schedulers.aurora.jobs import Jobs, has_ended_by_itself, has_succeeded
 from schedulers.aurora.keys import instance_name, number_of
 from schedulers.aurora.records import Event, JobRecord, State, Step, Update
 from schedulers.aurora.sla import Sla
 from schedulers.aurora.states import describe_end
-from schedulers.sdk import Instance, Instances, Launch, Term, is_failure
+from schedulers.sdk import Instance, Instances, Launch, Term
 
 EVENTS_MAX = 100
 HISTORY_MAX = 10  # updates of one job
@@ -21,7 +21,9 @@ class Updates:
     """The updates of all jobs. A job has at most one active update."""
 
     def __init__(self, term: Term, instances: Instances, jobs: Jobs, sla: Sla) -> None:
-        self.records = term.store.table("updates", Update)  # by id
+        self.records = term.store.table(  # by id
+            "updates", Update, role_of=lambda _, update: jobs.task_role_of(update.key)
+        )
         self.active = {each.key: each for each in self.records.values() if each.is_active}
         self._term, self._instances, self._jobs, self._sla = term, instances, jobs, sla
 
@@ -76,7 +78,9 @@ class Updates:
         """Count the failure of an instance that an update is watching."""
         update, number = self.active.get(instance.group), number_of(instance.name)
         step = update.steps.get(number) if update else None
-        if update is None or step is None or not step.is_started or not is_failure(launch):
+        if update is None or step is None or not step.is_started:
+            return
+        if not has_ended_by_itself(launch):
             return
         if self._jobs.configs[instance.version].service or not has_succeeded(launch):
             update.steps[number] = replace(step, failures=step.failures + 1)

@@ -14,9 +14,10 @@ from schedulers.aurora.keys import INSTANCES_MAX
 from schedulers.aurora.preemption import is_within
 from schedulers.aurora.scheduler import AuroraScheduler
 from schedulers.aurora.sla import origin_of
-from schedulers.aurora.specs import make_spec
 from schedulers.aurora.validation import read_job
+from schedulers.sdk import InstanceSpec, stored_size
 from schedulers.sdk.http import Caller, HttpError, Request, read_json
+from schedulers.sdk.room import INSTANCE_BYTES
 
 Numbers = Annotated[
     list[Annotated[int, Meta(ge=0, lt=INSTANCES_MAX)]], Meta(min_length=1, max_length=INSTANCES_MAX)
@@ -45,6 +46,8 @@ def find_job(scheduler: AuroraScheduler, request: Request, *actions: str) -> str
     if not request.state.caller.may("view", role) or key not in scheduler.jobs.records:
         raise HttpError(404, f"there is no job {key}; `quorate aurora job list` shows all jobs")
     request.state.caller.require([Permission(action, role) for action in actions], key)
+    if actions:  # The room for a job's instances and updates was checked with its definition.
+        scheduler.store.require_room({})
     return key
 
 
@@ -65,24 +68,62 @@ def audit(scheduler: AuroraScheduler, request: Request, action: str, key: str, t
 async def admit_job(
     scheduler: AuroraScheduler, request: Request, *, is_cron: bool
 ) -> tuple[Job, list[int] | None]:
-    """Return the valid job of a request, and the selected instances. Raises: HttpError."""
+    """Return the valid job of a request, and the selected instances.
+
+    Raises: HttpError, StoreFullError.
+    """
     submission: Submission = read_json(request, Submission)
     try:
         job = read_job(submission.job, scheduler.now())
-        task = make_spec(job, scheduler.term.framework.roles).tasks[0]
-        role = scheduler.jobs.role_of(job.key)
-        permission = Permission("run", role, os_user_of(task.container, task.user))
-        request.state.caller.require([permission], job.key)
+        _authorize(scheduler, request, job)
         _check_kind(job, is_cron=is_cron)
         _check_coordinator(scheduler, job)
-        _check_quotas(scheduler, job, await scheduler.agents.list_quotas())
+        quotas = await scheduler.agents.list_quotas()
+        # Another team may have created a job with this key meanwhile.
+        spec = _authorize(scheduler, request, job)
+        _check_quotas(scheduler, job, spec, quotas)
     except FieldError as error:
         raise HttpError(
             422, error.problem, field=error.field, extra={"field": error.field}
         ) from None
-    if scheduler.store.is_full:
-        raise HttpError(507, "the scheduler's state is full; kill jobs that are no longer needed")
+    scheduler.history.forget_if_moved(job.key)
+    scheduler.history.require_room(spec.role, _added_bytes(scheduler, job, spec))
     return job, submission.instances
+
+
+def _authorize(scheduler: AuroraScheduler, request: Request, job: Job) -> InstanceSpec:
+    """Return the job's spec. A job that has not ended keeps its role. Raises: HttpError."""
+    jobs, has_ended = scheduler.jobs, scheduler.history.has_ended(job.key)
+    role = jobs.role_if_new(job.key) if has_ended else jobs.role_of(job.key)
+    spec = jobs.spec_of(job, role)
+    task = spec.tasks[0]
+    permission = Permission("run", role, os_user_of(task.container, task.user))
+    request.state.caller.require([permission], job.key)
+    if spec.role not in scheduler.term.framework.roles:
+        raise HttpError(
+            409,
+            f"{job.key} belongs to the role {role}, which the scheduler lacks; start the "
+            f"scheduler with --role {role}, or kill the job and create it again",
+        )
+    return spec
+
+
+def _added_bytes(scheduler: AuroraScheduler, job: Job, spec: InstanceSpec) -> int:
+    """Return the bytes that a definition adds once all of its instances have been launched."""
+    jobs, members = scheduler.jobs, scheduler.instances.in_group
+    is_known = job.version() in jobs.configs
+    if is_known and job.instances <= len(members(job.key)):
+        return 0
+    # Schedules and updates declare their instances later, and need the room then.
+    promised = {
+        key: record.instances
+        for key, record in jobs.records.items()
+        if (record.schedule or key in scheduler.updates.active)
+        and jobs.task_role_of(key) == spec.role
+    }
+    counts = promised | {job.key: job.instances}
+    missing = sum(max(0, count - len(members(key))) for key, count in counts.items())
+    return missing * INSTANCE_BYTES + (0 if is_known else stored_size(job) + stored_size(spec))
 
 
 def _check_kind(job: Job, *, is_cron: bool) -> None:
@@ -102,11 +143,12 @@ def _check_coordinator(scheduler: AuroraScheduler, job: Job) -> None:
         )
 
 
-def _check_quotas(scheduler: AuroraScheduler, job: Job, quotas: list[QuotaView]) -> None:
+def _check_quotas(
+    scheduler: AuroraScheduler, job: Job, spec: InstanceSpec, quotas: list[QuotaView]
+) -> None:
     """Refuse a preferred job that, with the role's other preferred jobs, exceeds a quota limit."""
     if job.effective_tier != "preferred":
         return
-    spec = make_spec(job, scheduler.term.framework.roles)
     for quota in (each for each in quotas if is_within(spec.role, each.role)):
         others = [
             other.resources.quantities

@@ -5,7 +5,6 @@ from typing import Any
 from schedulers.aurora.keys import number_of
 from schedulers.aurora.records import Update
 from schedulers.aurora.scheduler import AuroraScheduler
-from schedulers.aurora.specs import task_role
 from schedulers.aurora.states import describe_end, state_of
 from schedulers.sdk import Instance
 
@@ -22,7 +21,7 @@ def summarize_job(scheduler: AuroraScheduler, key: str) -> Json:
         "kind": "cron" if schedule else "service" if job.service else "batch",
         "tier": job.effective_tier,
         "priority": job.priority,
-        "role": task_role(job, scheduler.term.framework.roles),
+        "role": scheduler.jobs.task_role_of(key),
         "contact": job.contact,
         "version": record.version,
         "active": sum(each.goal == "run" for each in members),

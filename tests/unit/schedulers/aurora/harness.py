@@ -40,9 +40,9 @@ def commands(tasks):
 class Aurora:
     """A client of the leading replica. Paths are relative to the role and the environment."""
 
-    def __init__(self, cluster, **options):
+    def __init__(self, cluster, roles=("web-team", "data-team"), **options):
         self.cluster, self._make = cluster, partial(AuroraScheduler, **options)
-        roles = framework_roles(["web-team", "data-team"])
+        roles = framework_roles(roles)
         self._framework = cluster.framework("aurora", roles=roles, revocable=Revocable.TAKEN)
 
     async def start(self):
