@@ -5,7 +5,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from protocol.messages.values import Constraint, TaskState
+from protocol.messages.values import Constraint
 from schedulers.elastic.adapters.adapter import Adapter, AdapterError, Endpoint, Node
 from schedulers.elastic.definition import read_constraints
 from schedulers.elastic.nodes import Nodes
@@ -15,6 +15,7 @@ from schedulers.elastic.policy.state import ClusterState, NodeState
 from schedulers.elastic.records import ClusterRecord, Failure, NodeRecord
 from schedulers.elastic.sizes import Size
 from schedulers.elastic.specs import make_spec
+from schedulers.ends import TaskEnd, classify_end, describe_end
 from schedulers.sdk import (
     Backoff,
     DeclarativeScheduler,
@@ -23,9 +24,12 @@ from schedulers.sdk import (
     PlacementRule,
     Table,
     is_failure,
+    stored_size,
 )
+from schedulers.sdk.room import INSTANCE_BYTES
 
 BACKOFF = Backoff(max_s=60)
+SPEC_BYTES = 4 << 10  # for the command and the variables that an adapter adds to a definition
 DECLARING = "/declaring"  # The key of an error in declaring the instances. No node has this name.
 
 
@@ -37,7 +41,7 @@ class Cluster:
     ) -> None:
         self.name, self.adapter = adapter.cluster, adapter
         self.scheduler, self._table = scheduler, table
-        self.nodes = Nodes(scheduler, self.name)
+        self.nodes = Nodes(scheduler, self.name, self.record.role)
         self.observed = Observations(scheduler.now)
         self.targets: dict[str, Size] = {}  # The capacities that the latest plan changes.
         self.urgent: Set[str] = frozenset()  # The nodes that shrink for a service.
@@ -70,6 +74,24 @@ class Cluster:
     def update(self, **changes: object) -> None:
         """Change fields of the stored state."""
         self._table[self.name] = replace(self.record, **changes)
+
+    @property
+    def member_bytes(self) -> int:
+        """The stored bytes of one node or service instance, whose spec repeats the definition."""
+        return stored_size(self.record.definition) + SPEC_BYTES + INSTANCE_BYTES
+
+    def room_for_members(self) -> int:
+        """Return how many more nodes or service instances fit into the scheduler's store."""
+        free_bytes = self.scheduler.store.free_bytes(self.record.role)
+        return max(0, free_bytes // self.member_bytes - self._count_undeclared())
+
+    def require_room(self, members: int) -> None:
+        """Raises: StoreFullError unless this many more nodes or service instances fit."""
+        added = (members + self._count_undeclared()) * self.member_bytes if members else 0
+        self.scheduler.store.require_room({self.record.role: added})
+
+    def _count_undeclared(self) -> int:
+        return sum(self.nodes.instance_of(node.name) is None for node in self.nodes.staying())
 
     def find_head(self) -> None:
         """Give the adapter the head's current address."""
@@ -148,9 +170,9 @@ class Cluster:
         launch, node = instance.last, self.nodes.get(instance.name)
         assert launch is not None
         status = launch.status
-        has_finished = self.adapter.is_single_use and status and status.state == TaskState.FINISHED
-        if status and is_failure(launch) and not has_finished and (node is None or node.stays):
-            self._note_failure(launch, status.message or status.state.name, is_node=bool(node))
+        has_finished = self.adapter.is_single_use and classify_end(status) is TaskEnd.SUCCEEDED
+        if is_failure(launch) and not has_finished and (node is None or node.stays):
+            self._note_failure(launch, describe_end(status), is_node=bool(node))
         if node is not None:
             self._replace(node.name)
 

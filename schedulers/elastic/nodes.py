@@ -13,9 +13,9 @@ from schedulers.sdk import DeclarativeScheduler, Instance, Launch
 class Nodes(Mapping[str, NodeRecord]):
     """A cluster's nodes by name. A node's instance has the same name."""
 
-    def __init__(self, scheduler: DeclarativeScheduler, cluster: str) -> None:
+    def __init__(self, scheduler: DeclarativeScheduler, cluster: str, role: str) -> None:
         self._scheduler, self._cluster = scheduler, cluster
-        self._table = scheduler.store.table(f"nodes/{cluster}", NodeRecord)
+        self._table = scheduler.store.table(f"nodes/{cluster}", NodeRecord, role_of=lambda *_: role)
 
     def __getitem__(self, name: str) -> NodeRecord:
         return self._table[name]

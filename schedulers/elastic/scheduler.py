@@ -37,7 +37,9 @@ class ElasticScheduler(DeclarativeScheduler):
         super().__init__(term)
         self._find = find
         self._http = httpx.AsyncClient(timeout=CALL_TIMEOUT_S, trust_env=False, transport=transport)
-        self._records = self.store.table("clusters", ClusterRecord)
+        self._records = self.store.table(
+            "clusters", ClusterRecord, role_of=lambda _, record: record.role
+        )
         self._held_until: dict[str, float] = {}  # by agent
         self.clusters: dict[str, Cluster] = {}
         self.pollers: dict[str, Poller] = {}
@@ -65,6 +67,11 @@ class ElasticScheduler(DeclarativeScheduler):
             self.clusters[cluster].launch_ended(after)
 
     async def run(self) -> None:
+        # Each round checks the room before it adds nodes. Its other changes must never fail.
+        with self.store.using_reserve():
+            await self._run_rounds()
+
+    async def _run_rounds(self) -> None:
         polling: dict[Poller, asyncio.Task[None]] = {}
         async with self._http, asyncio.TaskGroup() as group:
             while True:
@@ -117,7 +124,7 @@ class ElasticScheduler(DeclarativeScheduler):
         cluster.targets = plan.targets | cluster.targets
         for name in plan.removed:
             cluster.drain(name)
-        for profile, size in () if self.store.is_full else plan.added:
+        for profile, size in plan.added[: cluster.room_for_members()] if plan.added else ():
             cluster.nodes.add(profile, size)
 
     async def _claims(self, states: Sequence[ClusterState]) -> list[Claim]:

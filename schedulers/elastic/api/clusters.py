@@ -9,9 +9,11 @@ from schedulers.elastic.api.views import Json, view_cluster, view_definition
 from schedulers.elastic.definition import Definition, Section, read_definition, require_profile
 from schedulers.elastic.records import ClusterRecord
 from schedulers.elastic.scheduler import ElasticScheduler
+from schedulers.sdk import stored_size
 from schedulers.sdk.http import HttpError, Request, Response, json_response, read_json
+from schedulers.sdk.room import INSTANCE_BYTES
 
-CLUSTERS_MAX = 100  # each is polled every second
+CLUSTERS_MAX = 100  # of one role; each is polled every second
 DEFINITION_BYTES_MAX = 64 << 10  # the spec of each node repeats most of it
 FIXED_FIELDS = ("kind", "home", "image", "user", "role")
 
@@ -49,7 +51,9 @@ async def create_cluster(scheduler: ElasticScheduler, request: Request) -> Respo
         raise HttpError(413, f"a definition has at most {DEFINITION_BYTES_MAX >> 10} KiB")
     definition, roles = read_definition(read_json(request)), scheduler.term.framework.roles
     await scheduler.agents.refresh()
-    record = ClusterRecord(definition, definition.role or roles[0], scheduler.now())
+    existing = scheduler.clusters.get(definition.name)
+    role = definition.role or (existing.record.role if existing else roles[0])
+    record = ClusterRecord(definition, role, scheduler.now())
     adapter = scheduler.adapter_for(definition)
     if record.role in roles:
         access.require(request, "run", record)
@@ -60,12 +64,15 @@ async def create_cluster(scheduler: ElasticScheduler, request: Request) -> Respo
         await check_server(adapter)
         known = _find_changeable(scheduler, request, definition)  # It can change during the check.
     if known is None:
-        if len(scheduler.clusters) >= CLUSTERS_MAX or scheduler.store.is_full:
-            raise HttpError(409, "the scheduler has no room for another cluster; remove one")
+        if sum(each.record.role == role for each in scheduler.clusters.values()) >= CLUSTERS_MAX:
+            raise HttpError(409, f"the role {role} has {CLUSTERS_MAX} clusters; remove one")
         change = "created"
     else:
         change = "unchanged" if definition == known.definition else "updated"
         record = replace(known, definition=definition, not_before=0)
+    # The spec of the head repeats most of the definition.
+    added = 2 * (stored_size(record) - stored_size(known)) + (0 if known else INSTANCE_BYTES)
+    scheduler.store.require_room({record.role: added})
     scheduler.put(record, adapter)
     cluster = scheduler.clusters[definition.name]
     access.audit(request, "run", cluster, change)
@@ -83,6 +90,7 @@ def _find_changeable(
     if old.is_removed:
         raise HttpError(409, f"the cluster {new.name} is being removed; try again once it is gone")
     before, after = msgspec.structs.asdict(old.definition), msgspec.structs.asdict(new)
+    before["role"], after["role"] = old.role, new.role or old.role
     for field in FIXED_FIELDS:
         if before[field] != after[field]:
             text = f"this field cannot change; run `quorate elastic remove {new.name}` first"
@@ -116,6 +124,7 @@ def resize_node(scheduler: ElasticScheduler, request: Request) -> Response:
     if cluster.adapter.can_resize or size == node.size:
         cluster.nodes.update(name, profile=profile, size=size, is_manual=True, is_fixed=True)
     else:
+        cluster.require_room(1)
         cluster.drain(name)
         name = cluster.nodes.add(profile, size, is_manual=True, constraints=node.constraints)
     access.audit(request, "run", cluster, f"resized {node.name} to {profile}")

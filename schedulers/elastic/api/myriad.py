@@ -53,9 +53,10 @@ async def flex_up(scheduler: ElasticScheduler, request: Request) -> Response:
     profile = body.profile or definition.default_profile
     size = require_profile(definition, profile)
     check_node(definition, cluster.adapter, size, scheduler.agents.hosts, constraints)
-    if len(cluster.nodes) + body.instances > NODES_MAX or scheduler.store.is_full:
+    if len(cluster.nodes) + body.instances > NODES_MAX:
         text = f"the cluster has no room for that many nodes; the limit is {NODES_MAX}"
         raise HttpError(409, text, field="instances")
+    cluster.require_room(body.instances)
     names = [
         cluster.nodes.add(profile, size, is_manual=True, constraints=constraints)
         for _ in range(body.instances)
@@ -87,6 +88,7 @@ def flex_down(scheduler: ElasticScheduler, request: Request) -> Response:
         if node.stays and body.profile in ("", node.profile) and matches(node.name)
     ]
     names = [each.name for each in sorted(candidates, key=removal_order)[: body.instances]]
+    cluster.require_room(0)
     for name in names:
         cluster.drain(name)
     access.audit(request, "kill", cluster, f"flexed down by {len(names)}")
@@ -116,6 +118,7 @@ def _flex_service(
     if count > SERVICE_INSTANCES_MAX:
         text = f"a service has at most {SERVICE_INSTANCES_MAX} instances"
         raise HttpError(400, text, field="instances")
+    cluster.require_room(max(0, sign * body.instances))
     cluster.update(services=cluster.record.services | {name: count})
     access.audit(request, action, cluster, f"scaled {name} to {count}")
     return json_response({"serviceName": name, "instances": count}, 202)

@@ -1,0 +1,58 @@
+"""A cluster keeps its role, and a role's clusters and nodes stay within its room."""
+
+import asyncio
+
+from protocol.messages.values import TaskReason, TaskState
+from tests.unit.schedulers.elastic.harness import PROFILES, Elastic
+from tests.unit.schedulers.sdk.harness import scenario
+
+LARGE = {"DATA": "x" * 5_000}
+
+
+@scenario()
+async def test_a_cluster_without_a_role_keeps_its_first_one(cluster):
+    elastic = await Elastic(cluster, roles=("web", "data")).start()
+    await elastic.create()
+    cluster.kill(elastic.leader.host)
+    elastic = await Elastic(cluster, roles=("data", "web")).start()
+    await elastic.create(environment={"MODE": "new"})
+    await elastic.create(role="web")
+    await elastic.flex("up")
+    await cluster.until(elastic.nodes)
+    assert {task.role for task in cluster.tasks} == {"web"}
+
+
+@scenario()
+async def test_one_role_cannot_take_all_clusters(cluster, monkeypatch):
+    monkeypatch.setattr("schedulers.elastic.api.clusters.CLUSTERS_MAX", 1)
+    elastic = await Elastic(cluster, roles=("web", "data")).start()
+    await elastic.create("first")
+    body = {"name": "second", "kind": "model", "profiles": PROFILES}
+    assert (await elastic.http.post("/v1/clusters", json=body)).status_code == 409
+    await elastic.create("second", role="data")
+
+
+@scenario()
+async def test_nodes_stay_within_the_room_of_their_role(cluster, monkeypatch):
+    monkeypatch.setattr("schedulers.sdk.room.CAPACITY_BYTES", 64 << 10)
+    elastic = await Elastic(cluster).start()
+    await elastic.create(environment=LARGE)
+    refusal = await elastic.http.put("/api/cluster/flexup", json={"instances": 50})
+    assert (refusal.status_code, len(elastic.scheduler.clusters["pool"].nodes)) == (409, 0)
+    await elastic.create(scaling={"min_nodes": 500, "max_nodes": 500}, environment=LARGE)
+    await asyncio.sleep(10)
+    assert 0 < len(elastic.scheduler.clusters["pool"].nodes) < 500
+    assert elastic.scheduler.store.free_bytes("default") >= 0
+    await elastic.call("DELETE", "/v1/clusters/pool")
+    await cluster.until(lambda: not elastic.scheduler.clusters)
+
+
+@scenario()
+async def test_a_reboot_is_no_failure_of_a_node(cluster):
+    elastic = await Elastic(cluster).start()
+    await elastic.create()
+    await elastic.flex("up")
+    (node,) = await cluster.until(elastic.nodes)
+    node.end(TaskState.FAILED, TaskReason.AGENT_RESTARTED)
+    await cluster.until(elastic.nodes)
+    assert elastic.scheduler.clusters["pool"].record.failure is None
