@@ -1,11 +1,14 @@
 """The safeguards of `/v2/quorate/`: confirmed deletions, kept counts, deadlines and rollbacks."""
 
 import asyncio
+from types import SimpleNamespace
 
 import pytest
 
 from protocol.messages.values import TaskReason
+from quorate.gateway.api import services as console
 from quorate.testing.agent import run_command
+from schedulers.sdk.http import HttpError
 from schedulers.services import default_deadline
 from tests.unit.schedulers.services.harness import CHECK, app_of, commands, scenario, started
 from tests.unit.schedulers.services.test_stateful_sets import SETS, VOLUME, set_of
@@ -59,6 +62,29 @@ async def test_rollback_of_a_first_deployment_needs_confirmation(cluster):
     await cluster.until(lambda: volumes(cluster))
     await api.call("POST", f"{API}/services/db/rollback?maxDeletedVolumes=0", None, 409)
     await api.deploy("POST", f"{API}/services/db/rollback?maxDeletedVolumes=1")
+    await cluster.until(lambda: not volumes(cluster))
+
+
+@scenario()
+async def test_rollback_in_the_console_needs_confirmation(cluster, monkeypatch):
+    async def ask_scheduler(call, framework_id, method, path, body):
+        if not (response := await api.send(method, path, body)).is_success:
+            raise HttpError(response.status_code, response.json()["message"])
+
+    def roll_back(**fields):
+        change = console.ServiceChange("services", "/db", **fields)
+        monkeypatch.setattr(console, "read_json", lambda *_: change)
+        request = SimpleNamespace(scope={"path": "/api/service/rollback"})
+        return console.change_service(SimpleNamespace(request=request))
+
+    monkeypatch.setattr(console, "ask_scheduler", ask_scheduler)
+    cluster.on_launch = fail_checks
+    api = await started(cluster)
+    await api.start("POST", f"{API}/apply", app_of("/db", "serve bad", container=VOLUME))
+    await cluster.until(lambda: volumes(cluster))
+    with pytest.raises(HttpError, match=r"1 volume of /db.*allow the deletion of volumes"):
+        await roll_back()
+    await roll_back(delete_volumes=True)
     await cluster.until(lambda: not volumes(cluster))
 
 
