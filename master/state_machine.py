@@ -14,11 +14,11 @@ from master.core.decision_builder import Outcome
 from master.core.events import Batch, Event
 from master.core.leadership import TakeOver, Tick
 from master.core.machine import Command, Machine
-from master.core.reasons import Reason
 from master.core.settings import SECOND_NS
 from master.core.state import State
 from protocol.errors import CorruptLog, Malformed
 from protocol.model.identities import Bootstrap
+from protocol.model.reasons import Reason
 from protocol.security.handshake import no_id
 from protocol.support.decision import Refused
 from rlog.core.versions import (

@@ -31,10 +31,10 @@ from master.core.events import Event
 from master.core.leader_state import SoftEvent, TimerSet
 from master.core.settings import Settings
 from master.core.timers import TimerKind
-from master.core.validation import estimate_description_bytes
 from protocol.messages.agent import Kill, Launch, Resize, StatusAcknowledgement
 from protocol.messages.framework import InverseOffer, Offer, Recall, Subscribed, Transacted
 from protocol.messages.values import OperationStatus, TaskStatus, Volume
+from protocol.model.description_size import estimate_description_bytes
 from protocol.model.ids import AgentId, FrameworkId, OfferId
 from protocol.support.decision import Decision, Refused
 from rlog.kv.commands import SpaceReply, SpaceTouched

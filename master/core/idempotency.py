@@ -10,12 +10,12 @@ from master.core.acl.records import FilePrincipals
 from master.core.acl.requirements import Asking
 from master.core.decision_builder import OperatorReply, Outcome
 from master.core.events import ChangeAnswered
-from master.core.reasons import Reason
 from master.core.records import Answer, remember
 from master.core.state import State
-from master.core.validation import check_texts
+from protocol.model.bounds import check_texts
 from protocol.model.ids import check_id
 from protocol.model.operator_calls import AccessChange
+from protocol.model.reasons import Reason
 from protocol.support.decision import Decision, Refused
 
 

@@ -16,7 +16,7 @@ from master.core.tasks.status_updates import (
     REMOVED_MAX,
 )
 from master.core.timers import TimerKind
-from master.core.validation import estimate_description_bytes
+from protocol.model.description_size import estimate_description_bytes
 from protocol.model.ids import task_key
 from protocol.model.task import TERMINAL
 from protocol.resources import sum_resources

@@ -26,8 +26,8 @@ from master.core.tasks import retry_batches
 from master.core.tasks.agent_commands import send_kill, send_launch, send_resize, send_updates
 from master.core.tasks.lifecycle import reconcile_page
 from master.core.timers import TimerKind
-from master.core.validation import format_duration
 from protocol.messages.values import TaskState
+from protocol.model.bounds import format_duration
 from protocol.model.ids import AgentId, FrameworkId, TaskKey
 from rlog.core.timers import AlarmsTaken
 from rlog.kv.commands import restart_lease_timers

@@ -6,7 +6,7 @@ import msgspec
 
 from master.core.log_versions import SINCE, VERSION
 from master.core.state import LeaderState, State
-from master.core.validation import estimate_description_bytes
+from protocol.model.description_size import estimate_description_bytes
 from rlog.core.digest import digest_of
 from rlog.core.snapshot_keys import check_keys
 from rlog.core.versions import VERSION_MAX, check_version

@@ -10,7 +10,6 @@ from master.allocator.quota_tracker import Quota
 from master.allocator.role_tree import WEIGHT_MILLI
 from master.core.acl.records import Access
 from master.core.agents.inverse_offer_state import InverseOfferState
-from master.core.reasons import Reason
 from master.core.records import (
     Agent,
     Answer,
@@ -32,6 +31,7 @@ from master.core.timers import TimerKind
 from protocol.messages.framework import OfferFilter, Revocable
 from protocol.messages.values import Booking
 from protocol.model.ids import AgentId, FrameworkId, OfferId, TaskKey
+from protocol.model.reasons import Reason
 from protocol.resources import EMPTY, Resources, sum_resources
 from protocol.support.decision import Refused
 from rlog.core.timers import Timers

@@ -12,7 +12,6 @@ from master.core.acl.rights import is_user, rights_of
 from master.core.acl.visibility import is_shared, sees_framework
 from master.core.events import AuditRecorded
 from master.core.machine import Command
-from master.core.reasons import Reason
 from master.core.state import State
 from master.rpc.grants import GrantSigner, Permit
 from master.rpc.scheduler_tokens import SchedulerTokens
@@ -30,6 +29,7 @@ from protocol.messages.operator import (
     SchedulerToken,
 )
 from protocol.model.ids import AgentId, FrameworkId
+from protocol.model.reasons import Reason
 from protocol.support.decision import Refused
 from rlog.admin.handlers import failed
 from rlog.apply.replies import Submit, reason_of

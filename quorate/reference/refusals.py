@@ -2,8 +2,8 @@
 
 from collections.abc import Iterator
 
-from master.core.reasons import Reason as MasterReason
 from protocol.messages.values import TaskReason
+from protocol.model.reasons import Reason as MasterReason
 from quorate.reference.markdown import field_comments, table
 from rlog.kv.records import SpaceReason
 

@@ -10,8 +10,8 @@ from master.core.decision_builder import Outcome
 from master.core.events import AuditRecorded
 from master.core.settings import Settings
 from master.core.state import State
-from master.core.validation import format_duration
 from protocol.messages.values import Quantity
+from protocol.model.bounds import format_duration
 from protocol.model.quantities import format_quantities
 from protocol.resources import Resources, format_resources
 from protocol.support.decision import Decision

@@ -13,7 +13,6 @@ from master.core.acl.users import Planned
 from master.core.allocation.dirty_agents import AllAgentsDirty
 from master.core.decision_builder import DecisionBuilder, OperatorReply, Outcome
 from master.core.offers.offers import close_offers
-from master.core.reasons import Reason
 from master.core.settings import SECOND_NS, Settings
 from master.core.state import State, wall_time_of
 from protocol.messages import operator as wire
@@ -21,6 +20,7 @@ from protocol.messages.values import AccessRule
 from protocol.model.access import ADMIN
 from protocol.model.identities import Bootstrap
 from protocol.model.operator_calls import AccessChange
+from protocol.model.reasons import Reason
 from protocol.support.decision import Decision, Refused
 
 NAMED_MAX = 5  # Frameworks that one response lists.

@@ -21,7 +21,6 @@ from master.core.frameworks.lifecycle import SubscribeFramework
 from master.core.frameworks.update_roles import SetRoles
 from master.core.offers.offers import AcceptOffers
 from master.core.offers.transactions import ObserveCluster, TransactLaunches
-from master.core.reasons import Reason
 from master.core.records import Framework
 from master.core.roles.weights import ReviveOffers
 from master.core.settings import Settings
@@ -30,6 +29,7 @@ from master.core.tasks.resizes import ResizeTask
 from protocol.messages.operator import Permission
 from protocol.model.access import STATE, agent_principal, os_user_of
 from protocol.model.ids import AgentId, FrameworkId, task_key
+from protocol.model.reasons import Reason
 from protocol.support.decision import Refused
 from rlog.kv.commands import ChangeSpace
 

@@ -6,14 +6,14 @@ from master.core.acl.records import Access, Token, User
 from master.core.acl.users import Planned
 from master.core.agents.registration import refuse_gone
 from master.core.events import AgentJoined, JoinTokenCreated, JoinTokenRemoved, UserRemoved
-from master.core.reasons import Reason
 from master.core.settings import Settings
 from master.core.state import State
-from master.core.validation import check_count, format_duration
 from protocol.messages.operator import CreateJoinToken, JoinAgent, RemoveJoinToken
 from protocol.model.access import AGENT_PREFIX, JOIN_PREFIX, NAME_CHARS_MAX, agent_principal
+from protocol.model.bounds import check_count, format_duration
 from protocol.model.identities import TTL_NS_MAX, is_token_id, validate_verifier
 from protocol.model.ids import AgentId, check_id
+from protocol.model.reasons import Reason
 from protocol.support.decision import Refused
 
 TOKENS_MAX = 1000

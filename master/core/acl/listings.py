@@ -6,8 +6,6 @@ from typing import Any
 
 from master.core.acl.records import Access, FilePrincipals, User
 from master.core.acl.rights import Rights, is_user, rights_of
-from master.core.reasons import Reason
-from master.core.validation import check_count
 from master.core.views.listings import Page
 from protocol.messages.operator import (
     AuditView,
@@ -22,7 +20,9 @@ from protocol.messages.operator import (
     Verdicts,
 )
 from protocol.model.access import validate_permission
+from protocol.model.bounds import check_count
 from protocol.model.operator_calls import AccessList
+from protocol.model.reasons import Reason
 from protocol.support.decision import Refused
 
 PERMISSIONS_MAX = 1000  # Per `CheckAccess`.

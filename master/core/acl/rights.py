@@ -9,7 +9,6 @@ from typing import Protocol
 
 from master.allocator.role_tree import lineage
 from master.core.acl.records import Access, FilePrincipals
-from master.core.reasons import Reason
 from protocol.messages.link import LinkRole
 from protocol.messages.operator import Permission, Verdict
 from protocol.messages.values import AccessRule
@@ -25,6 +24,7 @@ from protocol.model.access import (
     describe_scope,
     expand,
 )
+from protocol.model.reasons import Reason
 from protocol.support.decision import Refused
 
 # As a permission's role: some role, or the whole cluster. No role has this name.

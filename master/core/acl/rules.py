@@ -6,9 +6,7 @@ from master.core.acl.records import Access, FilePrincipals
 from master.core.acl.rights import is_user
 from master.core.acl.users import Planned
 from master.core.events import RulesEnforced, RuleSet
-from master.core.reasons import Reason
 from master.core.state import State
-from master.core.validation import check_count
 from protocol.messages.operator import EnforceRules
 from protocol.messages.values import AccessRule
 from protocol.model.access import (
@@ -19,6 +17,8 @@ from protocol.model.access import (
     sort_actions,
     validate_rule,
 )
+from protocol.model.bounds import check_count
+from protocol.model.reasons import Reason
 from protocol.support.decision import Refused
 
 RULES_MAX = 50_000

@@ -5,14 +5,14 @@ from typing import TypeAlias
 
 from master.core.acl.records import Access, FilePrincipals, User
 from master.core.events import Event, GroupsSet, UserAdded, UserRemoved, UserRotated
-from master.core.reasons import Reason
 from master.core.settings import DAY_NS
 from master.core.state import State
-from master.core.validation import check_count, check_duration, format_duration
 from protocol.messages.operator import AddUser, RemoveUser, RotateUser, SetGroups
 from protocol.messages.values import SecretVerifier
 from protocol.model.access import validate_groups, validate_name
+from protocol.model.bounds import check_count, check_duration, format_duration
 from protocol.model.identities import validate_verifier
+from protocol.model.reasons import Reason
 from protocol.support.decision import Refused
 
 USERS_MAX = 10_000

@@ -4,10 +4,10 @@ from dataclasses import dataclass
 
 from master.core.decision_builder import DecisionBuilder, Outcome
 from master.core.leader_state import BusyPortsReported
-from master.core.reasons import Reason
 from master.core.settings import Settings
 from master.core.state import State
 from protocol.model.ids import AgentId
+from protocol.model.reasons import Reason
 from protocol.resources import EMPTY, Resources, validate
 from protocol.support.decision import Decision, Refused
 

@@ -1,11 +1,11 @@
 """Checks the registration of an agent that sent a digest in place of its tasks."""
 
-from master.core.reasons import Reason
 from master.core.records import Task
 from master.core.restore_offset import offset_of
 from master.core.state import State
 from protocol.messages.agent import RegisterAgent as Registration
 from protocol.model.ids import AgentId
+from protocol.model.reasons import Reason
 from protocol.model.task_digest import digest_tasks
 from protocol.support.decision import Refused
 

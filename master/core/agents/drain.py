@@ -21,16 +21,16 @@ from master.core.events import (
 )
 from master.core.leader_state import AgentDetached, AgentHandled
 from master.core.offers.offers import close_offers
-from master.core.reasons import Reason
 from master.core.records import Agent, Declaration, Drain, Task
 from master.core.settings import DAY_NS, SECOND_NS, Settings
 from master.core.state import State
 from master.core.tasks.lifecycle import request_kill
 from master.core.timers import TimerKind
-from master.core.validation import check_duration, check_texts
 from protocol.messages.values import TaskReason
+from protocol.model.bounds import check_duration, check_texts
 from protocol.model.drain_rules import is_replaced_first
 from protocol.model.ids import AgentId
+from protocol.model.reasons import Reason
 from protocol.support.decision import Decision, Refused
 from protocol.support.text import count_of
 

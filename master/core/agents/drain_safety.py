@@ -8,11 +8,11 @@ records the override and the operator's name.
 from collections.abc import Iterable, Iterator
 
 from master.allocator.quota_tracker import QuotaTracker
-from master.core.reasons import Reason
 from master.core.records import Agent, Window
 from master.core.roles.guarantees import describe_broken_guarantee
 from master.core.state import State, charge, charge_role
 from protocol.model.ids import AgentId
+from protocol.model.reasons import Reason
 from protocol.support.decision import Refused
 from protocol.support.text import count_of
 

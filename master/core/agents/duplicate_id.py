@@ -4,11 +4,11 @@ The id is stored in the work directory, so a host that starts from a copy of it 
 Admitting that host would report the first host's tasks as gone and then kill them.
 """
 
-from master.core.reasons import Reason
 from master.core.records import Agent
 from master.core.state import State
 from master.core.timers import TimerKind
 from protocol.messages.agent import RegisterAgent as Registration
+from protocol.model.reasons import Reason
 from protocol.support.decision import Refused
 
 

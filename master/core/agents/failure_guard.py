@@ -28,8 +28,8 @@ from master.core.records import Agent, Zone
 from master.core.settings import DAY_NS, Settings
 from master.core.state import State, wall_time_of
 from master.core.timers import TimerKind
-from master.core.validation import check_duration, check_texts
 from protocol.messages.operator import GuardView, ZoneView
+from protocol.model.bounds import check_duration, check_texts
 from protocol.model.ids import AgentId
 
 LIFTED_MAX_NS = DAY_NS

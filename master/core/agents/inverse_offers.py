@@ -11,17 +11,18 @@ from master.core.agents.inverse_offer_state import (
     InverseMade,
 )
 from master.core.decision_builder import DecisionBuilder, Outcome, put
-from master.core.reasons import Reason
 from master.core.records import Agent, Framework, Unavailability
 from master.core.reservations.booking_amounts import ANNOUNCED, bookings_of, phase_of
 from master.core.reservations.booking_victims import conflicting_tasks
 from master.core.settings import SECOND_NS, Settings
 from master.core.state import State, find_framework, unavailability_of, wall_time_of
 from master.core.timers import TimerKind
-from master.core.validation import OPERATIONS_MAX, check_count, check_duration
+from master.core.validation import OPERATIONS_MAX
 from protocol.messages import framework as wire
 from protocol.messages.framework import AnswerInverse
+from protocol.model.bounds import check_count, check_duration
 from protocol.model.ids import AgentId, FrameworkId, OfferId, TaskId, TaskKey, task_key
+from protocol.model.reasons import Reason
 from protocol.support.decision import Refused
 
 # Bounds of the interval at which an agent's inverse offers are refreshed.

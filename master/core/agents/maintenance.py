@@ -7,14 +7,14 @@ from master.core.agents.inverse_offers import answers_of, refresh_inverse_offers
 from master.core.decision_builder import DecisionBuilder, Outcome
 from master.core.events import WindowBegun, WindowEnded, WindowScheduled
 from master.core.offers.offers import close_offers
-from master.core.reasons import Reason
 from master.core.records import Drain, Window
 from master.core.settings import DAY_NS, Settings
 from master.core.state import State, wall_time_of
 from master.core.timers import TimerKind
-from master.core.validation import check_count, check_duration, check_texts
 from protocol.messages.operator import WindowView
+from protocol.model.bounds import check_count, check_duration, check_texts
 from protocol.model.ids import AgentId, check_id
+from protocol.model.reasons import Reason
 from protocol.support.decision import Decision, Refused
 
 AGENTS_MAX = 2000  # Per window, which must fit in one log entry.

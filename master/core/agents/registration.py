@@ -10,7 +10,6 @@ from master.core.effects import ConfirmRegistration
 from master.core.events import AgentAdmitted, AgentRemoved, AgentUnreachable, ResizeOrdered
 from master.core.leader_state import AgentAttached, AgentDetached, BusyPortsReported
 from master.core.offers.offers import close_offers
-from master.core.reasons import Reason
 from master.core.records import Agent, Declaration, ResizeOrder, Task
 from master.core.reservations.operations import end_operation
 from master.core.reservations.tree import rebuild_reservations
@@ -21,12 +20,14 @@ from master.core.state import State, charge, charge_role, credit, credit_role
 from master.core.tasks.agent_commands import send_kill, send_launch, send_resize
 from master.core.tasks.status_transitions import StatusRecorder
 from master.core.timers import TimerKind
-from master.core.validation import check_count, check_registration
+from master.core.validation import check_registration
 from protocol.messages.agent import AgentRegistered
 from protocol.messages.agent import RegisterAgent as Registration
 from protocol.messages.values import TaskReason, TaskState, TaskStatus
 from protocol.model.access import agent_principal
+from protocol.model.bounds import check_count
 from protocol.model.ids import AgentId
+from protocol.model.reasons import Reason
 from protocol.model.task import TERMINAL
 from protocol.resources import EMPTY, validate
 from protocol.support.decision import Decision, Refused

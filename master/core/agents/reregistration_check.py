@@ -1,11 +1,11 @@
 """Checks that a reregistering agent's resources still cover its tasks and reservations."""
 
-from master.core.reasons import Reason
 from master.core.records import Agent, Task
 from master.core.reservations.records import part_of
 from master.core.reservations.tree import rebuild_reservations
 from master.core.reservations.volume_events import check_whole
 from protocol.messages.agent import RegisterAgent as Registration
+from protocol.model.reasons import Reason
 from protocol.resources import Resources, format_resources, sum_resources
 from protocol.support.decision import Refused
 

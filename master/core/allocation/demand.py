@@ -12,17 +12,17 @@ from master.core.allocation.policies import policy_of, schedule_preemption
 from master.core.decision_builder import DecisionBuilder, Outcome
 from master.core.frameworks.filters import check_constraints, check_patterns
 from master.core.leader_state import DeclineFilterExpired
-from master.core.reasons import Reason
 from master.core.records import REVOCABLE_SUFFIX
 from master.core.roles.revocable_pool import takes_only_revocable
 from master.core.settings import Settings
 from master.core.state import State, find_framework
 from master.core.timers import TimerKind
-from master.core.validation import check_count
 from protocol.messages import framework as wire
+from protocol.model.bounds import check_count
 from protocol.model.gangs import GANG_AGENTS_MAX
 from protocol.model.ids import FrameworkId
 from protocol.model.quantities import amounts_of, check_quantities
+from protocol.model.reasons import Reason
 from protocol.support.decision import Decision, Refused
 
 WANTS_MAX = 64  # Task sizes per role. Each one is tried on every agent.

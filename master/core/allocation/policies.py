@@ -7,13 +7,14 @@ from master.allocator.role_tree import lineage
 from master.core.allocation.dirty_agents import IdleAgentsDirty
 from master.core.decision_builder import DecisionBuilder, Outcome
 from master.core.events import PolicySet
-from master.core.reasons import Reason
 from master.core.records import Policy
 from master.core.settings import Settings
 from master.core.state import State
 from master.core.timers import TimerKind
-from master.core.validation import check_count, check_role
+from master.core.validation import check_role
+from protocol.model.bounds import check_count
 from protocol.model.quantities import amounts_of, check_quantities, listed_quantities
+from protocol.model.reasons import Reason
 from protocol.support.decision import Decision, Refused
 
 SHARERS_MAX = 16  # Each additional framework makes conflicts, and thus wasted work, more likely.

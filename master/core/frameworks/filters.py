@@ -2,14 +2,14 @@
 
 from collections.abc import Iterable, Sequence
 
-from master.core.reasons import Reason
 from master.core.records import Agent
-from master.core.validation import check_count, check_texts
 from protocol.constraints import format_constraints, is_admitted, number_of
 from protocol.messages.framework import OfferFilter
 from protocol.messages.values import Constraint
+from protocol.model.bounds import check_count, check_texts
 from protocol.model.patterns import validate_pattern
 from protocol.model.quantities import amounts_of, check_quantities, format_quantities
+from protocol.model.reasons import Reason
 from protocol.resources import Resources
 from protocol.support.decision import Refused
 

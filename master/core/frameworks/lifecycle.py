@@ -23,7 +23,6 @@ from master.core.leader_state import (
     TimerSet,
 )
 from master.core.offers.offers import close_offers
-from master.core.reasons import Reason
 from master.core.records import Framework, KillOrder
 from master.core.reservations.operations import schedule_operation_retries
 from master.core.reservations.reserve import schedule_framework_release
@@ -32,10 +31,12 @@ from master.core.state import State, find_framework
 from master.core.tasks.lifecycle import reconcile_page
 from master.core.tasks.status_updates import forget_removed, retire, trim_history
 from master.core.timers import TimerKind
-from master.core.validation import check_subscribe, check_texts
+from master.core.validation import check_subscribe
 from protocol.messages.framework import Subscribe, Subscribed
 from protocol.messages.values import TaskReason, TaskStatus
+from protocol.model.bounds import check_texts
 from protocol.model.ids import FrameworkId, task_key
+from protocol.model.reasons import Reason
 from protocol.model.status_details import measure_details
 from protocol.support.decision import Decision, Refused
 

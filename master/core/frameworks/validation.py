@@ -1,8 +1,9 @@
 """Validation of the capabilities, web address and opaque bytes that describe a framework."""
 
-from master.core.reasons import Reason
-from master.core.validation import URI_CHARACTERS_MAX, check_count, check_texts
 from protocol.messages.framework import Subscribe
+from protocol.model.bounds import check_count, check_texts
+from protocol.model.description import URI_CHARACTERS_MAX
+from protocol.model.reasons import Reason
 from protocol.support.decision import Refused
 
 CAPABILITIES_MAX = 64

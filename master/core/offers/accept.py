@@ -15,7 +15,6 @@ from master.core.events import (
     VolumeResizing,
 )
 from master.core.offers.accept_resources import NOT_RESERVED, RemainingResources
-from master.core.reasons import Reason
 from master.core.records import Agent, Framework, Offer
 from master.core.reservations.operations import check_operation, operation_key, record_operation
 from master.core.reservations.records import Volume
@@ -49,7 +48,6 @@ from master.core.tasks.agent_commands import (
 from master.core.tasks.lifecycle import check_kills, find_task, kill_or_report
 from master.core.tasks.retry_batches import schedule_launch_batch
 from master.core.tasks.validation import GroupValidator, check_executor
-from master.core.validation import check_count, check_description, estimate_description_bytes
 from protocol.messages.agent import Kill
 from protocol.messages.framework import (
     CreateVolume,
@@ -69,7 +67,11 @@ from protocol.messages.values import (
     TaskReason,
 )
 from protocol.messages.values import Volume as WireVolume
+from protocol.model.bounds import check_count
+from protocol.model.description import check_description
+from protocol.model.description_size import estimate_description_bytes
 from protocol.model.ids import TaskKey, task_key
+from protocol.model.reasons import Reason
 from protocol.model.task_permissions import find_forbidden, permissions_of, validate_isolation
 from protocol.resources import Resources
 from protocol.support.decision import Refused
@@ -224,7 +226,9 @@ class Acceptance:
         if not self._offers:
             text = f"task {task_id[:140]!r} needs an offer, but the accept has none"
             return Refused(Reason.NO_OFFERS, text)
-        refused = check_description(description, self._builder.settings, self._valid_resources)
+        refused = check_description(
+            description, self._builder.settings.grace_max_ns, self._valid_resources
+        )
         if refused := refused or self._groups.add(description):
             return refused
         self._valid_resources = description.resources

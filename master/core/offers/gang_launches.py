@@ -4,10 +4,11 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from master.core.offers.accept import BYTES_MAX
-from master.core.reasons import Reason
 from master.core.records import Offer
-from master.core.validation import check_count, estimate_description_bytes
 from protocol.messages.framework import Accept, LaunchTask, Operation
+from protocol.model.bounds import check_count
+from protocol.model.description_size import estimate_description_bytes
+from protocol.model.reasons import Reason
 from protocol.support.decision import Refused
 
 

@@ -15,7 +15,6 @@ from master.core.leader_state import DeclineFilterSet, OfferClosed
 from master.core.offers.accept import Acceptance
 from master.core.offers.gang_launches import is_gang_launch, split_by_agent
 from master.core.offers.shared_offers import group_of
-from master.core.reasons import Reason
 from master.core.records import REVOCABLE_SUFFIX, DeclineFilter, Framework, Offer
 from master.core.reservations.volume_events import disk
 from master.core.roles.revocable_pool import excess_of
@@ -23,11 +22,13 @@ from master.core.settings import Settings
 from master.core.state import State, charge, find_framework, held_by_role
 from master.core.tasks.lifecycle import find_task
 from master.core.tasks.waits import record_waits
-from master.core.validation import OFFERS_MAX, OPERATIONS_MAX, check_count, check_duration
+from master.core.validation import OFFERS_MAX, OPERATIONS_MAX
 from protocol.messages.framework import Accept, Decline, KillTask, LaunchTask
+from protocol.model.bounds import check_count, check_duration
 from protocol.model.gangs import GANG_AGENTS_MAX
 from protocol.model.ids import FrameworkId, OfferId
 from protocol.model.quantities import format_quantities
+from protocol.model.reasons import Reason
 from protocol.resources import Resources
 from protocol.support.decision import Decision, Refused
 

@@ -19,7 +19,6 @@ from master.core.events import TaskLaunched
 from master.core.frameworks.call_dedup import CallMade, is_repeated
 from master.core.offers.accept import Acceptance
 from master.core.offers.observers import ObserverSet, PlacementsCounted, ViewSent
-from master.core.reasons import Reason
 from master.core.records import Agent, Framework, Offer
 from master.core.settings import Settings
 from master.core.state import (
@@ -32,7 +31,7 @@ from master.core.state import (
 )
 from master.core.tasks.waits import record_waits
 from master.core.timers import TimerKind
-from master.core.validation import OPERATIONS_MAX, check_count
+from master.core.validation import OPERATIONS_MAX
 from protocol.messages.framework import (
     AgentState,
     ClusterView,
@@ -43,7 +42,9 @@ from protocol.messages.framework import (
     Transact,
     Transacted,
 )
+from protocol.model.bounds import check_count
 from protocol.model.ids import AgentId, FrameworkId, OfferId, task_key
+from protocol.model.reasons import Reason
 from protocol.resources import EMPTY, Resources
 from protocol.support.decision import Decision, Refused
 

@@ -21,7 +21,6 @@ from master.core.events import (
 from master.core.leader_state import OfferMade
 from master.core.offers.offers import close_offers
 from master.core.offers.shared_offers import group_of
-from master.core.reasons import Reason
 from master.core.records import Agent
 from master.core.reservations.booking_amounts import (
     ANNOUNCED,
@@ -50,15 +49,11 @@ from master.core.settings import SECOND_NS, Settings
 from master.core.state import State, charge, free_of, idle_of, wall_time_of
 from master.core.tasks.lifecycle import request_kill
 from master.core.timers import TimerKind
-from master.core.validation import (
-    check_count,
-    check_duration,
-    check_labels,
-    check_reservable,
-    check_resources,
-)
+from master.core.validation import check_reservable
 from protocol.messages.values import Booking, Reservation, TaskReason
+from protocol.model.bounds import check_count, check_duration, check_labels, check_resources
 from protocol.model.ids import check_id
+from protocol.model.reasons import Reason
 from protocol.resources import EMPTY, Resources, format_resources, sum_resources
 from protocol.support.decision import Refused
 from protocol.support.text import count_of

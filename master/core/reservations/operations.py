@@ -4,14 +4,15 @@ from dataclasses import dataclass, replace
 
 from master.core.decision_builder import DecisionBuilder, Outcome, put
 from master.core.events import OperationAcknowledged, OperationUpdated
-from master.core.reasons import Reason
 from master.core.records import Framework
 from master.core.settings import Settings
 from master.core.state import State, find_framework
 from master.core.timers import TimerKind
-from master.core.validation import RECONCILED_MAX, check_count
+from master.core.validation import RECONCILED_MAX
 from protocol.messages.values import OperationState, OperationStatus
+from protocol.model.bounds import check_count
 from protocol.model.ids import FrameworkId, TaskKey, check_id, split_key, task_key
+from protocol.model.reasons import Reason
 from protocol.support.decision import Decision, Refused
 
 ENDED = (OperationState.FINISHED, OperationState.FAILED)

@@ -11,7 +11,6 @@ from master.core.events import (
 from master.core.leader_state import OfferMade
 from master.core.offers.offers import close_offers
 from master.core.offers.shared_offers import group_of
-from master.core.reasons import Reason
 from master.core.records import Agent, Offer
 from master.core.reservations.expiry import is_over
 from master.core.reservations.records import Reservation, part_of
@@ -41,6 +40,7 @@ from master.core.state import (
 from master.core.timers import TimerKind
 from protocol.messages.framework import Reserve
 from protocol.model.ids import AgentId, FrameworkId
+from protocol.model.reasons import Reason
 from protocol.resources import EMPTY, Resources, format_resources, sum_resources
 from protocol.support.decision import Refused
 

@@ -10,23 +10,18 @@ from dataclasses import dataclass, replace
 from master.allocator.role_tree import is_within
 from master.core.decision_builder import DecisionBuilder
 from master.core.events import ResourcesReserved, ResourcesUnreserved
-from master.core.reasons import Reason
 from master.core.records import Agent
 from master.core.reservations.records import Reservation
 from master.core.reservations.volume_events import check_whole
 from master.core.settings import Settings
 from master.core.timers import TimerKind
-from master.core.validation import (
-    check_count,
-    check_duration,
-    check_labels,
-    check_reservable,
-    check_resources,
-)
+from master.core.validation import check_reservable
 from protocol.messages import values as wire
 from protocol.messages.framework import Reserve
 from protocol.messages.values import StaticReservation
+from protocol.model.bounds import check_count, check_duration, check_labels, check_resources
 from protocol.model.ids import check_id
+from protocol.model.reasons import Reason
 from protocol.resources import Resources, sum_resources
 from protocol.support.decision import Refused
 

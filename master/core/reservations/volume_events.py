@@ -14,15 +14,15 @@ from master.core.events import (
     VolumeResizing,
     VolumeSettled,
 )
-from master.core.reasons import Reason
 from master.core.records import Agent
 from master.core.reservations.records import Volume
 from master.core.settings import Settings
 from master.core.state import State
 from master.core.timers import TimerKind
-from master.core.validation import check_count
 from protocol.messages.values import Volume as WireVolume
+from protocol.model.bounds import check_count
 from protocol.model.ids import AgentId, TaskKey, check_id
+from protocol.model.reasons import Reason
 from protocol.resources import AMOUNT_MAX, DISKS, Resources, format_amount, is_indivisible
 from protocol.support.decision import Refused
 

@@ -6,7 +6,6 @@ from dataclasses import dataclass, replace
 from master.core.decision_builder import DecisionBuilder, OperatorReply, Outcome
 from master.core.events import ResourcesReserved, VolumeCreated, VolumeGone, VolumeSettled
 from master.core.offers.offers import close_offers
-from master.core.reasons import Reason
 from master.core.records import Agent
 from master.core.reservations.operations import end_operation
 from master.core.reservations.records import Volume
@@ -34,6 +33,7 @@ from protocol.messages.values import Reservation as WireReservation
 from protocol.messages.values import Volume as WireVolume
 from protocol.messages.values import VolumeState
 from protocol.model.ids import AgentId, check_id
+from protocol.model.reasons import Reason
 from protocol.resources import Resources, format_amount
 from protocol.support.decision import Refused
 

@@ -5,9 +5,9 @@ from functools import cached_property
 
 from master.allocator.quota_tracker import Quota, QuotaTracker, guaranteed
 from master.allocator.role_tree import lineage
-from master.core.reasons import Reason
 from master.core.state import State, charged_by_role
 from protocol.model.quantities import format_quantities
+from protocol.model.reasons import Reason
 from protocol.resources import Resources
 from protocol.support.decision import Refused
 

@@ -11,18 +11,19 @@ from master.core.decision_builder import DecisionBuilder, Outcome
 from master.core.events import QuotaSet
 from master.core.offers.offers import close_offers
 from master.core.offers.shared_offers import group_of
-from master.core.reasons import Reason
 from master.core.records import Offer
 from master.core.roles.guarantees import grown
 from master.core.settings import Settings
 from master.core.state import State, charged_by_role
-from master.core.validation import check_count, check_role
+from master.core.validation import check_role
+from protocol.model.bounds import check_count
 from protocol.model.quantities import (
     amounts_of,
     check_quantities,
     format_quantities,
     listed_quantities,
 )
+from protocol.model.reasons import Reason
 from protocol.support.decision import Decision, Refused
 
 

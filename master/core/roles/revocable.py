@@ -16,7 +16,6 @@ from master.core.allocation.policies import policy_of, schedule_preemption
 from master.core.decision_builder import DecisionBuilder, Outcome, put
 from master.core.leader_state import SlackReported
 from master.core.offers.offers import close_offers
-from master.core.reasons import Reason
 from master.core.records import Agent, Preemption
 from master.core.roles.revocable_pool import (
     cover,
@@ -33,6 +32,7 @@ from protocol.messages.framework import Recall
 from protocol.messages.operator import Finding
 from protocol.model.ids import AgentId, FrameworkId
 from protocol.model.quantities import format_quantities
+from protocol.model.reasons import Reason
 from protocol.resources import EMPTY, Resources, validate
 from protocol.support.decision import Decision, Refused
 

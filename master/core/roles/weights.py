@@ -8,13 +8,14 @@ from master.core.allocation.dirty_agents import AllAgentsDirty
 from master.core.decision_builder import DecisionBuilder, Outcome
 from master.core.events import RolesRevived, RolesSuppressed, WeightSet
 from master.core.leader_state import DeclineFiltersCleared
-from master.core.reasons import Reason
 from master.core.records import Framework
 from master.core.settings import Settings
 from master.core.state import State, find_framework, weight_of
-from master.core.validation import check_count, check_role
+from master.core.validation import check_role
 from protocol.messages.framework import Revive, Suppress
+from protocol.model.bounds import check_count
 from protocol.model.ids import FrameworkId
+from protocol.model.reasons import Reason
 from protocol.support.decision import Decision, Refused
 
 # A weight of one million. Larger ratios would starve the other roles.

@@ -4,13 +4,13 @@ from dataclasses import dataclass
 
 from master.core.decision_builder import Outcome
 from master.core.effects import ForwardToExecutor, ForwardToScheduler
-from master.core.reasons import Reason
 from master.core.settings import Settings
 from master.core.state import State
-from master.core.validation import check_count
 from protocol.messages.agent import PassedNote
 from protocol.messages.framework import Note
+from protocol.model.bounds import check_count
 from protocol.model.ids import AgentId, FrameworkId, task_key
+from protocol.model.reasons import Reason
 from protocol.support.decision import Decision, Refused
 
 MESSAGE_BYTES_MAX = 256 << 10

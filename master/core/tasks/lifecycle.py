@@ -5,7 +5,6 @@ from dataclasses import dataclass, replace
 from master.core.decision_builder import DecisionBuilder, Outcome, put
 from master.core.effects import ContinueReconciliation
 from master.core.events import KillRequested, TaskLaunched
-from master.core.reasons import Reason
 from master.core.records import Framework, KillOrder, Task
 from master.core.roles.accounting import charge_task
 from master.core.settings import Settings
@@ -14,16 +13,13 @@ from master.core.tasks.agent_commands import reconciliation_status, send_kill
 from master.core.tasks.status_transitions import estimate_status_bytes
 from master.core.tasks.status_updates import count
 from master.core.timers import TimerKind
-from master.core.validation import (
-    OPERATIONS_MAX,
-    RECONCILED_MAX,
-    check_count,
-    check_duration,
-    estimate_description_bytes,
-)
+from master.core.validation import OPERATIONS_MAX, RECONCILED_MAX
 from protocol.messages.framework import KillTask
 from protocol.messages.values import TaskReason, TaskState, TaskStatus
+from protocol.model.bounds import check_count, check_duration
+from protocol.model.description_size import estimate_description_bytes
 from protocol.model.ids import AgentId, FrameworkId, TaskId, task_key
+from protocol.model.reasons import Reason
 from protocol.model.task import TERMINAL
 from protocol.support.decision import Refused
 

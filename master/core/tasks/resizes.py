@@ -12,7 +12,6 @@ from master.core.decision_builder import DecisionBuilder, OperatorReply, Outcome
 from master.core.events import ResizeOrdered, ResizeSettled
 from master.core.offers.offers import close_offers
 from master.core.offers.shared_offers import group_of
-from master.core.reasons import Reason
 from master.core.records import Agent, ResizeOrder, Task
 from master.core.reservations.records import unreserved_of
 from master.core.settings import Settings
@@ -31,6 +30,7 @@ from master.core.tasks.lifecycle import find_task
 from protocol.messages.values import Draw, TaskState
 from protocol.model.ids import FrameworkId, TaskId, task_key
 from protocol.model.quantities import format_quantities
+from protocol.model.reasons import Reason
 from protocol.resources import Resources, format_amount, format_resources, validate
 from protocol.support.decision import Decision, Refused
 from protocol.support.text import count_of

@@ -14,9 +14,9 @@ from master.core.tasks.kill_causes import describe_kill
 from master.core.tasks.retry_batches import schedule_update_batch
 from master.core.tasks.waits import USAGE_VERSION
 from master.core.timers import TimerKind
-from master.core.validation import estimate_texts_bytes
 from protocol.messages.agent import Kill
 from protocol.messages.values import TASK_TOTALS_UNSET, TaskReason, TaskState, TaskStatus
+from protocol.model.description_size import estimate_texts_bytes
 from protocol.model.ids import AgentId, TaskKey, task_key
 from protocol.model.status_details import measure_details, without_details
 from protocol.model.task import TERMINAL

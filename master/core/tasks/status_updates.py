@@ -5,7 +5,6 @@ from itertools import islice
 
 from master.core.decision_builder import DecisionBuilder, Outcome, put
 from master.core.events import TaskUpdated, UpdateAcknowledged
-from master.core.reasons import Reason
 from master.core.records import Framework, Task
 from master.core.restore_offset import offset_of
 from master.core.roles.accounting import credit_task
@@ -13,11 +12,12 @@ from master.core.settings import Settings
 from master.core.state import State, credit
 from master.core.tasks.back_pressure import is_backlogged
 from master.core.tasks.status_transitions import StatusRecorder, number_status
-from master.core.validation import estimate_description_bytes
 from protocol.messages.agent import StatusAcknowledgement
 from protocol.messages.framework import Acknowledgement
 from protocol.messages.values import Execution, TaskDescription, TaskStatus
+from protocol.model.description_size import estimate_description_bytes
 from protocol.model.ids import AgentId, FrameworkId, TaskKey, task_key
+from protocol.model.reasons import Reason
 from protocol.resources import Resources
 from protocol.support.decision import Decision, Refused
 

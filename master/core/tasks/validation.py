@@ -1,44 +1,16 @@
-"""Validation of a task's executor, health checks and task group."""
+"""Validation of a task's executor and task group against the rest of an accept."""
 
 from collections.abc import Mapping
 from dataclasses import replace
 
 from master.core.events import TaskLaunched
-from master.core.reasons import Reason
 from master.core.records import Framework
 from master.core.state import State
-from protocol.messages.values import Check, CheckKind, Container, Group, TaskDescription
+from protocol.messages.values import Group, TaskDescription
 from protocol.model.ids import AgentId, check_id, task_key
+from protocol.model.reasons import Reason
 from protocol.model.task import GROUP_MAX
 from protocol.support.decision import Refused
-
-DATA_BYTES_MAX = 64 << 10
-
-
-def check_execution(description: TaskDescription) -> Refused | None:
-    """Validate the executor settings, and refuse fields that a task in an executor cannot have."""
-    execution = description.execution
-    error = ""
-    if len(execution.data) > DATA_BYTES_MAX:
-        error = f"it has {len(execution.data)} bytes of data, at most {DATA_BYTES_MAX} are allowed"
-    elif execution.executor and (id_error := check_id(execution.executor)):
-        error = f"invalid executor {execution.executor[:140]!r}: {id_error}"
-    elif execution.executor:
-        given = {
-            "command": description.command,
-            "user": description.user,
-            "files to fetch": description.uris,
-            "volumes": description.volumes,
-            "container": description.container != Container(),
-            "group": description.group != Group(),
-            "executor flag": execution.is_executor,
-            "command check": any(each.kind is CheckKind.COMMAND for each in description.checks),
-        }
-        if names := [name for name, value in given.items() if value]:
-            error = f"it runs in executor {execution.executor} and cannot have its own {names[0]}"
-    if not error:
-        return None
-    return Refused(Reason.BAD_DESCRIPTION, f"task {description.task_id}: {error}")
 
 
 def check_executor(
@@ -67,55 +39,6 @@ def check_executor(
         text = f"executor {name} of task {description.task_id} runs on agent {where}, the offers "
         return Refused(Reason.UNKNOWN_EXECUTOR, f"{text}are for {agent_id}")
     return None
-
-
-CHECKS_MAX = 8  # Per task.
-PATH_CHARACTERS_MAX = 1024
-SECOND_NS = 1_000_000_000
-INTERVAL_MIN_NS = SECOND_NS // 10
-DURATION_MAX_NS = 86_400 * SECOND_NS
-FAILURES_MAX = 1000
-NETWORKED = (CheckKind.HTTP, CheckKind.HTTPS, CheckKind.TCP)
-
-
-def check_checks(description: TaskDescription) -> Refused | None:
-    """Validate the task's health and readiness checks."""
-    if len(description.checks) > CHECKS_MAX:
-        text = f"{len(description.checks)} checks in one task, at most {CHECKS_MAX} are allowed"
-        return Refused(Reason.TOO_MANY, text)
-    for check in description.checks:
-        if error := _validate_check(description, check):
-            text = f"a check of task {description.task_id}: {error}"
-            return Refused(Reason.BAD_DESCRIPTION, text)
-    return None
-
-
-def _validate_check(description: TaskDescription, check: Check) -> str:
-    if check.kind is CheckKind.UNKNOWN:
-        return "the kind is missing: use command, http, https or tcp"
-    if check.kind is CheckKind.COMMAND:
-        if not check.command or not check.command[0] or "\0" in "".join(check.command):
-            return "the command is empty or contains a NUL character"
-    elif check.command:
-        return f"{check.kind.name.lower()} checks cannot have a command"
-    elif not check.port and not description.resources.ranges.get("ports"):
-        return "no port is specified, and the task has no ports"
-    if check.path and (not check.path.startswith("/") or not _is_valid_path(check.path)):
-        return f"path {check.path[:80]!r} is not a valid HTTP path"
-    if check.failures_max > FAILURES_MAX:
-        return f"{check.failures_max} failures, at most {FAILURES_MAX} are allowed"
-    if 0 < check.interval_ns < INTERVAL_MIN_NS:
-        every_s, least_s = (each / SECOND_NS for each in (check.interval_ns, INTERVAL_MIN_NS))
-        return f"the interval of {every_s:g} s is below the minimum of {least_s:g} s"
-    times = (check.delay_ns, check.interval_ns, check.timeout_ns, check.grace_ns)
-    if not all(0 <= each <= DURATION_MAX_NS for each in times):
-        return "its durations must be between 0 s and 1 day"
-    return ""
-
-
-def _is_valid_path(path: str) -> bool:
-    is_short = len(path) <= PATH_CHARACTERS_MAX
-    return is_short and path.isascii() and path.isprintable() and " " not in path
 
 
 class GroupValidator:

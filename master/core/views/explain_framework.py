@@ -25,11 +25,11 @@ from master.core.roles.revocable import explain_revocable
 from master.core.roles.revocable_pool import takes_only_revocable
 from master.core.settings import Settings
 from master.core.state import State, charged_by_role, free_of
-from master.core.validation import format_duration
 from master.core.views.explain_demand import explain_demand
 from master.core.views.explain_task import explain_task, find_launch
 from protocol.constraints import format_constraints
 from protocol.messages.operator import Explain, Finding
+from protocol.model.bounds import format_duration
 from protocol.model.ids import FrameworkId, TaskId
 from protocol.model.quantities import format_quantities
 from protocol.resources import sum_resources

@@ -3,7 +3,6 @@
 import pytest
 
 from master.core.settings import Settings
-from master.core.validation import check_description
 from protocol.messages.framework import OfferFilter
 from protocol.messages.values import (
     Constraint,
@@ -15,6 +14,7 @@ from protocol.messages.values import (
     TaskStatus,
     Uri,
 )
+from protocol.model.description import check_description
 from protocol.model.ids import check_id
 from protocol.resources import parse_resources
 from quorate.gateway.mesos.translation import ids
@@ -93,7 +93,7 @@ def test_a_docker_task_gets_its_image_ports_mounts_and_files():
     info["command"] = {"shell": False, "arguments": ["-g", "daemon off;"], "uris": uris}
     info["resources"] += write_resources(parse_resources("ports:[31000-31000]"))
     task = read_command_task(info, "t", ())
-    assert check_description(task, Settings()) is None
+    assert check_description(task, Settings().grace_max_ns) is None
     assert task.command == ("-g", "daemon off;")
     assert (task.container.image.name, task.container.image.ignores_entrypoint) == ("nginx", False)
     assert task.container.network.published == (PublishedPort(80, 31000, "tcp"),)

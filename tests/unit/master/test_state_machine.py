@@ -5,10 +5,10 @@ import pytest
 from master.codec import encode_batch
 from master.core import snapshot as versions
 from master.core.events import AgentUnreachable, Batch, WeightSet
-from master.core.reasons import Reason
 from master.core.roles.weights import SetWeight
 from master.state_machine import MasterStateMachine
 from protocol.errors import CorruptLog, NewerLog
+from protocol.model.reasons import Reason
 from protocol.support.decision import Refused
 from rlog.core.versions import OldestMember, no_other_members
 

@@ -1,6 +1,5 @@
 """The operator calls that take frameworks and agents out of service."""
 
-from master.core.reasons import Reason
 from protocol.messages.operator import (
     ActivateAgent,
     DeactivateAgent,
@@ -9,6 +8,7 @@ from protocol.messages.operator import (
     DrainAgent,
     RemoveFramework,
 )
+from protocol.model.reasons import Reason
 from quorate.cli.target import RefusedError
 from quorate.gateway.call import Call, Json
 from quorate.gateway.mesos.translation.values import SECOND_NS, read_id

@@ -5,9 +5,10 @@ from dataclasses import dataclass, field, replace
 
 from master.core.offers.accept import BYTES_MAX
 from master.core.state import State
-from master.core.validation import OPERATIONS_MAX, estimate_description_bytes
+from master.core.validation import OPERATIONS_MAX
 from protocol.messages.framework import LaunchTask, Offer, Operation
 from protocol.messages.values import Execution, Group, TaskDescription, Variable
+from protocol.model.description_size import estimate_description_bytes
 from protocol.resources import format_resources, sum_resources
 from quorate.gateway.mesos.executor.launch import group_marker, wrap_executor
 from quorate.gateway.mesos.scheduler.client import Client

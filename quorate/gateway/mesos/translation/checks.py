@@ -1,7 +1,7 @@
 """Translate a task's HealthCheck into a health check, and its CheckInfo into a readiness check."""
 
-from master.core.tasks.validation import DURATION_MAX_NS, FAILURES_MAX, INTERVAL_MIN_NS
 from protocol.messages.values import Check, CheckKind, Verdict
+from protocol.model.checks import DURATION_MAX_NS, FAILURES_MAX, INTERVAL_MIN_NS
 from quorate.gateway.mesos.translation.commands import read_arguments
 from quorate.gateway.mesos.translation.containers import read_port
 from quorate.gateway.mesos.translation.values import Message, read_seconds

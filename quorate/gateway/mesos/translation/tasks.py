@@ -5,7 +5,6 @@ import shlex
 from collections.abc import Iterable
 from dataclasses import replace
 
-from master.core.validation import NAME_CHARACTERS_MAX, SERVICE_PORTS_MAX
 from protocol.messages.values import (
     Discovery,
     Execution,
@@ -13,6 +12,8 @@ from protocol.messages.values import (
     ServicePort,
     TaskDescription,
 )
+from protocol.model.bounds import NAME_CHARACTERS_MAX
+from protocol.model.description import SERVICE_PORTS_MAX
 from protocol.model.ids import check_id
 from protocol.parsing.addresses import PORT_MAX
 from protocol.resources import AMOUNT_MAX, Resources

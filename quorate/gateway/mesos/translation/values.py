@@ -7,8 +7,8 @@ from typing import Any
 
 import msgspec
 
-from master.core.validation import LABELS_MAX, check_labels
 from protocol.messages.values import Label
+from protocol.model.bounds import LABELS_MAX, check_labels
 
 Message = dict[str, Any]
 SECOND_NS = 1_000_000_000

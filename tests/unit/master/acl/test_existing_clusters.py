@@ -8,7 +8,6 @@ from master.core import snapshot
 from master.core.acl.changes import ChangeAccess
 from master.core.acl.records import Access, FilePrincipals
 from master.core.idempotency import ChangeOnce
-from master.core.reasons import Reason
 from master.core.roles.weights import SetWeight
 from master.core.settings import Settings
 from master.state_machine import MasterStateMachine
@@ -17,6 +16,7 @@ from protocol.messages import framework as calls
 from protocol.messages import operator as wire
 from protocol.messages.link import LinkRole
 from protocol.model.access import DENIED
+from protocol.model.reasons import Reason
 from protocol.security.bootstrap import Bootstrap
 from rlog.core.versions import OldestMember
 from rlog.kv.messages import ListNames

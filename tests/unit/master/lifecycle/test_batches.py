@@ -8,16 +8,16 @@ from master.core.agents.registration import RegisterAgent
 from master.core.effects import SendLaunch, SendUpdates
 from master.core.frameworks.lifecycle import SubscribeFramework
 from master.core.offers.offers import AcceptOffers
-from master.core.reasons import Reason
 from master.core.settings import SECOND_NS
 from master.core.tasks.retry_batches import TASKS_MAX
 from master.core.tasks.status_updates import AcknowledgeUpdates, UpdateStatuses
 from master.core.timers import TimerKind
-from master.core.validation import estimate_description_bytes
 from protocol.messages import values
 from protocol.messages.framework import Acknowledgement
 from protocol.messages.values import Container, Isolation, TaskDescription, TaskState
+from protocol.model.description_size import estimate_description_bytes
 from protocol.model.ids import AgentId, FrameworkId
+from protocol.model.reasons import Reason
 from protocol.resources import Resources, parse_resources
 from tests.unit.master.leader import (
     Leader,

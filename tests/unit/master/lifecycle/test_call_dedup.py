@@ -4,10 +4,10 @@ from master.core.agents.registration import RegisterAgent
 from master.core.frameworks.call_dedup import MADE_MAX, CallMade
 from master.core.frameworks.lifecycle import SubscribeFramework
 from master.core.offers.offers import DeclineOffers
-from master.core.reasons import Reason
 from master.core.settings import SECOND_NS
 from protocol.messages.framework import Decline
 from protocol.model.ids import FrameworkId
+from protocol.model.reasons import Reason
 from protocol.support.decision import Decision, Refused
 from tests.unit.master.leader import Leader, offers_of, registration, subscription
 

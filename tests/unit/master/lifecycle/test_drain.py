@@ -6,12 +6,12 @@ from master.core.agents.drain import DEADLINE_MAX_NS, DeclareGone, DrainAgent
 from master.core.agents.registration import GONE_MAX, AgentConnectionLost, RegisterAgent
 from master.core.effects import RefuseAgent, SendKill
 from master.core.invariants import check
-from master.core.reasons import Reason
 from master.core.records import Declaration
 from master.core.settings import SECOND_NS
 from master.core.snapshot import digest, dump, load
 from master.core.views.listings import view_agents, view_tasks
 from protocol.model.ids import AgentId
+from protocol.model.reasons import Reason
 from protocol.support.decision import Decision, Refused
 from tests.unit.master.leader import Leader, registration
 from tests.unit.master.lifecycle.test_registration import A1, CROWD, crowded

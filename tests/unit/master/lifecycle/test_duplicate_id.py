@@ -7,10 +7,10 @@ import pytest
 from master.core.agents.registration import AgentConnectionLost, RegisterAgent
 from master.core.frameworks.lifecycle import SubscribeFramework
 from master.core.offers.offers import AcceptOffers
-from master.core.reasons import Reason
 from master.core.settings import SECOND_NS
 from master.core.tasks.status_updates import UpdateStatuses
 from protocol.messages.values import TaskState
+from protocol.model.reasons import Reason
 from protocol.support.decision import Decision
 from tests.unit.master.leader import (
     Leader,

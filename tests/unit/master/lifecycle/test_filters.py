@@ -5,10 +5,10 @@ import pytest
 from master.core.allocation.demand import RequestResources
 from master.core.frameworks.filters import PATTERNS_MAX
 from master.core.frameworks.lifecycle import SubscribeFramework
-from master.core.reasons import Reason
 from protocol.messages.framework import OfferFilter, Request, Want
 from protocol.messages.values import Constraint, Quantity
 from protocol.model.ids import FrameworkId
+from protocol.model.reasons import Reason
 from protocol.support.decision import Refused
 from tests.unit.master.leader import Leader, subscription
 

@@ -14,13 +14,13 @@ from master.core.frameworks.lifecycle import (
     TeardownFramework,
 )
 from master.core.offers.offers import AcceptOffers
-from master.core.reasons import Reason
 from master.core.settings import SECOND_NS, Settings
 from master.core.tasks import lifecycle as tasks
 from master.core.tasks.lifecycle import ReconcileTasks
 from protocol.messages.framework import Subscribe, Subscribed
 from protocol.messages.values import Label
 from protocol.model.ids import FrameworkId
+from protocol.model.reasons import Reason
 from protocol.support.decision import Decision, Refused
 from tests.unit.master.leader import (
     Leader,

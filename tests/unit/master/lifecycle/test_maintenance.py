@@ -9,12 +9,12 @@ from master.core.agents.registration import RegisterAgent
 from master.core.frameworks.lifecycle import FrameworkConnectionLost, SubscribeFramework
 from master.core.leadership import reconcile
 from master.core.offers.offers import AcceptOffers
-from master.core.reasons import Reason
 from master.core.records import Window
 from master.core.settings import SECOND_NS, Settings
 from master.core.snapshot import digest, dump, load
 from protocol.messages.framework import AnswerInverse
 from protocol.model.ids import AgentId, FrameworkId
+from protocol.model.reasons import Reason
 from protocol.support.decision import Refused
 from tests.unit.master.leader import (
     Leader,

@@ -12,11 +12,11 @@ from master.core.invariants import check
 from master.core.leadership import Tick
 from master.core.machine import Machine
 from master.core.offers.offers import AcceptOffers
-from master.core.reasons import Reason
 from master.core.settings import SECOND_NS, Settings
 from protocol.messages.agent import RegisterAgent as Registration
 from protocol.messages.values import Attribute
 from protocol.model.ids import AgentId, FrameworkId
+from protocol.model.reasons import Reason
 from protocol.resources import Resources
 from protocol.support.decision import Decision, Refused
 from tests.unit.master.leader import Leader, acceptance, description, registration, subscription

@@ -9,7 +9,6 @@ from master.core.decision_builder import OperatorReply
 from master.core.frameworks.lifecycle import SubscribeFramework
 from master.core.leadership import reconcile
 from master.core.offers.offers import AcceptOffers
-from master.core.reasons import Reason
 from master.core.roles.quotas import SetQuota
 from master.core.settings import SECOND_NS, Settings
 from master.core.snapshot import digest, dump, load
@@ -17,6 +16,7 @@ from master.core.tasks.resizes import ResizeTask
 from master.core.tasks.status_updates import UpdateStatuses
 from master.core.views.listings import view_tasks
 from protocol.model.ids import AgentId, FrameworkId, TaskId, task_key
+from protocol.model.reasons import Reason
 from protocol.resources import parse_resources
 from protocol.support.decision import Refused
 from tests.unit.master.leader import (

@@ -18,9 +18,9 @@ from master.core.tasks.status_updates import (
     AcknowledgeUpdates,
     UpdateStatuses,
 )
-from master.core.validation import estimate_description_bytes
 from protocol.messages.framework import Acknowledgement
 from protocol.messages.values import TaskState, Variable
+from protocol.model.description_size import estimate_description_bytes
 from protocol.model.ids import AgentId, FrameworkId, TaskId, task_key
 from protocol.support.decision import Decision
 from tests.unit.master.leader import (

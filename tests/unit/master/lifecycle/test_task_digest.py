@@ -10,13 +10,13 @@ from master.core.effects import ConfirmRegistration
 from master.core.frameworks.lifecycle import SubscribeFramework
 from master.core.leadership import TakeOver
 from master.core.offers.offers import AcceptOffers
-from master.core.reasons import Reason
 from master.core.settings import SECOND_NS
 from master.core.tasks.lifecycle import KillTasks
 from master.core.tasks.resizes import ResizeTask
 from master.core.tasks.status_updates import UpdateStatuses
 from protocol.messages.framework import KillTask
 from protocol.messages.values import TaskState
+from protocol.model.reasons import Reason
 from protocol.model.task_digest import TASKS_DIFFER, digest_tasks
 from protocol.resources import parse_resources
 from tests.unit.master.leader import (

@@ -9,11 +9,9 @@ from master.core.agents.registration import RegisterAgent
 from master.core.frameworks.lifecycle import SubscribeFramework
 from master.core.machine import Command
 from master.core.offers.offers import AcceptOffers, DeclineOffers
-from master.core.reasons import Reason
 from master.core.settings import SECOND_NS, Settings
 from master.core.tasks.lifecycle import KillTasks, ReconcileTasks
 from master.core.tasks.status_updates import AcknowledgeUpdates, UpdateStatuses
-from master.core.validation import estimate_description_bytes
 from master.core.views.listings import view_tasks
 from protocol.messages.framework import Accept, Acknowledgement, Decline, KillTask, LaunchTask
 from protocol.messages.values import (
@@ -27,7 +25,9 @@ from protocol.messages.values import (
     Uri,
     Variable,
 )
+from protocol.model.description_size import estimate_description_bytes
 from protocol.model.ids import AgentId, FrameworkId
+from protocol.model.reasons import Reason
 from protocol.resources import Resources
 from protocol.support.decision import Decision, Refused
 from quorate.cli.output.json_views import plain_task

@@ -4,7 +4,6 @@ from master.core.agents.registration import RegisterAgent
 from master.core.effects import SendOffers
 from master.core.frameworks.lifecycle import SubscribeFramework
 from master.core.offers.offers import AcceptOffers
-from master.core.reasons import Reason
 from master.core.reservations.bookings import SetBooking
 from master.core.reservations.operations import ReconcileOperations
 from master.core.reservations.reserve import ReserveByOperator
@@ -15,6 +14,7 @@ from protocol.codecs.framework import encode_framework_message
 from protocol.messages.framework import Accept, CreateVolume, Offers, Operation, Reserve
 from protocol.messages.values import Booking, Label
 from protocol.model.ids import FrameworkId
+from protocol.model.reasons import Reason
 from protocol.resources import Resources, parse_resources
 from protocol.support.decision import Refused
 from tests.unit.master.leader import Leader, offers_of, registration, subscription

@@ -16,7 +16,6 @@ from master.core.frameworks.lifecycle import (
     TeardownFramework,
 )
 from master.core.offers.offers import AcceptOffers
-from master.core.reasons import Reason
 from master.core.tasks.status_updates import AcknowledgeUpdates, UpdateStatuses
 from protocol.errors import Malformed, NotLeader, Overloaded
 from protocol.messages.agent import (
@@ -40,6 +39,7 @@ from protocol.messages.framework import (
 from protocol.messages.link import Leader
 from protocol.messages.values import TaskStatus
 from protocol.model.ids import FrameworkId
+from protocol.model.reasons import Reason
 from protocol.support.decision import Refused
 from tests.unit.master.rpc.fake_connection import RecordedLink
 from tests.unit.master.rpc.harness import A1, F1, Shell, play

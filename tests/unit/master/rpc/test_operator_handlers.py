@@ -11,7 +11,6 @@ from master.core.agents.failure_guard import LiftGuard
 from master.core.allocation.policies import SetPolicy
 from master.core.frameworks.lifecycle import TeardownFramework
 from master.core.idempotency import ChangeOnce
-from master.core.reasons import Reason
 from master.core.reservations.reserve import ReserveByOperator
 from master.core.roles.quotas import SetQuota
 from master.core.roles.weights import SetWeight
@@ -63,6 +62,7 @@ from protocol.messages.operator import SetQuota as SetQuotaCall
 from protocol.messages.operator import SetWeight as SetWeightCall
 from protocol.messages.values import Quantity
 from protocol.model.ids import AgentId, FrameworkId, TaskId
+from protocol.model.reasons import Reason
 from protocol.support.decision import Refused
 from rlog.admin.compact_online import CompactionResult
 from rlog.admin.handlers import LogRequestHandler
