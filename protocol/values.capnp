@@ -185,6 +185,23 @@ struct Isolation {
 }
 # Gives a task a terminal or an open stdin to which operators can attach. A terminal implies input.
 struct Console { hasTerminal @0 :Bool; hasInput @1 :Bool; }
+# A variable whose value is a secret of the task's role. The description never holds the value.
+struct SecretVariable {
+  name @0 :Text; secret @1 :Text;
+  # The secret's version when the workload was applied. A task always gets the current value.
+  secretVersion @2 :UInt64;
+}
+# A file that the agent provides before the task starts. Its content is a secret if `secret` is set,
+# stored content if `digest` is set, and `content` otherwise.
+struct TaskFile {
+  path @0 :Text;                  # In the sandbox, or if absolute in the task's file system.
+  content @1 :Data;
+  digest @2 :Text;                # `sha256:…` of content that the masters store for the task's role.
+  secret @3 :Text;
+  secretVersion @4 :UInt64;       # As in SecretVariable.
+  mode @5 :UInt16;                # The permission bits. 0: 0400 for a secret, and 0644 otherwise.
+  isArchive @6 :Bool;             # The stored content is a tar archive, and `path` a directory.
+}
 struct Container {                # A task's container options.
   network @0 :Network;
   image @1 :Image;
@@ -195,6 +212,8 @@ struct Container {                # A task's container options.
   console @4 :Console;
   # Make the agent's Python and Quorate available read-only. $QUORATE_PYTHON names the interpreter.
   hasRuntime @5 :Bool;
+  secretVariables @6 :List(SecretVariable);
+  files @7 :List(TaskFile);
 }
 
 # Membership of a task group: tasks that start and end together on one agent, and share volumes and

@@ -10,6 +10,7 @@ EXPORTS = {
         "Backoff DeclarativeScheduler Home Instance InstanceSpec Instances Launch "
         "LeadershipLostError PlacementRule PortSpec Record Replica ReplicaSet ReplicaSets "
         "Resizer Revision Store StoreFullError Table Term Timers UnstorableError UpdatePolicy "
+        "FieldError File Limits SecretValue TaskFields TaskTemplate "
         "VolumeSpec is_failure run_replica stored_size"
     ),
     "schedulers.ends": "TaskEnd classify_end describe_end",
@@ -47,7 +48,8 @@ EXPORTS = {
         "Attribute Check CheckKind Console Constraint Container Discovery Draw Execution "
         "Group HostPath Image Isolation Label Mount Network OperationState OperationStatus "
         "ProcessLimit PublishedPort Quantity Reservation ServicePort TaskDescription "
-        "TaskReason TaskState TaskStatus Uri Variable Verdict Volume VolumeState"
+        "TaskReason TaskState TaskStatus Uri Variable Verdict Volume VolumeState "
+        "SecretVariable TaskFile"
     ),
 }
 _MODULES = {name: module for module, names in EXPORTS.items() for name in names.split()}

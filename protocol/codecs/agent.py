@@ -329,7 +329,7 @@ def read_launch_tasks(reader: Any) -> LaunchTasks:
     get = reader._get_by_field
     has = reader._has_by_field
     return LaunchTasks(
-        loader.read_structs(get(_LAUNCH_TASKS__LAUNCHES), read_launch, 62)
+        loader.read_structs(get(_LAUNCH_TASKS__LAUNCHES), read_launch, 64)
         if has(_LAUNCH_TASKS__LAUNCHES)
         else (),
     )

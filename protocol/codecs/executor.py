@@ -238,7 +238,7 @@ _EXECUTOR_MESSAGE__SHUTDOWN_EXECUTOR = _EXECUTOR_MESSAGE["shutdownExecutor"]
 _EXECUTOR_MESSAGE_READERS: dict[str, loader.Arm[ExecutorMessage]] = {
     "subscribeExecutor": (_EXECUTOR_MESSAGE__SUBSCRIBE_EXECUTOR, read_subscribe_executor, 2),
     "executorSubscribed": (_EXECUTOR_MESSAGE__EXECUTOR_SUBSCRIBED, read_executor_subscribed, 4),
-    "launchInExecutor": (_EXECUTOR_MESSAGE__LAUNCH_IN_EXECUTOR, read_launch_in_executor, 58),
+    "launchInExecutor": (_EXECUTOR_MESSAGE__LAUNCH_IN_EXECUTOR, read_launch_in_executor, 60),
     "killInExecutor": (_EXECUTOR_MESSAGE__KILL_IN_EXECUTOR, read_kill_in_executor, 2),
     "executorStatus": (_EXECUTOR_MESSAGE__EXECUTOR_STATUS, read_executor_status, 7),
     "executorAcknowledge": (_EXECUTOR_MESSAGE__EXECUTOR_ACKNOWLEDGE, read_executor_acknowledge, 2),

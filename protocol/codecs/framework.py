@@ -451,7 +451,7 @@ _OPERATION__RESIZE_VOLUME = _OPERATION["resizeVolume"]
 _OPERATION__DESTROY_VOLUME = _OPERATION["destroyVolume"]
 
 _OPERATION_READERS: dict[str, loader.Arm[Operation]] = {
-    "launchTask": (_OPERATION__LAUNCH_TASK, read_launch_task, 59),
+    "launchTask": (_OPERATION__LAUNCH_TASK, read_launch_task, 61),
     "killTask": (_OPERATION__KILL_TASK, read_kill_task, 2),
     "reserve": (_OPERATION__RESERVE, read_reserve, 11),
     "unreserve": (_OPERATION__UNRESERVE, read_unreserve, 6),
@@ -772,7 +772,7 @@ def read_placement(reader: Any) -> Placement:
     return Placement(
         get(_PLACEMENT__AGENT_ID),
         get(_PLACEMENT__VERSION),
-        loader.read_structs(get(_PLACEMENT__LAUNCHES), read_task_description, 56)
+        loader.read_structs(get(_PLACEMENT__LAUNCHES), read_task_description, 58)
         if has(_PLACEMENT__LAUNCHES)
         else (),
     )

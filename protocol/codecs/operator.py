@@ -2560,7 +2560,7 @@ def read_tasks(reader: Any) -> Tasks:
     has = reader._has_by_field
     return Tasks(
         get(_TASKS__CALL),
-        loader.read_structs(get(_TASKS__TASKS), read_task_view, 89) if has(_TASKS__TASKS) else (),
+        loader.read_structs(get(_TASKS__TASKS), read_task_view, 91) if has(_TASKS__TASKS) else (),
         get(_TASKS__IS_MORE),
     )
 

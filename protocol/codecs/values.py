@@ -41,10 +41,12 @@ from protocol.messages.values import (
     PublishedPort,
     Quantity,
     Reservation,
+    SecretVariable,
     SecretVerifier,
     ServicePort,
     StaticReservation,
     TaskDescription,
+    TaskFile,
     TaskReason,
     TaskState,
     TaskStatus,
@@ -865,6 +867,72 @@ def write_console(message: Console, builder: Any) -> None:
         put(_CONSOLE__HAS_INPUT, message.has_input)
 
 
+_SECRET_VARIABLE = _VALUES.SecretVariable.schema.fields
+_SECRET_VARIABLE__NAME = _SECRET_VARIABLE["name"]
+_SECRET_VARIABLE__SECRET = _SECRET_VARIABLE["secret"]
+_SECRET_VARIABLE__SECRET_VERSION = _SECRET_VARIABLE["secretVersion"]
+
+
+def read_secret_variable(reader: Any) -> SecretVariable:
+    get = reader._get_by_field
+    return SecretVariable(
+        get(_SECRET_VARIABLE__NAME),
+        get(_SECRET_VARIABLE__SECRET),
+        get(_SECRET_VARIABLE__SECRET_VERSION),
+    )
+
+
+def write_secret_variable(message: SecretVariable, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.name:
+        put(_SECRET_VARIABLE__NAME, message.name)
+    if message.secret:
+        put(_SECRET_VARIABLE__SECRET, message.secret)
+    if message.secret_version:
+        put(_SECRET_VARIABLE__SECRET_VERSION, message.secret_version)
+
+
+_TASK_FILE = _VALUES.TaskFile.schema.fields
+_TASK_FILE__PATH = _TASK_FILE["path"]
+_TASK_FILE__CONTENT = _TASK_FILE["content"]
+_TASK_FILE__DIGEST = _TASK_FILE["digest"]
+_TASK_FILE__SECRET = _TASK_FILE["secret"]
+_TASK_FILE__SECRET_VERSION = _TASK_FILE["secretVersion"]
+_TASK_FILE__MODE = _TASK_FILE["mode"]
+_TASK_FILE__IS_ARCHIVE = _TASK_FILE["isArchive"]
+
+
+def read_task_file(reader: Any) -> TaskFile:
+    get = reader._get_by_field
+    return TaskFile(
+        get(_TASK_FILE__PATH),
+        get(_TASK_FILE__CONTENT),
+        get(_TASK_FILE__DIGEST),
+        get(_TASK_FILE__SECRET),
+        get(_TASK_FILE__SECRET_VERSION),
+        get(_TASK_FILE__MODE),
+        get(_TASK_FILE__IS_ARCHIVE),
+    )
+
+
+def write_task_file(message: TaskFile, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.path:
+        put(_TASK_FILE__PATH, message.path)
+    if message.content:
+        put(_TASK_FILE__CONTENT, message.content)
+    if message.digest:
+        put(_TASK_FILE__DIGEST, message.digest)
+    if message.secret:
+        put(_TASK_FILE__SECRET, message.secret)
+    if message.secret_version:
+        put(_TASK_FILE__SECRET_VERSION, message.secret_version)
+    if message.mode:
+        put(_TASK_FILE__MODE, message.mode)
+    if message.is_archive:
+        put(_TASK_FILE__IS_ARCHIVE, message.is_archive)
+
+
 _CONTAINER = _VALUES.Container.schema.fields
 _CONTAINER__NETWORK = _CONTAINER["network"]
 _CONTAINER__IMAGE = _CONTAINER["image"]
@@ -872,6 +940,8 @@ _CONTAINER__ISOLATION = _CONTAINER["isolation"]
 _CONTAINER__SECRETS = _CONTAINER["secrets"]
 _CONTAINER__CONSOLE = _CONTAINER["console"]
 _CONTAINER__HAS_RUNTIME = _CONTAINER["hasRuntime"]
+_CONTAINER__SECRET_VARIABLES = _CONTAINER["secretVariables"]
+_CONTAINER__FILES = _CONTAINER["files"]
 
 
 def read_container(reader: Any) -> Container:
@@ -886,6 +956,12 @@ def read_container(reader: Any) -> Container:
         tuple(get(_CONTAINER__SECRETS)) if has(_CONTAINER__SECRETS) else (),
         read_console(get(_CONTAINER__CONSOLE)) if has(_CONTAINER__CONSOLE) else CONSOLE_UNSET,
         get(_CONTAINER__HAS_RUNTIME),
+        loader.read_structs(get(_CONTAINER__SECRET_VARIABLES), read_secret_variable, 3)
+        if has(_CONTAINER__SECRET_VARIABLES)
+        else (),
+        loader.read_structs(get(_CONTAINER__FILES), read_task_file, 6)
+        if has(_CONTAINER__FILES)
+        else (),
     )
 
 
@@ -903,6 +979,12 @@ def write_container(message: Container, builder: Any) -> None:
         write_console(message.console, builder._init_by_field(_CONTAINER__CONSOLE))
     if message.has_runtime:
         put(_CONTAINER__HAS_RUNTIME, message.has_runtime)
+    if message.secret_variables:
+        loader.write_structs(
+            builder, _CONTAINER__SECRET_VARIABLES, message.secret_variables, write_secret_variable
+        )
+    if message.files:
+        loader.write_structs(builder, _CONTAINER__FILES, message.files, write_task_file)
 
 
 _GROUP = _VALUES.Group.schema.fields

@@ -428,6 +428,40 @@ CONSOLE_UNSET = Console()
 
 
 @record
+class SecretVariable:
+    """A variable whose value is a secret of the task's role. The description never holds the value.
+
+    - `secret_version`: The secret's version when the workload was applied. A task always gets the
+      current value.
+    """
+
+    name: str = ""
+    secret: str = ""
+    secret_version: int = 0
+
+
+@record
+class TaskFile:
+    """A file that the agent provides before the task starts. Its content is a secret if `secret` is
+    set, stored content if `digest` is set, and `content` otherwise.
+
+    - `path`: In the sandbox, or if absolute in the task's file system.
+    - `digest`: `sha256:…` of content that the masters store for the task's role.
+    - `secret_version`: As in SecretVariable.
+    - `mode`: The permission bits. 0: 0400 for a secret, and 0644 otherwise.
+    - `is_archive`: The stored content is a tar archive, and `path` a directory.
+    """
+
+    path: str = ""
+    content: bytes = b""
+    digest: str = ""
+    secret: str = ""
+    secret_version: int = 0
+    mode: int = 0
+    is_archive: bool = False
+
+
+@record
 class Container:
     """A task's container options.
 
@@ -443,6 +477,8 @@ class Container:
     secrets: tuple[str, ...] = ()
     console: Console = CONSOLE_UNSET
     has_runtime: bool = False
+    secret_variables: tuple[SecretVariable, ...] = ()
+    files: tuple[TaskFile, ...] = ()
 
 
 CONTAINER_UNSET = Container()

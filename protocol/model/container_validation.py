@@ -2,6 +2,7 @@
 
 from protocol.messages.values import Container, TaskDescription
 from protocol.model.ids import check_id
+from protocol.model.task_files import check_secret_name, validate_files, validate_secret_variables
 
 IMAGE_CHARACTERS_MAX = 4096
 PATH_CHARACTERS_MAX = 256
@@ -22,11 +23,11 @@ def validate_container(container: Container) -> str:
             f"the task requests {len(container.secrets)} secrets; at most {SECRETS_MAX} are allowed"
         )
     for secret in container.secrets:
-        if error_text := check_id(secret):
+        if error_text := check_secret_name(secret):
             return f"secret {secret[:80]!r}: {error_text}"
     if len(dict.fromkeys(container.secrets)) < len(container.secrets):
         return "a secret is listed twice"
-    return ""
+    return validate_secret_variables(container) or validate_files(container)
 
 
 def validate_mount_paths(description: TaskDescription) -> str:

@@ -28,6 +28,11 @@ def estimate_description_bytes(description: TaskDescription) -> int:
     for label in description.labels:
         texts += (label.name, label.value)
     weight = 256 + len(description.execution.data) + len(description.opaque)
+    for secret in container.secret_variables:
+        texts += (secret.name, secret.secret)
+    for file in container.files:
+        texts += (file.path, file.digest, file.secret)
+        weight += 32 + len(file.content)
     for mount in description.volumes:
         texts += (mount.volume, mount.path)
         weight += 16

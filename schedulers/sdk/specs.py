@@ -11,6 +11,9 @@ import msgspec
 from protocol.messages.values import Constraint, TaskDescription
 from protocol.resources import Resources, sum_resources
 
+# The fields that containers gained after release 0.2.0. They enter a digest only if they are set.
+ADDED_CONTAINER_FIELDS = ("secret_variables", "files")
+
 
 class Record(msgspec.Struct, frozen=True, omit_defaults=True):
     """Base class of immutable stored records. Copy one with `msgspec.structs.replace`."""
@@ -104,8 +107,29 @@ class InstanceSpec(Record, frozen=True):
 
     def digest(self) -> str:
         """Return a short hash of the whole spec."""
-        content = msgspec.msgpack.encode(self, order="deterministic")
-        return hashlib.sha256(content).hexdigest()[:20]
+        return digest_of(self)[:20]
+
+
+def digest_of(value: object) -> str:
+    """Return the SHA-256 of a value that contains task descriptions.
+
+    A digest is an instance's version, so every release must compute the same one.
+    """
+    plain = msgspec.to_builtins(value, builtin_types=(bytes,), order="deterministic")
+    _drop_unset_additions(plain)
+    return hashlib.sha256(msgspec.msgpack.encode(plain)).hexdigest()
+
+
+def _drop_unset_additions(plain: object) -> None:
+    if isinstance(plain, list | tuple):
+        for each in plain:
+            _drop_unset_additions(each)
+    elif isinstance(plain, dict) and "container" in plain:
+        for name in ADDED_CONTAINER_FIELDS:
+            if not plain["container"][name]:
+                del plain["container"][name]
+    elif isinstance(plain, dict):
+        _drop_unset_additions(plain.get("tasks"))
 
 
 def port_resources(numbers: list[int]) -> Resources:

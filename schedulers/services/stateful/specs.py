@@ -1,14 +1,13 @@
 """The instance specs of a set's members, of their placeholders and of its commands."""
 
 import dataclasses
-import hashlib
 from collections.abc import Sequence
 
-import msgspec
 from msgspec.structs import replace
 
 from protocol.messages.values import Constraint
 from schedulers.sdk import Instances, InstanceSpec
+from schedulers.sdk.specs import digest_of
 from schedulers.sdk.validation import checked_spec
 from schedulers.services.errors import Invalid, located
 from schedulers.services.roles import Roles
@@ -63,8 +62,7 @@ def revision_of(spec: InstanceSpec) -> str:
 
 def digest(value: object) -> str:
     """Return a short hash of a value that can be stored."""
-    content = msgspec.msgpack.encode(value, order="deterministic")
-    return hashlib.sha256(content).hexdigest()[:12]
+    return digest_of(value)[:12]
 
 
 def command_spec(

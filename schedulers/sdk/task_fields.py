@@ -1,0 +1,70 @@
+"""The fields that the definitions of all kinds of workload share, as users write them.
+
+Definitions are stored, so a field is never renamed and a new field has a default.
+"""
+
+from collections.abc import Sequence
+from typing import Annotated
+
+import msgspec
+from msgspec import Meta
+
+from protocol.messages.values import HostPath
+
+LIST_MAX = 64
+
+Text = Annotated[str, Meta(max_length=512)]
+Texts = Annotated[tuple[Text, ...], Meta(max_length=LIST_MAX)]
+
+
+class Fields(
+    msgspec.Struct, frozen=True, omit_defaults=True, rename="camel", forbid_unknown_fields=True
+):
+    """Base class of the shared parts of a definition."""
+
+
+class SecretValue(Fields, frozen=True):
+    """The value of a variable that comes from a secret: `{secret: NAME}`."""
+
+    secret: Text
+    # `quorate apply` fills it in, so that a changed secret restarts the instances.
+    secret_version: Annotated[int, Meta(ge=0)] = 0
+
+
+class File(Fields, frozen=True):
+    """A file of a task. The command line replaces a local `source` by `content` or `digest`."""
+
+    path: Text  # In the sandbox, or if absolute in the task's file system.
+    content: str = ""
+    secret: Text = ""
+    secret_version: Annotated[int, Meta(ge=0)] = 0  # As in `SecretValue`.
+    digest: Text = ""  # Of content that the masters store.
+    is_archive: bool = False  # The stored content is a folder.
+    mode: Annotated[str, Meta(pattern=r"^(0?[0-7]{3})?$")] = ""  # In octal, such as "0755".
+
+
+class Limits(Fields, frozen=True):
+    """The CPUs and the MiB of memory that a task may use above its request. 0: the request."""
+
+    cpus: Annotated[float, Meta(ge=0, le=1_000_000)] = 0
+    mem: Annotated[float, Meta(ge=0, le=1 << 30)] = 0
+
+
+class TaskFields(Fields, frozen=True, kw_only=True):
+    """Base class of a definition. It adds the fields that no other system's format has."""
+
+    limits: Limits | None = None
+    secrets: Texts = ()  # Each appears as the file secrets/NAME in the sandbox.
+    files: Annotated[tuple[File, ...], Meta(max_length=LIST_MAX)] = ()
+    host_paths: Texts = ()  # Each is HOST_PATH[:PATH][:ro].
+    devices: Texts = ()
+
+
+def parse_host_path(text: str) -> HostPath:
+    """Parse `HOST_PATH[:PATH][:ro]`. Raises: ValueError."""
+    parts = text.split(":")
+    mode = parts.pop().lower() if len(parts) > 1 and parts[-1].lower() in ("ro", "rw") else "rw"
+    if len(parts) > 2:
+        raise ValueError(f"{text!r} is not of the form HOST_PATH[:PATH][:ro]")
+    paths: Sequence[str] = [each.rstrip("/") or each for each in parts]
+    return HostPath(paths[0], paths[-1] or paths[0], is_read_only=mode == "ro")
