@@ -1,0 +1,1 @@
+"""The table of built-in schedulers, and the supervisor behind `quorate scheduler`."""
