@@ -17,7 +17,8 @@ SETUPS = {
     "second-role": (ROLES, ROLES[1]),
 }
 RESOURCES = "cpus:64;mem:256GiB;disk:1024GiB;gpus:4;ports:[1024-40000]"
-SETTLE_S = 8  # of virtual time, in which each definition declares all of its specs
+# The virtual time in which a definition declares all of its specs. Members start one at a time.
+SETTLE_S, STATEFUL_SETTLE_S = 8, 60
 
 
 def describe_digests(definition, setup, seed=1):
@@ -42,7 +43,7 @@ def describe_digests(definition, setup, seed=1):
         client = await Client(cluster, definition["scheduler"], roles, watch).subscribed()
         await cluster.until(lambda: all(each.is_registered for each in cluster.agents))
         await _submit(client, definition["kind"], definition["bodies"], role)
-        await asyncio.sleep(SETTLE_S)
+        await asyncio.sleep(STATEFUL_SETTLE_S if definition["kind"] == "stateful" else SETTLE_S)
 
     simulate(scenario, agents=0, seed=seed)
     return sorted(found)
