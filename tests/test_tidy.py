@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+import re
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -84,3 +85,15 @@ def test_light_modules_import_no_heavy_library(module, unwanted):
     program = f"import sys, {module}; print(*sys.modules)"
     loaded = subprocess.check_output([sys.executable, "-c", program], cwd=ROOT, text=True)
     assert unwanted.isdisjoint(loaded.split())
+
+
+def test_nothing_advises_installing_the_name_from_an_index() -> None:
+    """On PyPI, the name belongs to another project. A warning may quote the command."""
+    advice = re.compile(r"""(?<!not run `)pip3? install( +-\S+)* +["']?quorate(?![\w/-])""")
+    found = [
+        where(path, number)
+        for path in tracked()
+        for number, line in enumerate(path.read_text(errors="replace").splitlines(), 1)
+        if "quorate" in line and advice.search(line)
+    ]
+    assert found == []

@@ -1,1 +1,1 @@
-"""Capacity planning from usage history: sizes, forecasts and costs. It needs NumPy."""
+"""Capacity planning from usage history: sizes, forecasts and costs."""

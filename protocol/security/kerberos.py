@@ -5,6 +5,7 @@ The package `gssapi` is an optional extra, and it is imported only when Kerberos
 
 import base64
 import contextlib
+import sys
 from collections.abc import Iterator
 from typing import Any
 
@@ -143,7 +144,7 @@ def _gssapi() -> Any:
         import gssapi
     except ImportError:
         raise KerberosError(
-            "Kerberos needs an optional package; run: pip install 'quorate[kerberos]'"
+            f"Kerberos needs an optional package; run: {sys.executable} -m pip install gssapi"
         ) from None
     return gssapi
 

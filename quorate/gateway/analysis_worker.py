@@ -9,17 +9,15 @@ import msgspec
 from quorate.planning.errors import PlanningError
 
 DAY_S = 86_400
-NUMPY_MISSING = "this analysis needs NumPy on the master; run: pip install 'quorate[capacity]'"
 
 
 def analyze_history(question: str, url: str, cluster: str, days: int, bill: float) -> Any:
     """Answer `size`, `forecast` or `cost` from Prometheus. Raises: PlanningError."""
-    try:
-        from observability.capacity import cost, forecast, sizing
-        from observability.capacity.prometheus import Prometheus
-        from observability.capacity.series import HistoryError
-    except ModuleNotFoundError:
-        raise PlanningError(NUMPY_MISSING) from None
+    # The gateway imports this module too, and must not load NumPy.
+    from observability.capacity import cost, forecast, sizing
+    from observability.capacity.prometheus import Prometheus
+    from observability.capacity.series import HistoryError
+
     history = Prometheus.of_last(url, days * DAY_S, cluster)
     try:
         if question == "size":

@@ -5,7 +5,6 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
-from importlib.util import find_spec
 from typing import TYPE_CHECKING, Annotated
 
 import typer
@@ -137,8 +136,6 @@ def on_history(default_since: str) -> Callable[[Command], Command]:
             raise MisuseError(
                 f"no history is given: pass --prometheus URL (or set {VARIABLE}) or --input FILE"
             )
-        if find_spec("numpy") is None:
-            raise CommandError("this command needs NumPy; run: pip install 'quorate[capacity]'")
         return Source(file, url, since, until, default_since, step or 0, cluster)
 
     return with_option_group(gather)
