@@ -13,5 +13,5 @@ groups:
         expr: max by (cluster, zone, rack, resource) (quorate_rack_capacity)
       - record: cluster_workload:quorate_workload_throttled:ratio5m
         expr: >
-          sum by (cluster, role, workload) (rate(quorate_workload_cpu_throttled_periods_total[5m]))
-          / (sum by (cluster, role, workload) (rate(quorate_workload_cpu_periods_total[5m])) > 0)
+          sum by (cluster, framework, role, workload) (rate(quorate_workload_cpu_throttled_periods_total[5m]))
+          / (sum by (cluster, framework, role, workload) (rate(quorate_workload_cpu_periods_total[5m])) > 0)

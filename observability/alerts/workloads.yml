@@ -3,7 +3,7 @@ groups:
   - name: quorate-workloads
     rules:
       - alert: QuorateOomKills
-        expr: sum by (cluster, role, workload) (increase(quorate_workload_oom_kills_total[15m])) > 0
+        expr: sum by (cluster, framework, role, workload) (increase(quorate_workload_oom_kills_total[15m])) > 0
         labels: {severity: warn}
         annotations:
           summary: The kernel killed a process of {{ $labels.workload }} for lack of memory
@@ -18,14 +18,14 @@ groups:
           description: Raise its CPU request or limit, or add instances.
           runbook_url: "{{ $externalURL }}/user/runbooks.html#quoratethrottling"
       - alert: QuorateJobMissed
-        expr: sum by (cluster, role, workload) (increase(quorate_cron_runs_ended_total{outcome="missed"}[30m])) > 0
+        expr: sum by (cluster, framework, role, workload) (increase(quorate_cron_runs_ended_total{outcome="missed"}[30m])) > 0
         labels: {severity: warn}
         annotations:
           summary: The job {{ $labels.workload }} missed a run
           description: "`quorate cron history JOB` gives the reason."
           runbook_url: "{{ $externalURL }}/user/runbooks.html#quoratejobmissed"
       - alert: QuorateJobFailed
-        expr: sum by (cluster, role, workload) (increase(quorate_cron_runs_ended_total{outcome=~"failed|lost"}[30m])) > 0
+        expr: sum by (cluster, framework, role, workload) (increase(quorate_cron_runs_ended_total{outcome=~"failed|lost"}[30m])) > 0
         labels: {severity: warn}
         annotations:
           summary: A run of the job {{ $labels.workload }} failed after all retries
@@ -33,8 +33,8 @@ groups:
           runbook_url: "{{ $externalURL }}/user/runbooks.html#quoratejobfailed"
       - alert: QuorateServiceDegraded
         expr: >
-          max by (cluster, role, workload) (quorate_service_instances{state="wanted"})
-          - max by (cluster, role, workload) (quorate_service_instances{state="available"}) > 0
+          max by (cluster, framework, role, workload) (quorate_service_instances{state="wanted"})
+          - max by (cluster, framework, role, workload) (quorate_service_instances{state="available"}) > 0
         for: 15m
         labels: {severity: warn}
         annotations:

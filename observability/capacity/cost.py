@@ -7,7 +7,6 @@ from dataclasses import dataclass
 import numpy as np
 
 from observability.capacity.series import (
-    CAPACITY,
     CPUS,
     HOUR_S,
     MEM,
@@ -17,6 +16,7 @@ from observability.capacity.series import (
     format_time,
     is_in_bytes,
 )
+from observability.capacity.workloads import CAPACITY
 
 IDLE = "(idle)"
 GIB = 1 << 30
@@ -73,7 +73,8 @@ def divide_bill(
     held: dict[str, dict[str, float]] = defaultdict(lambda: dict.fromkeys(resources, 0.0))
     for each in used:
         if each.resource in resources:
-            team = "/".join(each.name.split("/")[: depth or None]) or each.name
+            role = (each.workload and each.workload.role) or each.name
+            team = "/".join(role.split("/")[: depth or None]) or role
             held[team][each.resource] += _integrate(each, period.step_s)
     available = {name: _capacity_hours(history, period, capacity, name) for name in resources}
     idle = {}

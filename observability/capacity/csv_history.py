@@ -1,4 +1,7 @@
-"""Read usage history from a CSV file with the columns `time,name,resource,value`."""
+"""Read usage history from a CSV file with the columns `time,name,resource,value`.
+
+The optional columns `scheduler` and `role` tell apart the workloads that have the same name.
+"""
 
 import csv
 import io
@@ -13,6 +16,7 @@ from itertools import islice
 import numpy as np
 
 from observability.capacity.series import HistoryError, Series, format_time
+from observability.capacity.workloads import Workload, name_uniquely
 from protocol.parsing.numbers import is_number, show
 from protocol.parsing.resource_lists import canonical_name
 from protocol.parsing.text_files import FileError, read_stream, read_text
@@ -20,6 +24,7 @@ from protocol.parsing.times import parse_time_ns
 
 FILE_BYTES_MAX = 256 << 20  # About five million samples, which take 2 GiB to read.
 COLUMNS = ("time", "name", "resource", "value")
+OPTIONAL_COLUMNS = ("scheduler", "role")
 TITLE_ROWS_MAX = 10  # Rows above the header, which spreadsheets and export tools add.
 TIME_S_MAX = 10**10  # The year 2286. Larger numbers are probably milliseconds.
 VALUE_MAX = 1e19
@@ -43,9 +48,9 @@ def read_csv(path: str) -> list[Series]:
 
 def parse_csv(text: str, source: str) -> list[Series]:
     """Return the series in CSV text, whose rows may be in any order. Raises: HistoryError."""
-    samples: dict[tuple[str, str], dict[float, float]] = defaultdict(dict)
+    samples: dict[tuple[tuple[str, str, str], str], dict[float, float]] = defaultdict(dict)
     delimiter = _find_delimiter(text)
-    for line, (time, name, resource, value) in _read_rows(text, delimiter, source):
+    for line, (time, name, resource, value, scheduler, role) in _read_rows(text, delimiter, source):
         try:
             if not name or not resource:
                 raise ValueError("the name or the resource is empty")
@@ -53,19 +58,21 @@ def parse_csv(text: str, source: str) -> list[Series]:
             if value.lower() in UNKNOWN_VALUES:
                 continue
             amount = _parse_value(value, has_decimal_comma=delimiter != ",")
-            if samples[name, canonical_name(resource)].setdefault(time_s, amount) != amount:
+            by_time = samples[(scheduler, role, name), canonical_name(resource)]
+            if by_time.setdefault(time_s, amount) != amount:
                 raise ValueError(
                     f"{show(name)} has two values of {show(resource)} at {format_time(time_s)}; "
-                    "keep one"
+                    "keep one, or tell the workloads apart with the columns scheduler and role"
                 )
         except ValueError as error:
             raise HistoryError(f"{source}: line {line}: {error}") from None
     if not samples:
         raise HistoryError(f"{source} has no samples; add rows of {','.join(COLUMNS)}")
-    return [
-        Series(name, resource, *np.array(sorted(by_time.items())).T)
-        for (name, resource), by_time in sorted(samples.items())
-    ]
+    names, history = name_uniquely(Workload(*key) for key, _ in samples), []
+    for (key, resource), by_time in sorted(samples.items()):
+        times_s, values = np.array(sorted(by_time.items())).T
+        history.append(Series(names[Workload(*key)], resource, times_s, values, Workload(*key)))
+    return history
 
 
 def _find_delimiter(text: str) -> str:
@@ -75,7 +82,7 @@ def _find_delimiter(text: str) -> str:
 
 
 def _read_rows(text: str, delimiter: str, source: str) -> Iterator[tuple[int, list[str]]]:
-    """Yield each row's line number and its four cells, in the order of `COLUMNS`."""
+    """Yield each row's line number and its cells of `COLUMNS` and `OPTIONAL_COLUMNS`."""
     reader = csv.reader(io.StringIO(text), delimiter=delimiter, skipinitialspace=True, strict=True)
     try:
         rows = (cells for row in reader if any(cells := [cell.strip() for cell in row]))
@@ -88,10 +95,12 @@ def _read_rows(text: str, delimiter: str, source: str) -> Iterator[tuple[int, li
                 f"once, but it is {show(first)}"
             )
         positions = [header.index(column) for column in COLUMNS]
+        optional = [header.index(each) if each in header else None for each in OPTIONAL_COLUMNS]
         for cells in rows:
             if len(cells) <= max(positions) or any(cells[len(header) :]):
                 raise csv.Error(f"expected {len(header)} columns, but found {len(cells)}")
-            yield reader.line_num, [cells[position] for position in positions]
+            given = ["" if each is None or each >= len(cells) else cells[each] for each in optional]
+            yield reader.line_num, [cells[position] for position in positions] + given
     except csv.Error as error:
         raise HistoryError(f"{source}: line {reader.line_num}: {error}") from None
 

@@ -6,13 +6,13 @@ from dataclasses import dataclass, replace
 import numpy as np
 
 from observability.capacity.series import (
-    CAPACITY,
     DAY_S,
     Floats,
     Series,
     format_span,
     format_time,
 )
+from observability.capacity.workloads import CAPACITY
 
 TOTAL = "(total)"
 WEEK = 7

@@ -2,8 +2,8 @@
 
 import math
 import time
-from collections import Counter, defaultdict
-from dataclasses import dataclass
+from collections import defaultdict
+from dataclasses import dataclass, replace
 from typing import Any, Literal, TypeAlias
 from urllib.parse import urlsplit
 
@@ -12,7 +12,6 @@ import msgspec
 import numpy as np
 
 from observability.capacity.series import (
-    CAPACITY,
     CPUS,
     MEM,
     HistoryError,
@@ -20,6 +19,7 @@ from observability.capacity.series import (
     format_span,
     format_time,
 )
+from observability.capacity.workloads import CAPACITY, Workload, name_uniquely
 from protocol.parsing.numbers import show
 
 POINTS_PER_REQUEST = 1000  # Prometheus allows 11,000, but also limits the samples of one query.
@@ -76,11 +76,11 @@ class Prometheus:
         tasks = self._over_step("last_over_time", "quorate_workload_tasks")
         each = f"{requested} / ignoring (resource) group_left {tasks}"
         requests = self._query(f"max by (cluster,{by},resource) ({each})", WORKLOAD, is_latest=True)
-        counts = Counter(labels[-1] for labels in {labels for labels, _ in used})
-        # A workload's name is qualified only if another framework or role has the same one.
-        names = {key: key[-1] if counts[key[-1]] == 1 else ":".join(key) for key, _ in used}
-        names = {key: name for key, name in names.items() if set(key) != {"other"}}
-        return _to_series(used, names), _to_series(requests, names)
+        unique = name_uniquely(Workload(*key) for key, _ in used if set(key) != {"other"})
+        names: dict[tuple[str, ...], str] = {tuple(key): name for key, name in unique.items()}
+        workloads = {name: key for key, name in unique.items()}
+        usage = [replace(one, workload=workloads[one.name]) for one in _to_series(used, names)]
+        return usage, _to_series(requests, names)
 
     def read_totals(self, measure: Literal["allocated", "used"] = "allocated") -> list[Series]:
         """Return the cluster's peak allocation or usage, and its capacity."""

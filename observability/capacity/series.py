@@ -1,7 +1,7 @@
 """The time series on which all estimates are based."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from functools import cached_property
 from typing import TypeAlias
@@ -9,11 +9,11 @@ from typing import TypeAlias
 import numpy as np
 from numpy.typing import NDArray
 
+from observability.capacity.workloads import Workload
 from protocol.resources import kind_of
 
 HOUR_S, DAY_S = 3600, 86_400
 CPUS, MEM = "cpus", "mem"
-CAPACITY = "capacity"  # The name of the series that hold the cluster's capacity.
 GAP_STEPS = 3  # A longer interval between two samples is a gap. Shorter ones are jitter.
 
 Floats: TypeAlias = NDArray[np.float64]
@@ -27,10 +27,11 @@ class HistoryError(Exception):
 class Series:
     """At least one sample of one resource, in cores or bytes, at ascending Unix times."""
 
-    name: str
+    name: str  # Unique among the series of one resource.
     resource: str
     times_s: Floats
     values: Floats
+    workload: Workload | None = None  # None: the name is all that is known.
 
     @cached_property
     def step_s(self) -> float:
@@ -76,7 +77,7 @@ class Series:
 def select_period(history: Sequence[Series], start_s: float, end_s: float) -> list[Series]:
     """Return the samples from `start_s` until before `end_s`. Raises: HistoryError if none is."""
     selected = [
-        Series(each.name, each.resource, each.times_s[within], each.values[within])
+        replace(each, times_s=each.times_s[within], values=each.values[within])
         for each in history
         if (within := (start_s <= each.times_s) & (each.times_s < end_s)).any()
     ]

@@ -13,7 +13,6 @@ from dataclasses import dataclass, replace
 import numpy as np
 
 from observability.capacity.series import (
-    CAPACITY,
     CPUS,
     DAY_S,
     MEM,
@@ -22,6 +21,7 @@ from observability.capacity.series import (
     format_amount,
     format_span,
 )
+from observability.capacity.workloads import CAPACITY, Workload
 
 SAVING = 0.015  # The default fraction by which the total is below that of the VPA's rule.
 # The VPA adds 15 % and rounds up to a histogram bucket that is 5 % wide, so by 2.5 % on average.
@@ -49,6 +49,15 @@ class Recommendation:
     overruns: float | None = None  # The fraction of past samples above the recommendation.
     history_s: float = 0.0
     warning: str = ""
+    # The identity of the service or job. The first two are empty if the history lacks them.
+    scheduler: str = ""
+    role: str = ""
+    workload: str = ""
+
+    @property
+    def identity(self) -> Workload:
+        """The service or job that was measured."""
+        return Workload(self.scheduler, self.role, self.workload)
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,7 +93,14 @@ def recommend(
             options = [_list_options(each) for each in series]
             found += map(_explain, series, options, _choose(options, saving))
     requested = {(each.name, each.resource): float(each.values[-1]) for each in requests}
-    rows = (replace(row, requested=requested.get((row.name, row.resource))) for row in found)
+    workloads = {each.name: each.workload or Workload("", "", each.name) for each in usage}
+    rows = []
+    for row in found:
+        (scheduler, role, name), amount = (
+            workloads[row.name],
+            requested.get((row.name, row.resource)),
+        )
+        rows.append(replace(row, requested=amount, scheduler=scheduler, role=role, workload=name))
     return sorted(rows, key=lambda row: (row.name, row.resource))
 
 

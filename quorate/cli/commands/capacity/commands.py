@@ -31,7 +31,8 @@ def size(
         list[str] | None,
         typer.Argument(
             metavar="[NAME]...",
-            help="The services or jobs to show. * and ? are wildcards.",
+            help="The services or jobs to show, as NAME or SCHEDULER:ROLE:NAME. * and ? are "
+            "wildcards.",
             show_default="all",
         ),
     ] = None,
@@ -59,6 +60,16 @@ def size(
     scheduler: Annotated[
         str, typer.Option(metavar="NAME", help="The --name of the services scheduler, for --apply.")
     ] = "services",
+    watch: Annotated[
+        float,
+        typer.Option(
+            metavar="DURATION",
+            parser=duration_flag(0),
+            help="With --apply, restore a service's size if one of its resized instances fails "
+            "within this time after the update.",
+            show_default="10s",
+        ),
+    ] = 10,
     masters: Masters = "",
     credentials: Credentials = "",
     insecure: Insecure = False,
@@ -71,7 +82,7 @@ def size(
         rows = reports.show_sizes(source, names or [], min_history, saving / 100, output)
     if apply:
         target = SchedulerTarget("service", scheduler, "", masters, credentials, insecure)
-        resize.resize_services(target, rows)
+        resize.resize_services(target, rows, watch)
 
 
 @app.command("forecast")

@@ -33,6 +33,9 @@ def _amount(title: str, field: str) -> Column:
 
 
 NAME = Column("NAME", lambda row, _: row.name, shrinks=True)
+WORKLOAD = Column("NAME", lambda row, _: row.workload, shrinks=True)
+SCHEDULER = Column("SCHEDULER", lambda row, _: row.scheduler or "-")
+ROLE = Column("ROLE", lambda row, _: row.role or "-")
 RESOURCE = Column("RESOURCE", lambda row, _: row.resource)
 REASON = Column("REASON", lambda row, _: row.reason)
 
@@ -45,18 +48,36 @@ def show_sizes(
         (source.read_file(), []) if source.file else source.open_prometheus().read_workloads()
     )
     rows = recommend(usage, requests, history_s_min=history_s_min, saving=saving)
-    for pattern in patterns:
-        if not any(_matches(row.name, pattern) for row in rows):
-            raise CommandError(f"the history has no service {show(pattern)}; omit it to list all")
-    rows = [row for row in rows if any(_matches(row.name, each) for each in patterns or ["*"])]
+    selected = {row.name for each in patterns or ["*"] for row in _select(rows, each)}
+    rows = [row for row in rows if row.name in selected]
     _require_result(rows, any(row.recommended for row in rows), "lower --min-history")
     amounts = [_amount(each.upper(), each) for each in ("requested", "median", "recommended")]
-    _print(rows, (NAME, RESOURCE, *amounts[0 if requests else 1 :], REASON), form)
+    names = (
+        (WORKLOAD, SCHEDULER, ROLE) if any(row.scheduler or row.role for row in rows) else (NAME,)
+    )
+    _print(rows, (*names, RESOURCE, *amounts[0 if requests else 1 :], REASON), form)
     return rows
 
 
-def _matches(name: str, pattern: str) -> bool:
-    return name == pattern or fnmatchcase(name.lstrip("/"), pattern.lstrip("/"))
+def _select(rows: Sequence[Recommendation], pattern: str) -> list[Recommendation]:
+    """Return the rows that match `NAME` or `SCHEDULER:ROLE:NAME`. Raises: CommandError.
+
+    The leading slash of a service's id is optional, but `/a` prefers the service to a job `a`.
+    """
+
+    def matches(name: str) -> bool:
+        return name == pattern or fnmatchcase(name.lstrip("/"), pattern.lstrip("/"))
+
+    found = [row for row in rows if matches(row.workload) or _is_named_in_full(row, pattern)]
+    if not found and rows:
+        raise CommandError(f"the history has no service {show(pattern)}; omit it to list all")
+    services = [row for row in found if pattern.startswith("/") and row.workload.startswith("/")]
+    return services or found
+
+
+def _is_named_in_full(row: Recommendation, pattern: str) -> bool:
+    full = str(row.identity)
+    return pattern.count(":") >= 2 and (full == pattern or fnmatchcase(full, pattern))
 
 
 def show_forecasts(

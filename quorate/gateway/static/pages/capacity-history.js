@@ -53,7 +53,9 @@ export function showSizes(rows, query) {
   return [
     warnings(rows.map((row) => row.warning)),
     card("Recommended requests", pagedTable([
-      ["Service or job", (row) => row.name],
+      ["Service or job", (row) => row.workload],
+      ["Scheduler", (row) => row.scheduler],
+      ["Role", (row) => row.role],
       ["Resource", (row) => format.resourceName(row.resource)],
       ["Requested", value("requested"), "number"],
       ["Recommended", value("recommended"), "number"],

@@ -2,6 +2,23 @@ rule_files: [recording.yml, workloads.yml]
 evaluation_interval: 1m
 group_eval_order: [quorate-recording, quorate-workloads]
 tests:
+  - name: workloads of one name and role in two schedulers
+    interval: 1m
+    input_series:
+      - {series: 'quorate_workload_cpu_periods_total{framework="batch",role="web",workload="report"}', values: '0+6000x30'}
+      - {series: 'quorate_workload_cpu_throttled_periods_total{framework="batch",role="web",workload="report"}', values: '0x30'}
+      - {series: 'quorate_workload_cpu_periods_total{framework="cron",role="web",workload="report"}', values: '0+600x30'}
+      - {series: 'quorate_workload_cpu_throttled_periods_total{framework="cron",role="web",workload="report"}', values: '0+300x30'}
+    alert_rule_test:
+      - eval_time: 25m
+        alertname: QuorateThrottling
+        exp_alerts:
+          - exp_labels: {severity: warn, framework: cron, role: web, workload: report}
+            exp_annotations:
+              summary: report is throttled in 50% of its CPU periods
+              description: Raise its CPU request or limit, or add instances.
+              runbook_url: /user/runbooks.html#quoratethrottling
+
   - name: a first kill, counted by a new leader
     interval: 1m
     input_series:

@@ -2,6 +2,7 @@
 
 import pytest
 
+from observability.capacity.cost import divide_bill
 from observability.capacity.csv_history import parse_csv, read_csv
 from observability.capacity.series import HistoryError
 
@@ -56,3 +57,13 @@ def test_file_may_be_utf16_and_must_exist(tmp_path):
         read_csv(str(path))
     path.write_text(HEADER + "0,wéb,memory,7\n", "utf-16", newline="\r\n")
     assert [(each.name, each.resource) for each in read_csv(str(path))] == [("wéb", "mem")]
+
+
+def test_scheduler_and_role_tell_workloads_of_one_name_apart():
+    rows = ("web,cpus,1,eng,services", "web,cpus,3,data,cron", "capacity,cpus,4,data,cron")
+    text = "".join(f"{at},{each}\n" for each in (*rows, "capacity,cpus,10") for at in (0, 60))
+    history = parse_csv(f"time,name,resource,value,Role,scheduler\n{text}", "f.csv")
+    names = ["capacity", "cron:data:capacity", "cron:data:web", "services:eng:web"]
+    assert [each.name for each in history] == names
+    charges = divide_bill(history, {}, total=100).charges
+    assert {each.name: each.cost for each in charges} == {"data": 70, "eng": 10, "(idle)": 20}
