@@ -5,6 +5,7 @@ role, and is the only class that knows this private protocol of the pinned pysyn
 """
 
 import _socket
+import copy
 import pickle
 import socket
 from collections.abc import Callable, Mapping
@@ -107,6 +108,15 @@ class Consumers:
         items.remove(item)
         return item
 
+    def copy(self) -> "Consumers":
+        """Return consumers with the same state, whose changes leave these ones alone."""
+        objects = {name: copy.copy(each) for name, each in self._objects.items()}
+        for each in objects.values():
+            each._syncObj = None
+        copied = Consumers(objects, self._codec, _refuse_nested_call)
+        copied.restore(None)  # This replaces the attributes that the shallow copies share.
+        return copied
+
     def dump(self) -> bytes:
         """Return the state of all objects."""
         state = {name: each._serialize() for name, each in self._objects.items()}
@@ -125,6 +135,10 @@ class Consumers:
             for attribute in consumer._serialize():
                 vars(consumer).pop(attribute, None)
             consumer._deserialize(initial | saved.get(name, {}))
+
+
+def _refuse_nested_call(call: Call, callback: Callback | None) -> None:
+    raise RuntimeError("a replicated method must not call a replicated method")
 
 
 def is_blocking(callback: Callback | None) -> bool:

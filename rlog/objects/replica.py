@@ -15,6 +15,7 @@ from rlog.client import Journal, Refusal, StateClient, Writer
 from rlog.client.journal import Record
 from rlog.objects.codec import ValueCodec
 from rlog.objects.consumers import Call, Callback, Consumers, is_blocking
+from rlog.objects.growth import find_refusals, state_bytes_max
 from rlog.objects.snapshots import Snapshot, SnapshotStore
 
 CALL_BYTES_MAX = 128 << 10  # half of the largest record that a space accepts
@@ -22,6 +23,7 @@ BATCH_CALLS_MAX, BATCH_BYTES_MAX = 256, 256 << 10  # well within the limits of o
 PENDING_MAX = 10_000  # bounds memory while the log is unavailable
 SNAPSHOT_BYTES = 1 << 20  # of records; a space holds 16 MiB by default
 RETRY_S = 0.2
+POLL_S = 0.01
 SUCCESS = 0  # pysyncobj's FAIL_REASON.SUCCESS
 
 T = TypeVar("T")
@@ -68,7 +70,7 @@ class ObjectReplica:
         """
         if snapshot_every < 1:
             raise ValueError(f"snapshot_every is {snapshot_every}; it must be at least 1")
-        self._client = client
+        self._client = client = client.with_reserve()
         self._id = secrets.token_hex(8)
         self._journal = Journal(client, name)
         self._writer: Writer | None = None
@@ -79,6 +81,7 @@ class ObjectReplica:
         self._position = 0  # of the next record to apply
         self._snapshot_position = 0  # of the newest snapshot that this replica knows
         self._calls_since_snapshot = self._bytes_since_snapshot = 0
+        self._state_bytes = 0  # an estimate: the latest encoding, plus the calls since then
         self._lock = threading.Lock()  # calls may come from any thread
         self._sequence = 0
         self._pending: dict[int, _PendingCall] = {}
@@ -114,7 +117,8 @@ class ObjectReplica:
         """Call a replicated method, as in `await replica.call(counter.add, 5)`; return its result.
 
         Raises: the method's own exception; TypeError or ValueError if the arguments cannot be
-        replicated; Refusal if the log refused the call; TimedOut if its outcome is unknown;
+        replicated; Refusal if the log refused the call or it would grow the state past its limit;
+        TimedOut if its outcome is unknown;
         ReplicationError.
         """
         result: T = await self._await_result(self._consumers.call_of(method, args, kwargs))
@@ -197,6 +201,9 @@ class ObjectReplica:
             self._has_unsent.clear()
             while batch := self._take_batch():
                 try:
+                    await self._refuse_growth(batch)
+                    if not batch:
+                        continue
                     last = await self._append([each.record for each in batch.values()])
                 except (Refusal, Unavailable) as error:
                     for sequence in batch:
@@ -205,6 +212,28 @@ class ObjectReplica:
                 for position, pending in enumerate(batch.values(), last + 1 - len(batch)):
                     pending.position = position
                 self._finish_skipped()
+
+    async def _refuse_growth(self, batch: dict[int, _PendingCall]) -> None:
+        """Fail and remove the calls that would grow the state past its limit."""
+        # Calls that are appended but not yet applied are not in the estimate.
+        sent = [each for each in self._pending.values() if each.position]
+        added_bytes = sum(len(each.record) for each in (*sent, *batch.values()))
+        writer = self._writer
+        if writer and self._state_bytes + added_bytes <= state_bytes_max(writer.quotas):
+            return
+        bytes_max = await self._write(_fetch_state_bytes_max)
+        if self._state_bytes + added_bytes <= bytes_max:
+            return
+        while any(each.position for each in self._pending.values()):  # noqa: ASYNC110 - It is rare.
+            await asyncio.sleep(POLL_S)
+        self._state_bytes = len(self._consumers.dump())
+        if self._state_bytes + added_bytes <= bytes_max:
+            return
+        decoded = {number: self._codec.decode(each.record)[2] for number, each in batch.items()}
+        calls = {number: Call(*call) for number, call in decoded.items() if call}
+        for number, refusal in (await find_refusals(self._consumers, calls, bytes_max)).items():
+            del batch[number]
+            self._finish(number, None, refusal)
 
     def _take_batch(self) -> dict[int, _PendingCall]:
         batch: dict[int, _PendingCall] = {}
@@ -270,6 +299,7 @@ class ObjectReplica:
         with self._reading("snapshot"):
             self._consumers.restore(snapshot.content)
         self._position = self._snapshot_position = snapshot.position
+        self._state_bytes = len(snapshot.content or b"")
         self._calls_since_snapshot = self._bytes_since_snapshot = 0
         for record in records:
             self._apply(record)
@@ -310,6 +340,7 @@ class ObjectReplica:
         self._position = record.position + 1
         self._calls_since_snapshot += 1
         self._bytes_since_snapshot += len(record.content)
+        self._state_bytes += len(record.content)
         if origin != self._id:
             return
         self._finish(sequence, result, SUCCESS if error is None else error)
@@ -346,10 +377,17 @@ class ObjectReplica:
         position = self._position
         if is_done_elsewhere or position <= previous:
             return
-        if await self._snapshots.save(position, self._consumers.dump(), version):
+        content = self._consumers.dump()
+        self._state_bytes = len(content)
+        if await self._snapshots.save(position, content, version):
             self._snapshot_position = position
             # Keep the records since the previous snapshot for replicas that lag a little.
             await self._write(lambda writer: writer.truncate(previous))
+
+
+async def _fetch_state_bytes_max(writer: Writer) -> float:
+    await writer.refresh_quotas()
+    return state_bytes_max(writer.quotas)
 
 
 class _ResultLostError(ReplicationError):

@@ -18,6 +18,7 @@ class SpaceLeader:
 
     def __init__(self) -> None:
         self.spaces = Spaces()
+        self.limits = SpaceLimits()
         self._calls = 0
         self.asked: list[type] = []
         self.is_silent = False
@@ -53,7 +54,7 @@ class SpaceLeader:
         """Return what is committed at once, or `Refused`."""
         if isinstance(request, READS):
             return view(self.spaces, request, "p")
-        found = commands.decide(self.spaces, ChangeSpace("p", request), 0, SpaceLimits())
+        found = commands.decide(self.spaces, ChangeSpace("p", request), 0, self.limits)
         if isinstance(found, Refused):
             return found
         for event in found.events:
