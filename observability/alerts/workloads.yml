@@ -60,3 +60,13 @@ groups:
           summary: The scheduler {{ $labels.framework }} has no room for new definitions
           description: Remove services or jobs that are not needed, or start a second scheduler.
           runbook_url: "{{ $externalURL }}/user/runbooks.html#quorateschedulerstoragefull"
+      - alert: QuorateSchedulerRoleStorageHigh
+        expr: >
+          max by (cluster, framework, role) (quorate_scheduler_storage_used_bytes)
+          / max by (cluster, framework, role) (quorate_scheduler_storage_limit_bytes) > 0.9
+        for: 5m
+        labels: {severity: warn}
+        annotations:
+          summary: The role {{ $labels.role }} uses {{ $value | humanizePercentage }} of its room in {{ $labels.framework }}
+          description: At its limit, the scheduler refuses the role's new definitions. Remove those that are not needed.
+          runbook_url: "{{ $externalURL }}/user/runbooks.html#quorateschedulerrolestoragehigh"

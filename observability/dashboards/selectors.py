@@ -8,7 +8,8 @@ _METRIC = re.compile(r"(?<![\w:\"])((?:\w+:)?(?:quorate|process)_[\w:]+|up)\b(?:
 # The metrics that have the label of each selector, apart from `cluster`, which all of them have.
 _SELECTORS = {
     "role": re.compile(
-        r"quorate_(role_|workload_|service_(instances|failures)|cron_(jobs|runs|last_success))"
+        r"quorate_(role_|workload_|service_(instances|failures)|cron_(jobs|runs|last_success)"
+        r"|scheduler_storage_(used|limit))"
     ),
     "workload": re.compile(
         r"quorate_(workload_|service_(instances|failures)|cron_(runs_ended|last_success))"

@@ -40,6 +40,10 @@ def _instances(state: str) -> str:
     return f'max by (framework, workload) (quorate_service_instances{{state="{state}"}})'
 
 
+def _storage(kind: str) -> str:
+    return f"max by (framework, role) (quorate_scheduler_storage_{kind}_bytes)"
+
+
 def _increases(counter: str, labels: str = "workload") -> str:
     return _top(f"round(sum by ({labels}) (increase({counter}[1h]))) > 0")
 
@@ -136,6 +140,12 @@ SCHEDULERS = Row(
             "Responses per second, by status.",
             "reqps",
             {"{{framework}} {{code}}": RESPONSES},
+        ),
+        graph(
+            "Storage used",
+            "The share of its limit that each role uses in a scheduler's store.",
+            "percentunit",
+            {"{{framework}} {{role}}": _top(f"{_storage('used')} / {_storage('limit')}")},
         ),
     ),
 )

@@ -28,6 +28,19 @@ STORAGE_FULL = Family(
     (),
     "1 while the stored state has no room for new definitions.",
 )
+STORAGE_CAPACITY = Family(
+    "quorate_scheduler_storage_capacity_bytes", (), "The most that all roles together may store."
+)
+STORAGE_USED = Family(
+    "quorate_scheduler_storage_used_bytes",
+    ("role",),
+    "The size of a role's stored state. The empty role is the scheduler's own.",
+)
+STORAGE_LIMIT = Family(
+    "quorate_scheduler_storage_limit_bytes",
+    ("role",),
+    "The most that a role may store, given what the other roles use.",
+)
 RESPONSES = Family(
     "quorate_scheduler_responses_total", ("code",), "HTTP responses of this replica, by status."
 )
@@ -80,7 +93,7 @@ BATCH_ATTEMPTS = Family(
     "Attempts that succeeded, failed, or were cancelled, preempted or lost.",
 )
 FAMILIES = (
-    *(IS_LEADER, STORAGE_FULL, RESPONSES),
+    *(IS_LEADER, STORAGE_FULL, STORAGE_CAPACITY, STORAGE_USED, STORAGE_LIMIT, RESPONSES),
     *(INSTANCES, FAILURES, DEPLOYMENTS, ENDED_DEPLOYMENTS),
     *(JOBS, RUNS, ENDED_RUNS, LAST_SUCCESS, DROPPED_NOTIFICATIONS),
     *(BATCH_ELEMENTS, BATCH_SHARE, BATCH_ATTEMPTS),

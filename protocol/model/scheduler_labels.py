@@ -6,6 +6,7 @@ ADDRESS_LABEL = "quorate.http"  # The leader's `host:port`.
 # The leader's generated certificate as PEM, or `SIGNED_BY_CA`. It is absent without TLS.
 CERTIFICATE_LABEL = "quorate.https"
 SIGNED_BY_CA = "ca"
+STORAGE_PATH = "/quorate/storage"  # The route at which a scheduler reports the use of its store.
 TOKEN_SCHEME = "Bearer"  # noqa: S105 - The `Authorization` scheme of a `SchedulerToken`.
 
 

@@ -23,6 +23,12 @@ def make_registry(replica: Replica[S], samples: Sampler[S]) -> CollectorRegistry
             yield families.RESPONSES, (str(status),), count
         if (scheduler := replica.scheduler) is not None:
             yield families.STORAGE_FULL, (), scheduler.store.is_full
+            room = scheduler.store.room
+            yield families.STORAGE_CAPACITY, (), room.capacity_bytes
+            for role in sorted({"", *replica.framework.roles, *scheduler.store.roles}):
+                yield families.STORAGE_USED, (role,), room.by_role[role]
+                if role:
+                    yield families.STORAGE_LIMIT, (role,), room.limit_bytes(role)
             yield from samples(scheduler)
 
     registry = CollectorRegistry()

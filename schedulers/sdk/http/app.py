@@ -22,6 +22,7 @@ from schedulers.sdk.http.cross_site import SAFE_METHODS, refuse_cross_site
 from schedulers.sdk.http.errors import HttpError, unavailable
 from schedulers.sdk.http.forwarding import FORWARDED_HEADER, Forwarder
 from schedulers.sdk.http.routes import LocalRoute, Route, S
+from schedulers.sdk.http.storage import STORAGE_ROUTE
 from schedulers.sdk.replica import Replica
 from schedulers.sdk.room import StoreFullError, UnstorableError
 from schedulers.sdk.scheduler import DeclarativeScheduler
@@ -92,7 +93,8 @@ class App:
     ) -> None:
         self._replica, self._tls = replica, tls
         self._routes = [
-            (routing.Route(each.path, self, methods=[each.method]), each) for each in routes
+            (routing.Route(each.path, self, methods=[each.method]), each)
+            for each in (*routes, STORAGE_ROUTE)
         ]
         # A cluster without authentication has no principals to check against.
         authenticates &= not replica.framework.credentials.is_insecure

@@ -36,6 +36,7 @@ from quorate.cli.client import (
 )
 from quorate.cli.commands.deploy import host_checks
 from quorate.cli.commands.deploy.report import Report
+from quorate.cli.commands.deploy.scheduler_checks import check_schedulers
 from quorate.cli.target import CommandError, RefusedError, Target
 from rlog.server.readiness import LAG_ENTRIES_MAX
 
@@ -116,6 +117,7 @@ async def _ask_leader(
         checks += check_agents(agents)
         if not target.is_insecure and await client.is_encrypted():
             checks.append(await _check_rules(client))
+        checks += await check_schedulers(client, target)
         connected = [view for view in agents if view.state == "connected"]
         asked = connected[:: -(-len(connected) // AGENTS_ASKED_MAX) or 1]
         if len(asked) < len(connected):

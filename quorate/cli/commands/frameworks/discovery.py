@@ -40,19 +40,22 @@ def find_scheduler(scheduler: SchedulerTarget, target: Target) -> Found:
         client = await connect(target)
         try:
             view = _choose(scheduler, await _await_registration(client, scheduler.name))
-            labels = {each.name: each.value for each in view.labels}
-            certificate = labels.get(CERTIFICATE_LABEL, "")
-            found = Found(
-                f"http{'s' if certificate else ''}://{labels[ADDRESS_LABEL]}", certificate
-            )
-            if target.is_insecure or not await _has_access_control(client):
-                return found
-            request = IssueSchedulerToken(framework_id=view.framework_id)
-            return found._replace(token=await send_over(client, request, SchedulerToken))
+            return await find_endpoint(client, view, target)
         finally:
             await client.close()
 
     return run(find())
+
+
+async def find_endpoint(client: OperatorClient, view: FrameworkView, target: Target) -> Found:
+    """Return the endpoint of a framework that has an address. Raises: CommandError."""
+    labels = {each.name: each.value for each in view.labels}
+    certificate = labels.get(CERTIFICATE_LABEL, "")
+    found = Found(f"http{'s' if certificate else ''}://{labels[ADDRESS_LABEL]}", certificate)
+    if target.is_insecure or not await _has_access_control(client):
+        return found
+    request = IssueSchedulerToken(framework_id=view.framework_id)
+    return found._replace(token=await send_over(client, request, SchedulerToken))
 
 
 async def _has_access_control(client: OperatorClient) -> bool:

@@ -122,3 +122,20 @@ tests:
               summary: The scheduler cron has no room for new definitions
               description: Remove services or jobs that are not needed, or start a second scheduler.
               runbook_url: /user/runbooks.html#quorateschedulerstoragefull
+  - name: one role nears its limit
+    interval: 1m
+    input_series:
+      - {series: 'quorate_scheduler_storage_used_bytes{framework="cron",role="web"}', values: '50x5 95x10'}
+      - {series: 'quorate_scheduler_storage_limit_bytes{framework="cron",role="web"}', values: '100x16'}
+      - {series: 'quorate_scheduler_storage_used_bytes{framework="cron",role="data"}', values: '5x16'}
+      - {series: 'quorate_scheduler_storage_limit_bytes{framework="cron",role="data"}', values: '30x16'}
+    alert_rule_test:
+      - {eval_time: 5m, alertname: QuorateSchedulerRoleStorageHigh, exp_alerts: []}
+      - eval_time: 15m
+        alertname: QuorateSchedulerRoleStorageHigh
+        exp_alerts:
+          - exp_labels: {severity: warn, framework: cron, role: web}
+            exp_annotations:
+              summary: The role web uses 95% of its room in cron
+              description: At its limit, the scheduler refuses the role's new definitions. Remove those that are not needed.
+              runbook_url: /user/runbooks.html#quorateschedulerrolestoragehigh

@@ -1,0 +1,116 @@
+"""Check how full the store of each running scheduler is."""
+
+import asyncio
+import http.client
+from collections.abc import Iterator
+from contextlib import closing
+from dataclasses import replace
+from urllib.parse import urlsplit
+
+import msgspec
+
+from observability.diagnosis.results import ok, summarize, warning
+from protocol.credentials import Credentials, load_credentials
+from protocol.errors import QuorateError
+from protocol.messages.operator import DiagnosticCheck, FrameworkView, ListFrameworks
+from protocol.model.scheduler_labels import ADDRESS_LABEL, STORAGE_PATH, pinned_pem
+from protocol.security.tls import http_client_context
+from protocol.transport.operator_client import OperatorClient
+from quorate.cli.client import list_all
+from quorate.cli.commands.frameworks.authorization import authorization
+from quorate.cli.commands.frameworks.discovery import Found, find_endpoint
+from quorate.cli.target import CommandError, Target
+
+SCHEDULERS_ASKED_MAX = 50  # Each one costs the leader a token.
+RESPONSE_S = 3.0
+RESPONSE_BYTES_MAX = 1 << 20
+WARNING_SHARE = 0.9  # as in the alert QuorateSchedulerRoleStorageHigh
+
+
+class RoleUse(msgspec.Struct):
+    """One role's part of a store."""
+
+    role: str
+    used_bytes: int
+    limit_bytes: int
+
+
+class StorageUse(msgspec.Struct):
+    """A scheduler's response at `STORAGE_PATH`."""
+
+    used_bytes: int
+    capacity_bytes: int
+    is_full: bool
+    remedy: str
+    roles: list[RoleUse]
+
+
+async def check_schedulers(client: OperatorClient, target: Target) -> list[DiagnosticCheck]:
+    """Ask each connected scheduler that has an HTTP API for the use of its store."""
+    views = [
+        view
+        for view in await list_all(client, ListFrameworks())
+        if view.state == "connected" and any(each.name == ADDRESS_LABEL for each in view.labels)
+    ]
+    credentials = (
+        Credentials.insecure() if target.is_insecure else load_credentials(target.credentials)
+    )
+
+    async def check(view: FrameworkView) -> list[DiagnosticCheck]:
+        try:
+            found = await find_endpoint(client, view, target)
+            if not target.is_insecure and not found.token.token:
+                raise CommandError("the masters issue no tokens")
+            use = await asyncio.to_thread(_fetch, found, credentials)
+        except (
+            QuorateError,
+            CommandError,
+            OSError,
+            ValueError,
+            http.client.HTTPException,
+        ) as error:
+            remedy = "upgrade it if it is old, and check that this host can reach its address"
+            return [warning("storage", f"{view.name} was not checked: {error}", remedy)]
+        return list(check_storage(view.name, use))
+
+    results = await asyncio.gather(*map(check, views[:SCHEDULERS_ASKED_MAX]))
+    return [each for checks in results for each in checks]
+
+
+def check_storage(name: str, use: StorageUse) -> Iterator[DiagnosticCheck]:
+    """Report the use of one store, and warn of each role that is near its limit."""
+    remedy = f"remove workloads that are not needed, or {use.remedy}"
+    text = f"{name} uses {_fraction(use.used_bytes, use.capacity_bytes)}"
+    used = [each for each in use.roles if each.used_bytes]
+    if used:
+        parts = (f"{each.role} {_fraction(each.used_bytes, each.limit_bytes)}" for each in used)
+        text += f" (by role: {summarize(parts)})"
+    yield warning("storage", text, remedy) if use.is_full else ok("storage", text)
+    for each in used:
+        if each.used_bytes > each.limit_bytes * WARNING_SHARE:
+            share = _fraction(each.used_bytes, each.limit_bytes)
+            yield warning("storage", f"the role {each.role} uses {share} in {name}", remedy)
+
+
+def _fraction(used_bytes: int, limit_bytes: int) -> str:
+    return f"{used_bytes / 2**20:.1f} of {limit_bytes / 2**20:.1f} MiB"
+
+
+def _fetch(found: Found, credentials: Credentials) -> StorageUse:
+    url = urlsplit(found.url)
+    host, is_encrypted = url.hostname or "", url.scheme == "https"
+    # Any principal can register an address, so it gets a token and never the user's secret.
+    token = replace(found.token, is_required=True)
+    headers = authorization(credentials, token, host, is_encrypted=is_encrypted)
+    connection = http.client.HTTPConnection(host, url.port, RESPONSE_S)
+    if is_encrypted:
+        context = http_client_context(credentials.tls, pinned_pem(found.certificate))
+        connection = http.client.HTTPSConnection(
+            host, url.port, timeout=RESPONSE_S, context=context
+        )
+    with closing(connection):
+        connection.request("GET", STORAGE_PATH, headers=headers)
+        response = connection.getresponse()
+        if response.status != 200:
+            raise CommandError(f"it responded with status {response.status}")
+        return msgspec.json.decode(response.read(RESPONSE_BYTES_MAX), type=StorageUse)
