@@ -98,12 +98,13 @@ class Pages:
         emptied: list[_Page] = []
         moving_bytes = 0
         for page in obsolete:
-            current = [row for row in page.rows if self._page_of.get(row) is page]
-            moving += current
-            moving_bytes += sum(len(self._rows[table][key]) for table, key in current)
+            # A row that has just changed moves too, because the journal does not have its rank.
+            kept = [r for r in page.rows if self._page_of.get(r) is page or r in self._unsaved]
+            moving += kept
+            moving_bytes += sum(len(self._rows[table].get(key, b"")) for table, key in kept)
             emptied.append(page)
             if moving_bytes > 4 * PAGE_BYTES or page is obsolete[-1]:
-                await self._write(moving)
+                await self._write(dict.fromkeys(moving))
                 await delete_keys(self._client, [k for e in emptied for k in e.keys], self._held)
                 for each in emptied:
                     del self._obsolete[each]

@@ -42,7 +42,7 @@ def stored_size(value: object) -> int:
 def format_size(size_bytes: int) -> str:
     """Return a size in the unit that suits it."""
     if size_bytes < 1 << 10:
-        return f"{size_bytes} bytes"
+        return f"{size_bytes} B"
     unit, name = (1 << 10, "KiB") if size_bytes < 1 << 20 else (1 << 20, "MiB")
     return f"{size_bytes / unit:.1f} {name}"
 
@@ -60,16 +60,21 @@ class Room:
     def set_quotas(self, quotas: SpaceQuotas) -> None:
         """Derive the capacity from the limits that the masters reported."""
         left_bytes = quotas.principal_bytes - quotas.elsewhere_bytes
-        choices = [
-            (quotas.scheduler_bytes, "raise the masters' setting scheduler_bytes_max"),
-            (max(0, int(left_bytes * SHARE)), "raise the masters' setting principal_bytes_max"),
-        ]
+        shared_bytes = max(0, int(left_bytes * SHARE))
+        settings = {
+            "scheduler_bytes_max": quotas.scheduler_bytes,
+            "principal_bytes_max": shared_bytes,
+        }
+        least_bytes = min(settings.values())
+        # A setting is named unless it allows clearly more, because raising the other gains little.
+        names = " and ".join(name for name, size in settings.items() if size <= least_bytes * 1.25)
+        self.capacity_bytes, self.remedy = least_bytes, f"raise {names} on the masters"
         self._ceiling_bytes = (left_bytes + quotas.reserve_bytes) * CEILING_SHARE
         if quotas == SpaceQuotas():
-            choices = [(OLD_MASTERS_BYTES, "upgrade the masters")]
+            self.capacity_bytes, self.remedy = OLD_MASTERS_BYTES, "upgrade the masters"
             self._ceiling_bytes = CAPACITY_BYTES
-        choices.append((CAPACITY_BYTES, "start a second scheduler"))
-        self.capacity_bytes, self.remedy = min(choices)
+        if self.capacity_bytes > CAPACITY_BYTES:
+            self.capacity_bytes, self.remedy = CAPACITY_BYTES, "start a second scheduler"
 
     @property
     def is_full(self) -> bool:
