@@ -127,7 +127,7 @@ class Bed:
         for host in self.hosts:  # A container process that was killed has not cleaned up.
             release(self._layout, host.name)
         subprocess.run(["ip", "netns", "delete", self._layout.switch], capture_output=True)
-        shutil.rmtree(self._layout.directory)
+        subprocess.run(["rm", "-rf", "--one-file-system", self._layout.directory], check=True)
 
     def _export(self, revision):
         """Put the revision's source and the wheels of its requirements where the hosts see them."""
