@@ -146,7 +146,6 @@ class Agent:
         self._operators: OperatorServer
         self._oversubscription: Oversubscription | None = None
         self._session: Session | None = None
-        self._is_host_stopping = False
         self._background_tasks: list[asyncio.Task[None]] = []
 
     @property
@@ -221,7 +220,6 @@ class Agent:
 
     def _connect_handlers(self, session: Session, statistics: Statistics) -> None:
         handlers = Handlers(self._loop, session, self._build_registration())
-        handlers.is_host_stopping = lambda: self._is_host_stopping
         handlers.on_registered = statistics.backlog.requeue
         handlers.on_usage_counted = statistics.backlog.acknowledge
         self._starter.find_host = lambda: split_address(self.address)[0]
@@ -255,7 +253,8 @@ class Agent:
 
     async def stop_tasks(self, announce_wait: Callable[[float], None]) -> None:
         """Drop further launches and stop all tasks, because the host is shutting down."""
-        self._is_host_stopping = True
+        assert self._session is not None
+        self._session.report_host_shutdown()
         await stop_tasks(self._loop, announce_wait)
 
     async def stop(self) -> None:

@@ -71,7 +71,8 @@ struct AgentUsage {
   busyPorts @3 :V.Resources;
   # A report with a `number` has `workloads`, which replace `frameworks`.
   number @5 :UInt64; workloads @6 :List(WorkloadUsage);
-  isRepeat @7 :Bool;              # The report repeats the previous one with new `busyPorts`.
+  isRepeat @7 :Bool;              # The report repeats the previous one with new ports or flags.
+  isHostStopping @8 :Bool;        # The host is shutting down, so the agent drops new launches.
   clockNs @4 :Int64;              # Replaces `RegisterAgent.clockNs`.
 }
 # A framework message between a scheduler and its executor, in either direction.

@@ -53,7 +53,6 @@ class Handlers:
         self._session = session
         self._registration = registration
         self._registrations = 0
-        self.is_host_stopping: Callable[[], bool] = lambda: False
         self.on_framework_message: Callable[[int, bytes], None] = lambda executor, content: None
         self.on_registered: Callable[[], None] = lambda: None
         self.on_usage_counted: Callable[[int], None] = lambda number: None
@@ -93,7 +92,7 @@ class Handlers:
         match message:
             case LaunchTasks(launches):
                 for launch in launches:
-                    command = AcceptLaunch(launch, self.is_host_stopping())
+                    command = AcceptLaunch(launch, self._session.is_host_stopping)
                     self._submit(command, size_bytes // len(launches))
             case KillTasks(kills):
                 for kill in kills:
@@ -117,6 +116,8 @@ class Handlers:
             case AgentRegistered():
                 self.on_registered()
                 self._submit(JoinCluster(self._session.origin))
+                if self._session.is_host_stopping:  # The leader forgets this at a registration.
+                    self._session.report_host_shutdown()
                 self._send_pending()
             case _:
                 raise UnknownMessage(f"{type(message).__name__} from a master")

@@ -75,6 +75,7 @@ class Session:
         """If `origin` is set, masters of other clusters are ignored whatever their epoch is."""
         self.is_registered = False
         self._busy_ports = EMPTY
+        self.is_host_stopping = False
         self._usage = AgentUsage()  # The last report.
         self.on_leader: Callable[[], None] = lambda: None
         self.on_gone: Callable[[], None] = lambda: None
@@ -198,13 +199,20 @@ class Session:
 
     def send_usage(self, usage: AgentUsage) -> bool:
         """Send a usage report and return whether it was sent. The next one replaces a lost one."""
-        usage = self._usage = replace(usage, busy_ports=self._busy_ports)
+        usage = self._usage = replace(
+            usage, busy_ports=self._busy_ports, is_host_stopping=self.is_host_stopping
+        )
         if not self.is_registered or self._peer is None or not self._peer.is_writable:
             return False
         if self._peer.is_encrypted:
             usage = replace(usage, clock_ns=self.grants.now_ns())
         self._peer.send(encode_agent_message(usage), self._epoch)
         return True
+
+    def report_host_shutdown(self) -> None:
+        """Tell the leader to send no more tasks, now and in later usage reports."""
+        self.is_host_stopping = True
+        self.send_usage(replace(self._usage, is_repeat=True))
 
     def report_busy_ports(self, ports: Resources) -> None:
         """Report the ports that other programs hold, now and in later reports and registrations."""

@@ -97,6 +97,13 @@ class FrameworkAttached:
 
 
 @record
+class HostShutdownReported:
+    """An agent reported that its host is shutting down."""
+
+    agent_id: AgentId
+
+
+@record
 class BusyPortsReported:
     """An agent reported the ports that programs outside its tasks hold."""
 
@@ -190,6 +197,7 @@ SoftEvent: TypeAlias = (
     | FrameworkAttached
     | SlackReported
     | BusyPortsReported
+    | HostShutdownReported
     | UsageReported
     | FrameworkDetached
     | TimerSet
@@ -268,6 +276,7 @@ def apply_decline_filters_cleared(state: State, event: DeclineFiltersCleared) ->
 def apply_agent_attached(state: State, event: AgentAttached) -> None:
     state.soft.agent_links[event.agent_id] = event.link
     state.soft.agent_instances[event.agent_id] = event.instance
+    state.soft.stopping.pop(event.agent_id, None)
     state.soft.resizers.pop(event.agent_id, None)
     if event.can_resize:
         state.soft.resizers[event.agent_id] = None
@@ -287,6 +296,7 @@ def apply_agent_attached(state: State, event: AgentAttached) -> None:
 def apply_agent_detached(state: State, event: AgentDetached) -> None:
     state.soft.agent_links.pop(event.agent_id, None)
     state.soft.agent_instances.pop(event.agent_id, None)
+    state.soft.stopping.pop(event.agent_id, None)
     state.soft.idle.pop(event.agent_id, None)
     state.soft.resizers.pop(event.agent_id, None)
     state.soft.keepers.pop(event.agent_id, None)
@@ -294,6 +304,13 @@ def apply_agent_detached(state: State, event: AgentDetached) -> None:
     state.soft.spare.pop(event.agent_id, None)
     state.soft.used.pop(event.agent_id, None)
     record_agent_change(state.soft, event.agent_id, state.now_ns)
+
+
+def apply_host_shutdown_reported(state: State, event: HostShutdownReported) -> None:
+    state.soft.stopping[event.agent_id] = None
+    state.soft.idle.pop(event.agent_id, None)
+    state.soft.lenders.pop(event.agent_id, None)
+    state.soft.spare.pop(event.agent_id, None)
 
 
 def apply_busy_ports_reported(state: State, event: BusyPortsReported) -> None:
@@ -409,6 +426,7 @@ APPLY: dict[type, Callable[[State, Any], None]] = {
     SlackReported: apply_slack_reported,
     UsageReported: apply_usage_reported,
     BusyPortsReported: apply_busy_ports_reported,
+    HostShutdownReported: apply_host_shutdown_reported,
     FrameworkDetached: apply_framework_detached,
     TimerSet: apply_timer_set,
     AlarmsTaken: apply_timers_taken,

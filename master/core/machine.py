@@ -13,6 +13,7 @@ from master.core.agents import drain, failure_guard, inverse_offers, maintenance
 from master.core.agents.busy_ports import ReportBusyPorts, decide_busy_ports
 from master.core.agents.drain import ActivateAgent, DeactivateAgent, DeclareGone, DrainAgent
 from master.core.agents.failure_guard import LiftGuard
+from master.core.agents.host_shutdown import ReportHostShutdown, decide_host_shutdown
 from master.core.agents.inverse_offers import AnswerInverseOffers
 from master.core.agents.maintenance import EndWindow, ScheduleWindow
 from master.core.agents.registration import AgentConnectionLost, RegisterAgent
@@ -83,6 +84,7 @@ Command: TypeAlias = (
     | RequestResources
     | ReportSlack
     | ReportBusyPorts
+    | ReportHostShutdown
     | ReportUsage
     | ObserveCluster
     | TransactLaunches
@@ -145,6 +147,7 @@ _DECIDE: dict[type, Callable[[State, Any, int, Settings], Outcome]] = {
     RequestResources: demand.decide_request,
     ReportSlack: revocable.decide_slack,
     ReportBusyPorts: decide_busy_ports,
+    ReportHostShutdown: decide_host_shutdown,
     ReportUsage: decide_usage,
     ObserveCluster: transactions.decide_observe,
     TransactLaunches: transactions.decide_transact,

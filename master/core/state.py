@@ -84,6 +84,8 @@ class LeaderState:
     travellers: dict[FrameworkId, None] = field(default_factory=dict)  # Region-aware frameworks.
     # Connected agents that support revocable tasks.
     lenders: dict[AgentId, None] = field(default_factory=dict)
+    # Connected agents whose host is shutting down.
+    stopping: dict[AgentId, None] = field(default_factory=dict)
     # The ports that programs outside the tasks hold, for the agents that have any.
     busy_ports: dict[AgentId, Resources] = field(default_factory=dict)
     # The last slack that each agent reported.

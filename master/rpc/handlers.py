@@ -5,6 +5,7 @@ import asyncio
 import structlog
 
 from master.core.agents.busy_ports import ReportBusyPorts
+from master.core.agents.host_shutdown import ReportHostShutdown
 from master.core.agents.inverse_offers import AnswerInverseOffers
 from master.core.agents.registration import AgentConnectionLost, RegisterAgent
 from master.core.agents.usage import ReportUsage
@@ -172,6 +173,8 @@ class AgentReceiver:
                     if message.knows_slack:
                         self._submit(ReportSlack(agent, message.slack))
                     self._submit(ReportBusyPorts(agent, message.busy_ports))
+                    if message.is_host_stopping:
+                        self._submit(ReportHostShutdown(agent))
             case _:
                 raise Malformed(f"unexpected {type(message).__name__} from an agent")
 

@@ -673,6 +673,7 @@ _AGENT_USAGE__CLOCK_NS = _AGENT_USAGE["clockNs"]
 _AGENT_USAGE__NUMBER = _AGENT_USAGE["number"]
 _AGENT_USAGE__WORKLOADS = _AGENT_USAGE["workloads"]
 _AGENT_USAGE__IS_REPEAT = _AGENT_USAGE["isRepeat"]
+_AGENT_USAGE__IS_HOST_STOPPING = _AGENT_USAGE["isHostStopping"]
 
 
 def read_agent_usage(reader: Any) -> AgentUsage:
@@ -691,6 +692,7 @@ def read_agent_usage(reader: Any) -> AgentUsage:
         if has(_AGENT_USAGE__WORKLOADS)
         else (),
         get(_AGENT_USAGE__IS_REPEAT),
+        get(_AGENT_USAGE__IS_HOST_STOPPING),
     )
 
 
@@ -716,6 +718,8 @@ def write_agent_usage(message: AgentUsage, builder: Any) -> None:
         )
     if message.is_repeat:
         put(_AGENT_USAGE__IS_REPEAT, message.is_repeat)
+    if message.is_host_stopping:
+        put(_AGENT_USAGE__IS_HOST_STOPPING, message.is_host_stopping)
 
 
 _PASSED_NOTE = _AGENT.PassedNote.schema.fields

@@ -224,7 +224,8 @@ class AgentUsage:
     - `slack` is the agent's estimate of the resources that its tasks hold and will not use.
     - `busy_ports`: Replaces `RegisterAgent.busyPorts`.
     - A report with a `number` has `workloads`, which replace `frameworks`.
-    - `is_repeat`: The report repeats the previous one with new `busy_ports`.
+    - `is_repeat`: The report repeats the previous one with new ports or flags.
+    - `is_host_stopping`: The host is shutting down, so the agent drops new launches.
     - `clock_ns`: Replaces `RegisterAgent.clockNs`.
     """
 
@@ -236,6 +237,7 @@ class AgentUsage:
     number: int = 0
     workloads: tuple[WorkloadUsage, ...] = ()
     is_repeat: bool = False
+    is_host_stopping: bool = False
 
 
 @record

@@ -75,6 +75,22 @@ def test_shutdown_waits_for_the_tasks_and_reports_them_before_the_host_is_off(be
     assert output_of(bed, "clean") == ["up", "served", "flushed"]
 
 
+def test_agent_gets_no_tasks_while_its_host_shuts_down(bed):
+    host = bed["m2"]
+    wait = "until [ -e /shared/proceed ]; do sleep 1; done; exit"
+    start_task(bed, "slow", host, f"trap '{wait}' TERM; echo up; sleep 3600 & wait", grace_s=600)
+    host.attempt("systemctl poweroff")
+    wait_until(lambda: task_of(bed, "slow")["state"] == "KILLING", "the shutdown to begin")
+    done = bed.client.attempt("timeout 20 quorate run --name late --constraint hostname=m2 -- true")
+    assert done.returncode == 124, done.stderr
+    assert not [each for each in query(bed, "task list -a") if each["task_id"] == "late-0"]
+    (bed.shared / "proceed").touch()
+    wait_until(lambda: not host.is_on, "the shutdown to end")
+    host.power_on()
+    wait_for_agent(host)
+    bed.client.run("quorate run --constraint hostname=m2 -- true")
+
+
 def test_tasks_of_a_stopped_agent_get_their_grace_period_too(bed):
     host = bed["m3"]
     start_task(bed, "alone", host)

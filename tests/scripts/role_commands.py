@@ -4,6 +4,7 @@ from itertools import zip_longest
 
 from master.allocator.quota_tracker import Quota
 from master.core.agents.busy_ports import ReportBusyPorts
+from master.core.agents.host_shutdown import ReportHostShutdown
 from master.core.allocation.policies import SetPolicy
 from master.core.frameworks.update_roles import SetRoles
 from master.core.machine import Command
@@ -57,6 +58,10 @@ class Shares:
     def do_slack(self, words: list[str], options: Options) -> None:
         """slack AGENT [AMOUNTS]: what it estimates that its tasks hold and do not use"""
         self.submit(ReportSlack(AgentId(words[0]), resources_of(options)))
+
+    def do_shutdown(self, words: list[str], options: Options) -> None:
+        """shutdown AGENT: the agent reports that its host is shutting down."""
+        self.submit(ReportHostShutdown(AgentId(words[0])))
 
     def do_busy(self, words: list[str], options: Options) -> None:
         """busy AGENT [PORTS]: the agent reports the ports that other programs hold."""

@@ -46,7 +46,7 @@ def active_supplies(state: State, agent_ids: Iterable[AgentId]) -> list[Supply]:
 def _active_agents(state: State, agent_ids: Iterable[AgentId]) -> list[Agent]:
     """Return the connected, active agents. A disconnected agent may have been removed."""
     agents = (state.agents[each] for each in agent_ids if each in state.soft.agent_links)
-    return [agent for agent in agents if agent.is_active]
+    return [agent for agent in agents if agent.is_active and agent.id not in state.soft.stopping]
 
 
 def _has_unallocated_cpus(agent: Agent) -> bool:

@@ -148,12 +148,13 @@ def state_of(
     is_there = agent_id in state.soft.agent_links
     if agent is None or not is_there or is_out_of_region(state, settings, claim, agent):
         return AgentState(agent_id)
+    is_usable = agent.is_active and agent_id not in state.soft.stopping
     return AgentState(
         agent_id=agent_id,
         hostname=agent.hostname,
         address=agent.address,
         attributes=agent.attributes,
-        free=without_busy_ports(state, agent, free_of(state, agent)) if agent.is_active else EMPTY,
+        free=without_busy_ports(state, agent, free_of(state, agent)) if is_usable else EMPTY,
         version=state.soft.versions.get(agent_id, 1),
     )
 
@@ -182,6 +183,8 @@ class _Transaction:
         if not self.state.agents[agent_id].is_active:
             text = f"agent {agent_id} is deactivated or draining"
             return Refused(Reason.AGENT_DRAINING, text)
+        if agent_id in self.state.soft.stopping:
+            return Refused(Reason.AGENT_DRAINING, f"the host of agent {agent_id} is shutting down")
         if refused := self._check_eligible(self.state.agents[agent_id], placement):
             return refused
         version = self.state.soft.versions.get(agent_id, 1)
