@@ -1,7 +1,7 @@
 """Estimate the work of a request, and refuse one that would block the leader for too long.
 
 A change is planned and stored without a pause, while the leader must renew its lease in time. One
-unit of effort is about the work for one environment variable. The weights come from timing
+unit of effort is about the work for one argument of a command. The weights come from timing
 requests that consist mostly of one kind of item.
 """
 
@@ -16,8 +16,9 @@ from schedulers.services.records import Service
 EFFORT_MAX = 125_000  # 1,000 apps with a port, a check and a few variables each
 TASK = 60
 DELETION = 20
+VARIABLE = 2  # also a label
 PART = 10  # a port, a volume, a file, a check or a constraint
-PATTERN = 200  # a regular expression, which is compiled
+PATTERN = 40  # a regular expression, which is compiled
 INSTANCE = 4
 BYTES_PER_UNIT = 200
 
@@ -32,22 +33,22 @@ def count_ports(definition: App | Pod) -> int:
 def effort_of(definition: App | Pod) -> int:
     """Estimate the work of translating a definition and of storing the result."""
     size = stored_size(definition) // BYTES_PER_UNIT
-    items = len(definition.labels) + len(definition.secrets)
+    items = VARIABLE * len(definition.labels) + len(definition.secrets)
     effort = size + PART * count_ports(definition)
     if isinstance(definition, App):
         app = definition
-        items += len(app.env) + len(app.args or ()) + len(app.dependencies)
+        items += VARIABLE * len(app.env) + len(app.args or ()) + len(app.dependencies)
         items += len(app.accepted_resource_roles or ())
         parts = len(app.fetch) + len(app.health_checks) + len(app.readiness_checks)
         parts += len(app.container.volumes) if app.container else 0
         return effort + TASK + items + PART * parts + _constraints(app.constraints)
     # Each container's task repeats the variables and the labels of its pod.
     pod = definition
-    items += len(pod.environment) + len(pod.volumes)
+    items += VARIABLE * len(pod.environment) + len(pod.volumes)
     shared = items + stored_size((pod.environment, pod.labels)) // BYTES_PER_UNIT
     for each in pod.containers:
         parts = len(each.artifacts) + len(each.volume_mounts)
-        effort += TASK + shared + len(each.environment) + len(each.labels) + PART * parts
+        effort += TASK + shared + VARIABLE * len(each.environment) + PART * parts
     constraints = pod.scheduling.placement.constraints
     return effort + _constraints([(each.field_name, each.operator) for each in constraints])
 

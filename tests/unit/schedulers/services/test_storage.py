@@ -175,7 +175,7 @@ OVERSIZED = [
     ("/v2/groups", {"apps": many(1001)}, "1000 apps and pods"),
     (APPLY, many(60, ports=[0] * 2000), "JSON values"),
     (APPLY, many(400, ports=[0] * 32), "split it"),
-    (APPLY, many(100, constraints=[["rack", "LIKE", "r.*"]] * 16), "split it"),
+    (APPLY, many(200, constraints=[["rack", "LIKE", "r.*"]] * 16), "split it"),
     (APPLY, many(4, instances=10_000), "split it"),
     (APPLY, pods(5, environment=VARIABLES), "split it"),
     (SETS, [set_of(f"/s{number}", instances=100) for number in range(100)], "split it"),
