@@ -151,6 +151,8 @@ class Deployments:
             self._term.timers.soon(("action", service_id), partial(self._check, service_id))
 
     def _last_deployed(self, service_id: str) -> Service | None:
+        if service_id not in self._catalog.services and self.is_started(service_id):
+            return None  # It is being removed, and the next service with its id is a new one.
         deployment = self.of_service(service_id)
         is_pending = deployment is not None and (
             service_id in self._waiting[deployment.id] or not self.is_started(service_id)
