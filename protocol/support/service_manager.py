@@ -54,11 +54,11 @@ async def is_host_stopping() -> bool:
     if not os.path.isdir(SYSTEMD_DIRECTORY):
         return False
     command = ("systemctl", "is-system-running")
-    query = partial(subprocess.run, command, capture_output=True, timeout=QUERY_S_MAX)
+    query = partial(subprocess.run, command, capture_output=True, text=True, timeout=QUERY_S_MAX)
     # The default executor's threads may all be blocked, for example on a slow server.
     with ThreadPoolExecutor(1) as thread, suppress(OSError, subprocess.TimeoutExpired):
         done = await asyncio.get_running_loop().run_in_executor(thread, query)
-        return done.stdout.strip() == b"stopping"
+        return done.stdout.strip() == "stopping"
     return False
 
 
