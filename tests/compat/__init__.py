@@ -8,6 +8,11 @@ the interpreter of an installation of that release:
 
     python -m compat.record_surface compat/releases/VERSION
     python -m compat.record_data compat/releases/VERSION
+    python -m compat.record_digests compat/releases/VERSION
+    python -m compat.record_schedulers compat/releases/VERSION
+    python -m compat.record_json_keys compat/releases/VERSION
+
+Then set `LAST_RELEASE` in `protocol/support/version.py`.
 
 The modules of this package import each other relatively, so that this imports the release's
 packages and not those of the working tree.
@@ -20,4 +25,4 @@ RELEASES = sorted(path.parent for path in Path(__file__).parent.glob("releases/*
 
 def releases_with(name):
     """Return the directories of the releases whose recording includes this file."""
-    return sorted(path.parent for path in Path(__file__).parent.glob(f"releases/*/{name}"))
+    return [each for each in RELEASES if (each / name).exists()]

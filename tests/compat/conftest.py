@@ -1,20 +1,15 @@
 """Runs each test that takes `release` once for every recorded release."""
 
-import fcntl
-import os
 import subprocess
-import tarfile
-import tempfile
+import tomllib
 from pathlib import Path
 
 import pytest
 
-from quorate.cli.dev.processes import kill_leftovers, remove_cgroups
-
 from . import RELEASES
-from .deployment import Deployment
+from .archives import extract
+from .deployment import exclusive_deployment
 
-RELEASE_COMMIT = "a34e19e"
 REPOSITORY = Path(__file__).parents[2]
 
 
@@ -26,32 +21,25 @@ def release(request):
 @pytest.fixture
 def data(release, tmp_path):
     """A directory with a fresh copy of the release's data; see `record_data.py`."""
-    with tarfile.open(release / "data.tar.xz") as tar:
-        tar.extraction_filter = getattr(tarfile, "data_filter", None)  # new in Python 3.11.4
-        tar.extractall(tmp_path)
-    return tmp_path
+    return extract(release / "data.tar.xz", tmp_path)
 
 
 @pytest.fixture
 def deployment(data):
-    """Starts daemons on `data`. Their addresses are fixed, so concurrent tests take turns."""
-    with Path(tempfile.gettempdir(), f"quorate-compat-{os.getuid()}.lock").open("w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        with Deployment(data) as started:
-            yield started
-    # An agent's launcher and cgroups outlive the agent on purpose.
-    kill_leftovers(data)
-    remove_cgroups(data / "agent")
+    """Starts daemons on `data`."""
+    with exclusive_deployment(data) as started:
+        yield started
 
 
-@pytest.fixture(scope="session")
-def release_source(tmp_path_factory):
-    """A directory with the source of the last release."""
-    command = ["git", "-C", REPOSITORY, "archive", RELEASE_COMMIT]
+@pytest.fixture(scope="module")
+def release_source(release, tmp_path_factory):
+    """A directory with the source of the release."""
+    commit = tomllib.loads((release / "roots.toml").read_text())["commit"]
+    command = ["git", "-C", REPOSITORY, "archive", commit]
     try:
         archive = subprocess.run(command, capture_output=True, check=True).stdout
     except (OSError, subprocess.CalledProcessError):
-        pytest.skip(f"commit {RELEASE_COMMIT} is not available: this needs a full git clone")
+        pytest.skip(f"commit {commit} is not available: this needs a full git clone")
     directory = tmp_path_factory.mktemp("release")
     subprocess.run(["tar", "-x", "-C", directory], input=archive, check=True)
     return directory

@@ -7,6 +7,7 @@ the machine and no task outlives the recording. The result, `data.tar.xz`, conta
     master.backup, rlog.backup   backups of the two logs
     expected/DAEMON.state        the release's dump of the state after the last entry
     expected/queries.json        the release's JSON output for commands that read this data
+    home/, *.credentials         a user's login context, and the secrets of principals in the log
     examples/PAGE-N.py           the Python code blocks of the release's manual
 """
 
@@ -22,12 +23,13 @@ import tarfile
 import tomllib
 from pathlib import Path
 
-from .deployment import ADDRESSES, Deployment
+from .deployment import ADDRESSES, JOIN_TOKEN, Deployment
 from .stored_state import LOG_DIRECTORIES, read_states
 from .surface.sources import ROOT
 
 DIRECTORY = Path("/tmp/quorate-compat")  # fixed, because an agent stores absolute paths
 PACKED = ("master", "agent", "rlog", "master.backup", "rlog.backup", "expected", "examples")
+PACKED_SINCE_0_2 = ("home", "web-team.credentials", "data-team.credentials")
 QUERIES = [
     command
     for daemon in ("master", "rlog")
@@ -37,6 +39,7 @@ QUERIES = [
         f"replay --backup {daemon}.backup -o json",
     )
 ]
+HAS_IDENTITIES = (ROOT / "protocol/contexts.py").exists()  # Release 0.1.0 has none.
 
 # No setting makes an agent take a snapshot, so this program shortens the snapshot interval.
 AGENT = """
@@ -89,13 +92,19 @@ def fill_cluster(deployment, name):
     process.kill()
 
 
+def add_team(deployment, name):
+    """Create a principal with a group and a rule."""
+    deployment.quorate(f"user add {name}-team --group {name} --out {name}-team.credentials")
+    deployment.quorate(f"acl grant group:{name} developer --role {name}")
+
+
 def write_data(deployment):
     quorate = deployment.quorate
-    daemons = [
-        deployment.start_member("master"),
-        deployment.start_member("rlog"),
-        deployment.start_agent(("-c", AGENT)),
-    ]
+    daemons = [deployment.start_member("master"), deployment.start_member("rlog")]
+    if HAS_IDENTITIES:
+        add_team(deployment, "web")
+        quorate(f"token create --out {JOIN_TOKEN}")
+    daemons.append(deployment.start_agent(program=("-c", AGENT)))
     deployment.wait_until(lambda: deployment.query("agents -o json"))
     standalone = f"--log {ADDRESSES['rlog']}"
 
@@ -105,6 +114,10 @@ def write_data(deployment):
     for address in ADDRESSES.values():
         quorate(f"log compact --masters {address}")
 
+    if HAS_IDENTITIES:
+        add_team(deployment, "data")
+        quorate("acl enforce")
+        quorate("login --context web --credentials web-team.credentials")
     fill_cluster(deployment, "late")
     quorate("maintenance cancel early")
     quorate("maintenance schedule late node1 --start +360d --for 1h --force")
@@ -134,7 +147,7 @@ def write_expected(deployment, storage):
 
 def write_examples():
     (DIRECTORY / "examples").mkdir()
-    for page in (ROOT / "docs").glob("*.md"):
+    for page in [*(ROOT / "docs").glob("*.md"), *(ROOT / "docs/frameworks").glob("*.md")]:
         blocks = re.findall(r"^```python\n(.*?)^```", page.read_text(), re.MULTILINE | re.DOTALL)
         for number, code in enumerate(blocks, 1):
             (DIRECTORY / "examples" / f"{page.stem}-{number}.py").write_text(code)
@@ -159,7 +172,7 @@ def record(release):
             )
         write_examples()
         with tarfile.open(release / "data.tar.xz", "w:xz") as tar:
-            for name in PACKED:
+            for name in PACKED + PACKED_SINCE_0_2 * HAS_IDENTITIES:
                 tar.add(DIRECTORY / name, name, filter=_files_and_directories)
     finally:
         shutil.rmtree(DIRECTORY)

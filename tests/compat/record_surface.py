@@ -26,6 +26,10 @@ def record(release):
         "alerts": describe_alerts(),
         "schemas": describe_schemas(),
     }
+    if "schedulers.sdk.Replica" in manifests["python"]:  # Release 0.1.0 serves no HTTP API.
+        from .surface.routes import describe_routes
+
+        manifests["routes"] = describe_routes()
     (release / "surface").mkdir(exist_ok=True)
     for name, subjects in manifests.items():
         write_manifest(release / "surface" / f"{name}.txt", subjects)

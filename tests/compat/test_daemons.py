@@ -4,10 +4,12 @@ The recorded timestamps grow older with every run, so nothing here depends on da
 """
 
 import shutil
+import time
 
 import pytest
 
 from .deployment import ADDRESSES
+from .marks import only_release
 from .stored_state import decode_plain
 
 
@@ -49,3 +51,27 @@ def test_backup_is_restored_and_served(deployment, daemon, flag):
     deployment.quorate(f"log restore {daemon}.backup --data-dir {daemon} --listen {address}")
     deployment.start_member(daemon)
     assert deployment.quorate(f"state get late fenced {flag} {address}").strip() == "grüezi"
+
+
+@only_release("0.2.0")
+def test_principals_rules_and_the_login_context_stay_valid(deployment):
+    """The principal `web-team` is in the snapshot, and `data-team` in the entries after it."""
+    assert (deployment.directory / "expected/master.state").read_bytes()[0] == 2  # the log version
+    deployment.start_member("master")
+    for team, other in (("web", "data"), ("data", "web")):
+        check = f"acl check run --credentials {team}-team.credentials --role"
+        deployment.quorate(check, team)
+        with pytest.raises(AssertionError, match="denied"):
+            deployment.quorate(check, other)
+    del deployment.environment["QUORATE_MASTERS"], deployment.environment["QUORATE_CREDENTIALS"]
+    assert [each["name"] for each in deployment.query("user list -o json")] == ["web-team"]
+
+
+@only_release("0.2.0")
+def test_task_history_is_read(deployment):
+    (deployment.directory / "master.toml").write_text("history_days = 3650.0\n")
+    deployment.start_member("master", "--config", "master.toml")
+    state = decode_plain("master", (deployment.directory / "expected/master.state").read_bytes())
+    until = time.strftime("%FT%TZ", time.gmtime(state["now_ns"] // 10**9 + 1))
+    replay = deployment.query(f"capacity simulate --since 1h --until {until} -o json")
+    assert replay["recorded"]["waits"]["tasks"] == 10  # The log holds only the last five launches.

@@ -1,9 +1,11 @@
 """The example programs in each release's manual run unchanged on the current code."""
 
+import runpy
 import shutil
 import signal
 
 from .deployment import ADDRESSES, TIMEOUT_S
+from .marks import only_release
 
 # Two examples only define functions. This program calls them.
 CALL_FUNCTIONS = """
@@ -45,6 +47,7 @@ asyncio.run(Driver(framework, Launcher()).run())
 """
 
 
+@only_release("0.1.0")
 def test_framework_examples(deployment):
     for daemon in ("master", "agent"):
         shutil.rmtree(deployment.directory / daemon)
@@ -62,6 +65,12 @@ def test_framework_examples(deployment):
     deployment.run("examples/keeping-state-2.py")
     assert len(deployment.quorate("state list once ended/").splitlines()) == 20
     deployment.wait_until(lambda: not deployment.query("ps -o json"))
+
+
+@only_release("0.2.0")
+def test_sdk_example_passes_its_own_test(data):
+    scheduler = runpy.run_path(str(data / "examples/sdk-1.py"))
+    runpy.run_path(str(data / "examples/sdk-2.py"), scheduler)["test_tasks_survive_a_failover"]()
 
 
 def test_leader_election_example(deployment):

@@ -1,13 +1,15 @@
-"""Every command, flag, setting, metric, alert and schema field of each release still exists."""
+"""Every command, flag, setting, metric, alert, route and schema field of each release stays."""
 
 import tomllib
 
 import pytest
 
+from . import releases_with
 from .surface.commands import describe_commands, describe_entry_points, load_programs
 from .surface.environment import describe_environment
 from .surface.manifest import find_missing, read_manifest
 from .surface.monitoring import describe_alerts, describe_metrics
+from .surface.routes import describe_routes
 from .surface.schemas import describe_schemas
 from .surface.settings import parse_settings
 
@@ -83,6 +85,13 @@ def test_settings_keep_their_names_defaults_and_choices(release, programs, tmp_p
 )
 def test_names_still_exist(release, name, describe):
     assert find_missing(read_surface(release, name), describe()) == []
+
+
+@pytest.mark.parametrize(
+    "directory", releases_with("surface/routes.txt"), ids=lambda path: path.name
+)
+def test_routes_keep_their_paths_and_methods(directory):
+    assert find_missing(read_surface(directory, "routes"), describe_routes()) == []
 
 
 def test_schemas_keep_their_paths_and_fields(release):

@@ -1,7 +1,8 @@
-"""Tasks that release 0.1.0 started keep running through an upgrade, and their exits arrive.
+"""Tasks that each release started keep running through an upgrade, and their exits arrive.
 
-The release is extracted from git and runs in its own process. Its native supervisors become a
-"monitor" program, which writes the exit status into the claim file and not into exit.json.
+The release is extracted from git and runs in its own process. The native supervisors of release
+0.1.0 become a "monitor" program, which writes the exit status into the claim file and not into
+exit.json.
 """
 
 import asyncio
@@ -23,7 +24,7 @@ SCRIPT = "echo before; while [ ! -e go ]; do sleep 0.01; done; echo after; echo 
 LAUNCH = """
 import asyncio, os, sys, time
 from agent.containerizer import native
-from agent.containerizer.containerizer import ContainerSpec, Started
+from agent.containerizer.native import ContainerSpec, Started
 
 assert native.__file__.startswith(os.getcwd())
 work_dir, backend, script, *names = sys.argv[1:]
@@ -50,13 +51,14 @@ asyncio.run(main())
 
 @each_backend
 def test_tasks_of_the_release_are_adopted_with_output_and_exit_status(
-    release_source, tmp_path, backend
+    release, release_source, tmp_path, backend
 ):
     command = [sys.executable, "-c", LAUNCH, tmp_path, backend, SCRIPT, *TASKS]
     output = subprocess.check_output(command, cwd=release_source, timeout=120)
     old_launcher = int(output.splitlines()[-1])  # The release may print log lines before the pid.
     records = {name: runtime_dir.read_pid(f"{tmp_path}/containers/{name}") for name in TASKS}
     has_monitors = backend == "native" and os.uname().machine in ("x86_64", "aarch64")
+    has_monitors &= release.name == "0.1.0"
     if has_monitors:
         names = [Path(f"/proc/{record.supervisor}/comm") for record in records.values()]
         wait_for(lambda: all(name.read_text() == "monitor\n" for name in names), "monitors run")

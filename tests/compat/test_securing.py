@@ -1,4 +1,4 @@
-"""A running cluster of the last release moves to TLS and enforced rules without losing a task.
+"""A running cluster of release 0.1.0 moves to TLS and enforced rules without losing a task.
 
 The test runs the commands of the upgrade page, and applies its settings, in the page's order.
 """
@@ -18,6 +18,10 @@ from protocol.support.private_files import replace_private
 from quorate.cli.dev.processes import free_ports, kill_leftovers, remove_cgroups, remove_network
 from tests.support.clusters import COMMAND_S_MAX, wait_for
 from tests.support.effort import effort
+
+from .marks import only_release
+
+pytestmark = only_release("0.1.0")
 
 ROOT = Path(__file__).parents[2]
 PAGE = ROOT / "docs/operations/upgrade.md"

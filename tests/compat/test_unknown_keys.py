@@ -8,7 +8,10 @@ import pytest
 from protocol.errors import CorruptLog, NewerLog
 
 from .current import MACHINES
+from .marks import only_release
 from .stored_state import HEADER_BYTES
+
+pytestmark = only_release("0.1.0")  # Any snapshot will do, because it is written anew.
 
 # For each daemon, paths to records: the state itself, and records nested in dicts and lists.
 TASK = ("tasks", 0)

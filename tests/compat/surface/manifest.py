@@ -7,7 +7,7 @@ def write_manifest(path, subjects):
 
 
 def read_manifest(path):
-    lines = (line.partition(":") for line in path.read_text().splitlines())
+    lines = (f"{line} ".partition(": ") for line in path.read_text().splitlines())
     return {subject: items.split() for subject, _, items in lines}
 
 

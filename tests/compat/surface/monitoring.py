@@ -17,6 +17,12 @@ def describe_metrics():
         ),
         "rlog": classes["LogMetrics"],
     }
+    if "SchedulerMetrics" in classes:  # Release 0.1.0 has neither schedulers nor backups.
+        constructors["scheduler"] = lambda registry: classes["SchedulerMetrics"](
+            registry, "", tuple
+        )
+        backups = importlib.import_module("observability.metrics.backups")
+        constructors["backups"] = lambda registry: backups.register_backup_metrics(registry, int)
     described = {}
     for daemon, construct in constructors.items():
         registry = CollectorRegistry()

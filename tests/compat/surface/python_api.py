@@ -31,7 +31,7 @@ def describe_api(roots):
     while pending:
         module, name = pending.pop()
         path = f"{module}.{name}"
-        if path in lines:
+        if path in lines or module in roots.get("internal", ()):
             continue
         follow = module not in roots["not_followed"]
         value = getattr(importlib.import_module(module), name)
@@ -46,7 +46,9 @@ def describe_api(roots):
         else:
             lines[path] = describe(value)
             members = describe_members(value) if inspect.isclass(value) else {}
-            lines |= {f"{path}.{member}": text for member, text in members.items()}
+            for member, text in members.items():
+                if not _is_marked_internal(getattr(value, member, None)):
+                    lines[f"{path}.{member}"] = text
             referred = _referred_types(value)
         if follow:
             pending += [(each.__module__, each.__name__) for each in referred]
@@ -103,6 +105,10 @@ def _root_names(roots):
 
 def _is_public(name):
     return not name.startswith("_") or name in PROTOCOL_METHODS
+
+
+def _is_marked_internal(member):
+    return (member.__doc__ or "").startswith("Internal:")
 
 
 def _is_ours(value):
@@ -198,6 +204,8 @@ def _type_expressions(owner):
         if isinstance(node, ast.AnnAssign) and _is_public(node.target.id):
             yield ast.unparse(node.annotation)
         is_function = isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)
+        if is_function and (ast.get_docstring(node) or "").startswith("Internal:"):
+            continue
         if is_function and (_is_public(node.name) or node.name == "__init__"):
             arguments = [each for each in ast.walk(node.args) if isinstance(each, ast.arg)]
             annotations = [node.returns, *(each.annotation for each in arguments)]
