@@ -8,7 +8,6 @@ import os
 import random
 from collections.abc import Callable, Sequence
 from functools import partial
-from importlib import metadata
 
 import structlog
 
@@ -61,6 +60,7 @@ from protocol.model.task_permissions import ALLOWS
 from protocol.resources import Resources, parse_resources
 from protocol.support.decision import Refused
 from protocol.support.fd_limit import bound_connections
+from protocol.support.version import program_version
 from protocol.transport.reconnecting_client import ConnectionTimeouts
 from protocol.transport.server import Server, ServerConfig
 from rlog.apply.loop import ApplyLoop
@@ -285,7 +285,7 @@ class Agent:
             resources=parse_resources(config.resources),
             attributes=parse_attributes(config.attributes),
             boot_id=config.boot_id,
-            version=metadata.version("quorate"),
+            version=program_version(),
             isolation=(
                 *self._containerizer.isolation,
                 self._starter.disk.name,

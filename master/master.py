@@ -1,6 +1,5 @@
 """Assembles a master from its log, apply loop, server and per-role message handlers."""
 
-import importlib.metadata
 import random
 from collections.abc import Callable, Sequence
 from dataclasses import replace
@@ -34,6 +33,7 @@ from protocol.messages.link import Leader, LinkRole
 from protocol.messages.operator import ReplayState
 from protocol.security.bootstrap import load_bootstrap
 from protocol.security.handshake import LinkIdentity
+from protocol.support.version import program_version
 from protocol.transport.server import Server
 from rlog.admin.handlers import LogRequestHandler, list_members
 from rlog.admin.log_stream import LogCopier
@@ -45,7 +45,7 @@ from rlog.server.serving import ServedMember
 from rlog.snapshots.dump import Dumper
 from rlog.storage.writer import LogWriter
 
-VERSION = importlib.metadata.version("quorate")
+VERSION = program_version()
 STANDBY_FACTOR = 15  # Agents send a follower this many times fewer heartbeats than the leader.
 
 

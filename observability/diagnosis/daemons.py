@@ -5,7 +5,6 @@ from __future__ import annotations
 import time
 from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime
-from importlib import metadata
 from typing import TYPE_CHECKING, Any
 
 from observability.diagnosis.certificates import check_certificates
@@ -20,6 +19,7 @@ from observability.diagnosis.settings import (
 from protocol.messages.operator import Diagnosis, DiagnosticCheck
 from protocol.security.tls_config import TlsConfig
 from protocol.support.text import count_of
+from protocol.support.version import program_version
 from protocol.transport.server import Server
 
 if TYPE_CHECKING:  # An agent does not load the Raft implementation.
@@ -27,7 +27,7 @@ if TYPE_CHECKING:  # An agent does not load the Raft implementation.
     from rlog.server.config import MemberConfig
     from rlog.server.serving import ServedMember
 
-VERSION = metadata.version("quorate")  # Read at start, because an upgrade replaces the files.
+VERSION = program_version()  # Read at start, because an upgrade replaces the files.
 
 
 def diagnose_member(member: ServedMember[Any], config: MemberConfig, call: int) -> Diagnosis:

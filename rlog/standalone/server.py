@@ -1,6 +1,5 @@
 """Assemble a member of a standalone log from its log, apply loop, server and receivers."""
 
-import importlib.metadata
 import random
 from collections.abc import Callable
 from functools import partial
@@ -9,6 +8,7 @@ from protocol.credentials import Credentials, load_credentials
 from protocol.errors import Malformed
 from protocol.messages.link import Leader, LinkRole
 from protocol.security.handshake import LinkIdentity
+from protocol.support.version import program_version
 from protocol.transport.connection import Peer
 from protocol.transport.server import Server
 from rlog.admin.handlers import LogOperatorReceiver, LogRequestHandler, list_members
@@ -27,7 +27,7 @@ from rlog.standalone.core.state import State
 from rlog.standalone.state_machine import StandaloneStateMachine
 from rlog.storage.writer import LogWriter
 
-VERSION = importlib.metadata.version("quorate")
+VERSION = program_version()
 
 
 class StateClientReceiver:

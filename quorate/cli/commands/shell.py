@@ -1,11 +1,12 @@
 """`quorate version` and `quorate completion`, which need no cluster."""
 
 import sys
-from importlib import metadata
 from typing import Annotated, Literal
 
 import typer
 from typer.completion import get_completion_script  # type: ignore[attr-defined]
+
+from protocol.support.version import program_version
 
 version_app, completion_app = typer.Typer(), typer.Typer()
 
@@ -16,7 +17,7 @@ def print_version() -> None:
 
     `quorate master list` and `quorate agent list -o wide` show the versions of the daemons.
     """
-    sys.stdout.write(f"quorate {metadata.version('quorate')}\n")
+    sys.stdout.write(f"quorate {program_version()}\n")
 
 
 @completion_app.command("completion")

@@ -4,11 +4,11 @@ import os
 import re
 import subprocess
 import sys
-from importlib import metadata
 from pathlib import Path
 
 import pytest
 
+from protocol.support.version import program_version
 from quorate.cli.registry import ALIASES, COMMANDS
 
 HEAVY = ("uvloop", "capnp", "asyncio", "lmdb", "msgspec", "structlog")
@@ -37,7 +37,7 @@ def test_help_names_every_command() -> None:
 @pytest.mark.parametrize("word", ["--version", "version"])
 def test_version_is_that_of_the_installed_package(word):
     ran = quorate(word)
-    assert (ran.returncode, ran.stdout) == (0, f"quorate {metadata.version('quorate')}\n")
+    assert (ran.returncode, ran.stdout) == (0, f"quorate {program_version()}\n")
 
 
 def test_help_imports_nothing_heavy() -> None:

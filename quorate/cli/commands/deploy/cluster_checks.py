@@ -5,7 +5,6 @@ import time
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
-from importlib import metadata
 from typing import NamedTuple
 
 from observability.diagnosis.results import error, ok, summarize, warning
@@ -24,6 +23,7 @@ from protocol.messages.operator import (
 )
 from protocol.model.access import DENIED
 from protocol.support.text import count_of
+from protocol.support.version import program_version
 from protocol.transport.agent_client import connect_with_grant
 from protocol.transport.operator_client import OperatorClient
 from quorate.cli.client import (
@@ -260,7 +260,7 @@ def check_agents(agents: Sequence[AgentView]) -> Iterator[DiagnosticCheck]:
 
 def check_versions(versions: Mapping[str, str]) -> DiagnosticCheck:
     """Check that the daemons and this command have one version."""
-    names: dict[str, list[str]] = {metadata.version("quorate"): ["this command"]}
+    names: dict[str, list[str]] = {program_version(): ["this command"]}
     for name, version in versions.items():
         names.setdefault(version or "an unknown version", []).append(name)
     if len(names) == 1:

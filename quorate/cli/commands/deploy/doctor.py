@@ -3,7 +3,6 @@
 import os
 import socket
 from collections.abc import Sequence
-from importlib import metadata
 from pathlib import Path
 
 from agent.config import AgentConfig
@@ -11,6 +10,7 @@ from agent.paths import Paths
 from master.config import MasterConfig
 from observability.diagnosis.refused_agents import check_refusal_file
 from observability.diagnosis.results import ok, warning
+from protocol.support.version import program_version
 from quorate.cli.client import run
 from quorate.cli.commands.deploy import host_checks
 from quorate.cli.commands.deploy.cluster_checks import check_cluster
@@ -50,7 +50,7 @@ def _examine_host(files: Sequence[str]) -> list[Report]:
     if not configs:  # The host may be meant for either daemon.
         configs = [MasterConfig(), AgentConfig()]
     checks = [
-        ok("version", f"quorate {metadata.version('quorate')}"),
+        ok("version", f"quorate {program_version()}"),
         host_checks.check_clock(),
         host_checks.check_descriptor_limit(),
     ]

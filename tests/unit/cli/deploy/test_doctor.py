@@ -4,7 +4,6 @@ import json
 import socket
 from dataclasses import replace
 from datetime import UTC, datetime
-from importlib import metadata
 
 import pytest
 
@@ -15,6 +14,7 @@ from observability.diagnosis.results import ok, warning
 from protocol.messages.operator import AgentView, MasterView
 from protocol.security.tls import ServerTls
 from protocol.security.tls_config import TlsConfig
+from protocol.support.version import program_version
 from quorate.cli.commands.deploy import cluster_checks, host_checks, kernel_checks
 from quorate.cli.commands.deploy.cluster_checks import Answer, Offset
 from tests.support.certificates import Authority
@@ -76,7 +76,7 @@ def test_clock_skew_is_relative_to_the_leader_and_allows_for_the_round_trip(agen
 
 
 def test_mixed_versions_are_listed():
-    own = metadata.version("quorate")
+    own = program_version()
     assert cluster_checks.check_versions({"m1": own}).status == "ok"
     check = cluster_checks.check_versions({"m1": own, "a1": "0.0.1"})
     assert (check.status, check.text) == ("warning", f"0.0.1: a1; {own}: m1, this command")
