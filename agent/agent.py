@@ -8,7 +8,6 @@ import os
 import random
 from collections.abc import Callable, Sequence
 from functools import partial
-from importlib import metadata
 
 import structlog
 
@@ -61,6 +60,7 @@ from protocol.model.task_permissions import ALLOWS
 from protocol.resources import Resources, parse_resources
 from protocol.support.decision import Refused
 from protocol.support.fd_limit import bound_connections
+from protocol.support.version import program_version
 from protocol.transport.reconnecting_client import ConnectionTimeouts
 from protocol.transport.server import Server, ServerConfig
 from rlog.apply.loop import ApplyLoop
@@ -146,7 +146,6 @@ class Agent:
         self._operators: OperatorServer
         self._oversubscription: Oversubscription | None = None
         self._session: Session | None = None
-        self._is_host_stopping = False
         self._background_tasks: list[asyncio.Task[None]] = []
 
     @property
@@ -221,7 +220,6 @@ class Agent:
 
     def _connect_handlers(self, session: Session, statistics: Statistics) -> None:
         handlers = Handlers(self._loop, session, self._build_registration())
-        handlers.is_host_stopping = lambda: self._is_host_stopping
         handlers.on_registered = statistics.backlog.requeue
         handlers.on_usage_counted = statistics.backlog.acknowledge
         self._starter.find_host = lambda: split_address(self.address)[0]
@@ -255,7 +253,8 @@ class Agent:
 
     async def stop_tasks(self, announce_wait: Callable[[float], None]) -> None:
         """Drop further launches and stop all tasks, because the host is shutting down."""
-        self._is_host_stopping = True
+        assert self._session is not None
+        self._session.report_host_shutdown()
         await stop_tasks(self._loop, announce_wait)
 
     async def stop(self) -> None:
@@ -286,7 +285,7 @@ class Agent:
             resources=parse_resources(config.resources),
             attributes=parse_attributes(config.attributes),
             boot_id=config.boot_id,
-            version=metadata.version("quorate"),
+            version=program_version(),
             isolation=(
                 *self._containerizer.isolation,
                 self._starter.disk.name,
