@@ -5,6 +5,7 @@ from collections.abc import Callable
 from typing import Any
 
 from master.core.events import (
+    ENCRYPTED_SECRET_UNSET,
     AgentActivated,
     AgentAdmitted,
     AgentDeactivated,
@@ -19,6 +20,7 @@ from master.core.events import (
     ChangeAnswered,
     ClusterFounded,
     DrainBegun,
+    EncryptedSecret,
     Event,
     FrameworkDisconnected,
     FrameworkLeft,
@@ -46,6 +48,9 @@ from master.core.events import (
     RolesSuppressed,
     RulesEnforced,
     RuleSet,
+    SecretRemoved,
+    SecretSet,
+    SecretsReencrypted,
     TaskLaunched,
     TaskUpdated,
     UpdateAcknowledged,
@@ -1803,6 +1808,110 @@ def write_audit_recorded(message: AuditRecorded, builder: Any) -> None:
         put(_AUDIT_RECORDED__TEXT, message.text)
 
 
+_ENCRYPTED_SECRET = _EVENTS.EncryptedSecret.schema.fields
+_ENCRYPTED_SECRET__ROLE = _ENCRYPTED_SECRET["role"]
+_ENCRYPTED_SECRET__NAME = _ENCRYPTED_SECRET["name"]
+_ENCRYPTED_SECRET__VERSION = _ENCRYPTED_SECRET["version"]
+_ENCRYPTED_SECRET__CIPHERTEXT = _ENCRYPTED_SECRET["ciphertext"]
+
+
+def read_encrypted_secret(reader: Any) -> EncryptedSecret:
+    get = reader._get_by_field
+    return EncryptedSecret(
+        get(_ENCRYPTED_SECRET__ROLE),
+        get(_ENCRYPTED_SECRET__NAME),
+        get(_ENCRYPTED_SECRET__VERSION),
+        get(_ENCRYPTED_SECRET__CIPHERTEXT),
+    )
+
+
+def write_encrypted_secret(message: EncryptedSecret, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.role:
+        put(_ENCRYPTED_SECRET__ROLE, message.role)
+    if message.name:
+        put(_ENCRYPTED_SECRET__NAME, message.name)
+    if message.version:
+        put(_ENCRYPTED_SECRET__VERSION, message.version)
+    if message.ciphertext:
+        put(_ENCRYPTED_SECRET__CIPHERTEXT, message.ciphertext)
+
+
+_SECRET_SET = _EVENTS.SecretSet.schema.fields
+_SECRET_SET__SECRET = _SECRET_SET["secret"]
+_SECRET_SET__KEY_ID = _SECRET_SET["keyId"]
+_SECRET_SET__BY = _SECRET_SET["by"]
+
+
+def read_secret_set(reader: Any) -> SecretSet:
+    get = reader._get_by_field
+    has = reader._has_by_field
+    return SecretSet(
+        read_encrypted_secret(get(_SECRET_SET__SECRET))
+        if has(_SECRET_SET__SECRET)
+        else ENCRYPTED_SECRET_UNSET,
+        get(_SECRET_SET__KEY_ID),
+        get(_SECRET_SET__BY),
+    )
+
+
+def write_secret_set(message: SecretSet, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.secret is not ENCRYPTED_SECRET_UNSET:
+        write_encrypted_secret(message.secret, builder._init_by_field(_SECRET_SET__SECRET))
+    if message.key_id:
+        put(_SECRET_SET__KEY_ID, message.key_id)
+    if message.by:
+        put(_SECRET_SET__BY, message.by)
+
+
+_SECRET_REMOVED = _EVENTS.SecretRemoved.schema.fields
+_SECRET_REMOVED__ROLE = _SECRET_REMOVED["role"]
+_SECRET_REMOVED__NAME = _SECRET_REMOVED["name"]
+
+
+def read_secret_removed(reader: Any) -> SecretRemoved:
+    get = reader._get_by_field
+    return SecretRemoved(
+        get(_SECRET_REMOVED__ROLE),
+        get(_SECRET_REMOVED__NAME),
+    )
+
+
+def write_secret_removed(message: SecretRemoved, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.role:
+        put(_SECRET_REMOVED__ROLE, message.role)
+    if message.name:
+        put(_SECRET_REMOVED__NAME, message.name)
+
+
+_SECRETS_REENCRYPTED = _EVENTS.SecretsReencrypted.schema.fields
+_SECRETS_REENCRYPTED__KEY_ID = _SECRETS_REENCRYPTED["keyId"]
+_SECRETS_REENCRYPTED__SECRETS = _SECRETS_REENCRYPTED["secrets"]
+
+
+def read_secrets_reencrypted(reader: Any) -> SecretsReencrypted:
+    get = reader._get_by_field
+    has = reader._has_by_field
+    return SecretsReencrypted(
+        get(_SECRETS_REENCRYPTED__KEY_ID),
+        loader.read_structs(get(_SECRETS_REENCRYPTED__SECRETS), read_encrypted_secret, 4)
+        if has(_SECRETS_REENCRYPTED__SECRETS)
+        else (),
+    )
+
+
+def write_secrets_reencrypted(message: SecretsReencrypted, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.key_id:
+        put(_SECRETS_REENCRYPTED__KEY_ID, message.key_id)
+    if message.secrets:
+        loader.write_structs(
+            builder, _SECRETS_REENCRYPTED__SECRETS, message.secrets, write_encrypted_secret
+        )
+
+
 _EVENT = _EVENTS.Event.schema.fields
 _EVENT__LEADERSHIP_TAKEN = _EVENT["leadershipTaken"]
 _EVENT__FRAMEWORK_SUBSCRIBED = _EVENT["frameworkSubscribed"]
@@ -1867,6 +1976,9 @@ _EVENT__JOIN_TOKEN_CREATED = _EVENT["joinTokenCreated"]
 _EVENT__JOIN_TOKEN_REMOVED = _EVENT["joinTokenRemoved"]
 _EVENT__AGENT_JOINED = _EVENT["agentJoined"]
 _EVENT__AUDIT_RECORDED = _EVENT["auditRecorded"]
+_EVENT__SECRET_SET = _EVENT["secretSet"]
+_EVENT__SECRET_REMOVED = _EVENT["secretRemoved"]
+_EVENT__SECRETS_REENCRYPTED = _EVENT["secretsReencrypted"]
 
 _EVENT_READERS: dict[str, loader.Arm[Event]] = {
     "leadershipTaken": (_EVENT__LEADERSHIP_TAKEN, read_leadership_taken, 2),
@@ -1932,6 +2044,9 @@ _EVENT_READERS: dict[str, loader.Arm[Event]] = {
     "joinTokenRemoved": (_EVENT__JOIN_TOKEN_REMOVED, read_join_token_removed, 1),
     "agentJoined": (_EVENT__AGENT_JOINED, read_agent_joined, 7),
     "auditRecorded": (_EVENT__AUDIT_RECORDED, read_audit_recorded, 4),
+    "secretSet": (_EVENT__SECRET_SET, read_secret_set, 7),
+    "secretRemoved": (_EVENT__SECRET_REMOVED, read_secret_removed, 2),
+    "secretsReencrypted": (_EVENT__SECRETS_REENCRYPTED, read_secrets_reencrypted, 2),
 }
 _EVENT_WRITERS: dict[type, tuple[Any, Callable[[Any, Any], None]]] = {
     LeadershipTaken: (_EVENT__LEADERSHIP_TAKEN, write_leadership_taken),
@@ -1997,6 +2112,9 @@ _EVENT_WRITERS: dict[type, tuple[Any, Callable[[Any, Any], None]]] = {
     JoinTokenRemoved: (_EVENT__JOIN_TOKEN_REMOVED, write_join_token_removed),
     AgentJoined: (_EVENT__AGENT_JOINED, write_agent_joined),
     AuditRecorded: (_EVENT__AUDIT_RECORDED, write_audit_recorded),
+    SecretSet: (_EVENT__SECRET_SET, write_secret_set),
+    SecretRemoved: (_EVENT__SECRET_REMOVED, write_secret_removed),
+    SecretsReencrypted: (_EVENT__SECRETS_REENCRYPTED, write_secrets_reencrypted),
 }
 
 

@@ -27,6 +27,9 @@ class MasterConfig(MemberConfig, frozen=True, forbid_unknown_fields=True, kw_onl
     # Path of the file with the first administrator and join token, as `quorate init` writes it.
     # It is applied once, to a cluster that has never had access control, and enforces the rules.
     bootstrap: str = ""
+    # Path of the file with the keys that encrypt tasks' secrets in the log. All masters need the
+    # same keys. If empty, `quorate secret set` is refused.
+    secrets_key: str = ""
     # The host:port on which a gateway process serves the web console and the Mesos APIs. If empty,
     # there is none.
     http: str = ""

@@ -102,6 +102,14 @@ struct JoinTokenRemoved { tokenId @0 :Text; }
 struct AgentJoined { agentId @0 :Text; tokenId @1 :Text; verifier @2 :V.SecretVerifier; }
 struct AuditRecorded { principal @0 :Text; action @1 :Text; role @2 :Text; text @3 :Text; }
 
+# The events below need log version 3.
+# A task's secret as a ciphertext. An empty `role` stands for all roles.
+struct EncryptedSecret { role @0 :Text; name @1 :Text; version @2 :UInt64; ciphertext @3 :Data; }
+struct SecretSet { secret @0 :EncryptedSecret; keyId @1 :Text; by @2 :Text; }
+struct SecretRemoved { role @0 :Text; name @1 :Text; }
+# The key encrypts these secrets, whose values are unchanged, and all that are set later.
+struct SecretsReencrypted { keyId @0 :Text; secrets @1 :List(EncryptedSecret); }
+
 struct Event { union {
   unset @0 :Void;
   leadershipTaken @1 :LeadershipTaken;
@@ -132,5 +140,6 @@ struct Event { union {
   groupsSet @57 :GroupsSet; ruleSet @58 :RuleSet; rulesEnforced @59 :RulesEnforced;
   joinTokenCreated @60 :JoinTokenCreated; joinTokenRemoved @61 :JoinTokenRemoved; agentJoined @62 :AgentJoined;
   auditRecorded @63 :AuditRecorded;
+  secretSet @64 :SecretSet; secretRemoved @65 :SecretRemoved; secretsReencrypted @66 :SecretsReencrypted;
 } }
 struct Batch { stampNs @0 :Int64; events @1 :List(Event); }

@@ -1,7 +1,7 @@
 """Assembles a master from its log, apply loop, server and per-role message handlers."""
 
 import random
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import Any, get_args
@@ -15,6 +15,7 @@ from master.core.state import State, log_time_of
 from master.core.views.explain_framework import explain
 from master.history.handler import PlanningHandler
 from master.history.recorder import HistoryRecorder
+from master.key_ring import KeyRing
 from master.metrics_hooks import MasterHooks, NullMasterHooks
 from master.offer_pacer import OfferPacer
 from master.rpc.access_control import AccessControl
@@ -25,12 +26,13 @@ from master.rpc.handlers import AgentReceiver, FrameworkReceiver
 from master.rpc.operator_access import AccessRequest, AccessRequests
 from master.rpc.operator_handlers import AsOf, OperatorReceiver, QueryHandlers
 from master.rpc.operator_log import FilteredCopier, GuardedLogRequests
+from master.rpc.secrets import SecretService
 from master.rpc.sessions import Sessions
 from master.state_machine import MasterStateMachine
 from protocol.credentials import Credentials, load_credentials
 from protocol.errors import QuorateError
 from protocol.messages.link import Leader, LinkRole
-from protocol.messages.operator import ReplayState
+from protocol.messages.operator import DiagnosticCheck, ReplayState, ShowSecretsKeys
 from protocol.security.bootstrap import load_bootstrap
 from protocol.security.handshake import LinkIdentity
 from protocol.support.version import program_version
@@ -129,13 +131,17 @@ class Master(ServedMember[State]):
         self._access = AccessControl(self._loop, self._log, credentials, bootstrap, clock_ns)
         self._signer = GrantSigner(self._sessions)
         guarded_log = GuardedLogRequests(log_admin, lambda: self.state, submit, credentials)
+        self.key_ring = KeyRing(config.secrets_key, config.name)
+        self._secrets = SecretService(self.key_ring, lambda: self.state, query, file)
         answers = self._answers(settings, clock_ns, machine)
         operators = OperatorReceiver(submit, query, guarded_log, answers, hooks)
         checks = AccessRequests(submit, query, self._signer, file, clock_ns)
         operators.route(get_args(AccessRequest), checks.answer)
+        operators.route((ShowSecretsKeys,), self._secrets.show_keys)
         self._replay = FilteredReplay(self._log, lambda: self.state, file, dumper)
         operators.route((ReplayState,), self._replay.answer)
         agents = AgentReceiver(submit, self._sessions, self._sender, hooks, self._signer)
+        agents.on_fetch_secret = lambda *request: self._secrets.fetch(*request, self._loop.epoch)
         self._server = Server(
             config.server(credentials),
             {
@@ -156,6 +162,9 @@ class Master(ServedMember[State]):
             await self._history.stop()
         self._access.stop()
         self._replay.stop()
+
+    def diagnose(self) -> Iterable[DiagnosticCheck]:
+        return self.key_ring.diagnose(self.state.secrets)
 
     def _is_backlogged(self) -> bool:
         return self._server.is_backlogged or self._loop.is_backlogged
@@ -192,6 +201,7 @@ class Master(ServedMember[State]):
             file=settings.file_principals,
             on_user_removed=lambda name: self._signer.revoke(name, self._loop.epoch),
             applied=lambda: self.state,
+            secret_command=self._secrets.command_of,
         )
 
     def _local_read(

@@ -28,7 +28,8 @@ struct RegisterAgent {
   # A digest that replaces `tasks`. It is sent only to a leader that announced `acceptsDigest`.
   tasksDigest @19 :Data;
 }
-struct AgentRegistered { agentId @0 :Text; }
+# `servesSecrets`: the master answers `FetchSecret`.
+struct AgentRegistered { agentId @0 :Text; servesSecrets @1 :Bool; }
 struct AgentRefused { reason @0 :Text; text @1 :Text; }
 struct StatusUpdates { statuses @0 :List(V.TaskStatus); }
 struct StatusAcknowledgement { frameworkId @0 :Text; taskId @1 :Text; launch @2 :UInt64; sequence @3 :UInt64; }
@@ -79,6 +80,11 @@ struct AgentUsage {
 struct PassedNote { frameworkId @0 :Text; taskId @1 :Text; content @2 :Data; }
 # The principal was removed. The agent refuses its existing grants and closes its connections.
 struct RevokeGrants { principal @0 :Text; }
+# Request one secret of a launch on this agent. The agent repeats the request until it is answered.
+struct FetchSecret { launch @0 :UInt64; name @1 :Text; frameworkId @2 :Text; taskId @3 :Text; }
+# The response to `FetchSecret`. `isMissing`: the masters store no such secret for the task's role.
+# A value is sent only over TLS.
+struct SecretFetched { launch @0 :UInt64; name @1 :Text; value @2 :Data; isMissing @3 :Bool; error @4 :Text; }
 
 struct AgentMessage { union {
   unset @0 :Void;
@@ -90,4 +96,5 @@ struct AgentMessage { union {
   passedNote @13 :PassedNote;
   usageCounted @15 :UsageCounted;
   revokeGrants @14 :RevokeGrants;
+  fetchSecret @16 :FetchSecret; secretFetched @17 :SecretFetched;
 } }

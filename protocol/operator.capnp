@@ -344,6 +344,24 @@ struct AgentSummary {
   frameworks @4 :UInt32; containers @5 :UInt32; tasks @6 :List(StateCount);
 }
 
+# Set a secret for the tasks of a role and its descendants or, if `role` is empty, of all roles. It
+# is sent only over TLS, and no operator request returns the value.
+struct SetSecret { call @0 :UInt64; role @1 :Text; name @2 :Text; value @3 :Data; }
+struct RemoveSecret { call @0 :UInt64; role @1 :Text; name @2 :Text; }
+# List the secrets that the tasks of `role` get or, without a role, all that the caller may see.
+# `after` is the role and the name of the last secret, separated by a space.
+struct ListSecrets { call @0 :UInt64; after @1 :Text; role @2 :Text; }
+struct SecretView { role @0 :Text; name @1 :Text; version @2 :UInt64; changedNs @3 :Int64; by @4 :Text; keyId @5 :Text; }
+struct Secrets { call @0 :UInt64; secrets @1 :List(SecretView); isMore @2 :Bool; }
+# Encrypt new secrets and one batch of the stored ones with this key. Repeat it for the others.
+struct RotateSecretsKey { call @0 :UInt64; keyId @1 :Text; }
+# Make the receiving master read its key file again and describe it.
+struct ShowSecretsKeys { call @0 :UInt64; }
+# The number of secrets that a key encrypts.
+struct KeyUse { keyId @0 :Text; secrets @1 :UInt32; }
+# `keyIds` are the master's keys, oldest first. `problem` is set if it could not read its file.
+struct SecretsKeys { call @0 :UInt64; keyIds @1 :List(Text); problem @2 :Text; uses @3 :List(KeyUse); }
+
 struct OperatorMessage { union {
   unset @0 :Void;
   listMasters @1 :ListMasters; listAgents @2 :ListAgents; listFrameworks @3 :ListFrameworks; listTasks @4 :ListTasks;
@@ -384,4 +402,6 @@ struct OperatorMessage { union {
   issueSchedulerToken @100 :IssueSchedulerToken; schedulerToken @101 :SchedulerToken;
   summarizeAgent @108 :SummarizeAgent; agentSummary @109 :AgentSummary;
   diagnose @102 :Diagnose; diagnosis @103 :Diagnosis; replayState @107 :ReplayState;
+  setSecret @110 :SetSecret; removeSecret @111 :RemoveSecret; listSecrets @112 :ListSecrets; secrets @113 :Secrets;
+  rotateSecretsKey @114 :RotateSecretsKey; showSecretsKeys @115 :ShowSecretsKeys; secretsKeys @116 :SecretsKeys;
 } }

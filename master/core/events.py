@@ -421,6 +421,36 @@ class AuditRecorded:
     text: str = ""
 
 
+@record
+class EncryptedSecret:
+    role: str = ""
+    name: str = ""
+    version: int = 0
+    ciphertext: bytes = b""
+
+
+ENCRYPTED_SECRET_UNSET = EncryptedSecret()
+
+
+@record
+class SecretSet:
+    secret: EncryptedSecret = ENCRYPTED_SECRET_UNSET
+    key_id: str = ""
+    by: str = ""
+
+
+@record
+class SecretRemoved:
+    role: str = ""
+    name: str = ""
+
+
+@record
+class SecretsReencrypted:
+    key_id: str = ""
+    secrets: tuple[EncryptedSecret, ...] = ()
+
+
 Event: TypeAlias = (
     LeadershipTaken
     | FrameworkSubscribed
@@ -485,6 +515,9 @@ Event: TypeAlias = (
     | JoinTokenRemoved
     | AgentJoined
     | AuditRecorded
+    | SecretSet
+    | SecretRemoved
+    | SecretsReencrypted
 )
 
 

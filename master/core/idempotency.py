@@ -14,7 +14,7 @@ from master.core.records import Answer, remember
 from master.core.state import State
 from protocol.model.bounds import check_texts
 from protocol.model.ids import check_id
-from protocol.model.operator_calls import AccessChange
+from protocol.model.operator_calls import AccessChange, SecretChange
 from protocol.model.reasons import Reason
 from protocol.support.decision import Decision, Refused
 
@@ -47,8 +47,8 @@ def decide_once(
         return Refused(Reason.BAD_ID, f"token {command.token[:140]!r}: {error}")
     if refused := check_texts((("operator", command.by),)):
         return refused
-    token, is_access_change = command.token, isinstance(command.request, AccessChange)
-    if token and file is not None and (state.version >= audit.VERSION or is_access_change):
+    token, raises_version = command.token, isinstance(command.request, AccessChange | SecretChange)
+    if token and file is not None and (state.version >= audit.VERSION or raises_version):
         token = f"{command.by}/{token}"  # One principal must not receive another's response.
     if known := state.answers.get(token):
         return Decision(reply=OperatorReply(known.text))

@@ -11,19 +11,23 @@ from typing import Any
 from master.core import events
 from rlog.core.versions import FIRST
 
-VERSION = 2
+VERSION = 3
 
 _EVENTS_OF_VERSION_2 = (
     events.UserAdded,
     events.UserRotated,
     events.UserRemoved,
     events.GroupsSet,
-    events.RuleSet,
     events.RulesEnforced,
     events.JoinTokenCreated,
     events.JoinTokenRemoved,
     events.AgentJoined,
     events.AuditRecorded,
+)
+_EVENTS_OF_VERSION_3 = (
+    events.SecretSet,
+    events.SecretRemoved,
+    events.SecretsReencrypted,
 )
 
 # In a path, `[]` stands for every element of a list.
@@ -35,6 +39,8 @@ FIELDS: dict[type, dict[str, int]] = {
         "description.opaque": 2,
         "description.container.has_runtime": 2,
         "description.uris[].is_shared": 2,
+        "description.container.secret_variables": 3,
+        "description.container.files": 3,
     },
     events.WindowScheduled: {"is_advisory": 2, "opaque": 2},
     events.TaskUpdated: {
@@ -73,5 +79,8 @@ def _version_by_fields(event_type: type, fields: Mapping[str, int]) -> Callable[
 SINCE: dict[type, Callable[[Any], int]] = {
     events.LogUpgraded: lambda event: event.version,
     **dict.fromkeys(_EVENTS_OF_VERSION_2, lambda event: 2),
+    **dict.fromkeys(_EVENTS_OF_VERSION_3, lambda event: 3),
+    # A master that does not know an action would drop it when it changes the rule.
+    events.RuleSet: lambda event: 3 if "secret" in event.rule.actions else 2,
     **{event: _version_by_fields(event, fields) for event, fields in FIELDS.items()},
 }

@@ -47,6 +47,7 @@ from master.core.roles.dry_run import copy_shares, describe_change
 from master.core.roles.quotas import SetQuota
 from master.core.roles.revocable import ReportSlack
 from master.core.roles.weights import ReviveOffers, SetWeight, SuppressOffers
+from master.core.secrets import changes as secrets
 from master.core.settings import Settings
 from master.core.snapshot import dump, load
 from master.core.state import State
@@ -113,6 +114,7 @@ Command: TypeAlias = (
     | access.ChangeAccess
     | access.SetUpCluster
     | AppendAudit
+    | secrets.SecretCommand
     | UpdateStatuses
     | AcknowledgeUpdates
 )
@@ -176,11 +178,13 @@ _DECIDE: dict[type, Callable[[State, Any, int, Settings], Outcome]] = {
     AcknowledgeUpdates: status_updates.decide_acknowledge,
     ChangeOnce: _decide_once,
     **access.DECIDE,
+    **secrets.DECIDE,
 }
 
 _APPLY: dict[type, Callable[[State, Any], None]] = {
     **dict.fromkeys(SPACE_EVENTS, kv.apply_event),
     **access.APPLY,
+    **secrets.APPLY,
     of.LeadershipTaken: leadership.apply_leadership_taken,
     of.ClusterFounded: leadership.apply_cluster_founded,
     of.LogRestored: leadership.apply_log_restored,

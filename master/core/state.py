@@ -27,6 +27,7 @@ from master.core.records import (
     Window,
     Zone,
 )
+from master.core.secrets.records import SecretStore
 from master.core.timers import TimerKind
 from protocol.messages.framework import OfferFilter, Revocable
 from protocol.messages.values import Booking
@@ -172,6 +173,7 @@ class State:
     spaces: Spaces = field(default_factory=Spaces)
     answers: dict[str, Answer] = field(default_factory=dict)  # By token, oldest first.
     access: Access = field(default_factory=Access)
+    secrets: SecretStore = field(default_factory=SecretStore)
     soft: LeaderState = field(default_factory=LeaderState)
 
 

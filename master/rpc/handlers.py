@@ -1,6 +1,7 @@
 """Turns messages from agents and frameworks into commands, and their outcomes into responses."""
 
 import asyncio
+from collections.abc import Callable
 
 import structlog
 
@@ -41,6 +42,7 @@ from protocol.messages import framework as framework_wire
 from protocol.messages.agent import (
     AgentRefused,
     AgentUsage,
+    FetchSecret,
     PassedNote,
     StatusUpdates,
     UsageCounted,
@@ -129,6 +131,7 @@ class AgentReceiver:
         self._sender = sender
         self._hooks = hooks
         self._event_log = AgentEventLog()
+        self.on_fetch_secret: Callable[[Connection, AgentId, FetchSecret], None] = lambda *_: None
 
     def connected(self, peer: Connection) -> None:
         self._sessions.open(peer, is_agent=True)
@@ -165,6 +168,9 @@ class AgentReceiver:
             case PassedNote():
                 if agent is not None:
                     self._submit(PassToFramework(agent, message), None, len(payload))
+            case FetchSecret():
+                if agent is not None:
+                    self.on_fetch_secret(peer, agent, message)
             case AgentUsage():
                 self._signer.observe(peer, message)
                 if agent is not None:

@@ -38,12 +38,13 @@ from protocol.messages.operator import SetQuota as SetQuotaCall
 from protocol.messages.operator import SetWeight as SetWeightCall
 from protocol.messages.operator import UnreserveByOperator as UnreserveCall
 from protocol.model.ids import AgentId, FrameworkId, TaskId
-from protocol.model.operator_calls import AccessChange, Change, DrainStateChange
+from protocol.model.operator_calls import AccessChange, Change, DrainStateChange, SecretChange
 from protocol.model.quantities import amounts_of
 
 
 def command_of(request: Change, peer: Connection) -> Command:
-    """Return the command for an operator's change request."""
+    """Return the command for an operator's change request, unless that concerns secrets."""
+    assert not isinstance(request, SecretChange)
     if isinstance(request, AccessChange):
         return ChangeAccess(request, peer.principal)
     match request:

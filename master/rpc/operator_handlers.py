@@ -36,12 +36,13 @@ from protocol.messages.operator import (
     ReadHistory,
     ReadPlacement,
     RemoveUser,
+    SetSecret,
     ShowGuard,
     ShowNeed,
     ToldByMember,
 )
 from protocol.model.ids import AgentId
-from protocol.model.operator_calls import AccessList, Change, ReadRequest
+from protocol.model.operator_calls import AccessList, Change, ReadRequest, SecretChange
 from protocol.support.decision import Refused
 from rlog.admin.handlers import LogRequest, LogRequestHandler, failed
 from rlog.apply.replies import Outcome, Submit, reason_of
@@ -87,6 +88,7 @@ class QueryHandlers:
     # Answers an authorized request for the task history or the placement.
     planning: Callable[[PlanningRead, Callable[[OperatorMessage], None]], None] | None = None
     applied: Callable[[], State] = State  # The state against which those are authorized.
+    secret_command: Callable[[SecretChange, Connection], Command] = command_of
 
 
 class OperatorReceiver:
@@ -216,7 +218,12 @@ class OperatorReceiver:
         def answer_plan(outcomes: Sequence[Any] | QuorateError) -> None:
             answer(outcomes if isinstance(outcomes, QuorateError) else outcomes[0])
 
-        command = command_of(request, peer)
+        if isinstance(request, SecretChange):
+            command = self._answers.secret_command(request, peer)
+        else:
+            command = command_of(request, peer)
+        if isinstance(request, SetSecret):  # The core and the audit trail never see the value.
+            request = replace(request, value=b"")
         if getattr(request, "plan", False):
             self._query(plan, answer_plan)
         else:

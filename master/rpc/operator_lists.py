@@ -12,6 +12,7 @@ from master.core.reservations.view import (
     view_reservations,
     view_volumes,
 )
+from master.core.secrets.views import view_secrets
 from master.core.state import State
 from master.core.views import listings as view
 from master.core.views.visible import selector_for, show_views
@@ -35,6 +36,7 @@ from protocol.messages.operator import (
     ListReservations,
     ListRoles,
     ListRules,
+    ListSecrets,
     ListTasks,
     ListUsers,
     ListVolumes,
@@ -46,6 +48,7 @@ from protocol.messages.operator import (
     Reservations,
     Roles,
     Rules,
+    Secrets,
     Tasks,
     Users,
     Volumes,
@@ -72,6 +75,7 @@ Page: TypeAlias = (
     | Rules
     | JoinTokens
     | AuditRecords
+    | Secrets
 )
 
 
@@ -99,6 +103,8 @@ def list_visible(
     """Like `list_views`, but only with the records that the caller may see."""
     state, file = asking.state, asking.file
     rights = rights_of(state.access, asking.principal, file)
+    if isinstance(request, ListSecrets):
+        return view_secrets(state, request.role, rights, view.Page(request.after, count_max))
     if isinstance(request, AccessList):
         page = view.Page(request.after, count_max)
         found = AccessViews(view_access(state.access, request, rights, file, page))
@@ -189,6 +195,8 @@ def page_of(request: List | AccessList, views: Sequence[Any], items_max: int) ->
             return JoinTokens(request.call, items, is_more)
         case ListAudit():
             return AuditRecords(request.call, items, is_more)
+        case ListSecrets():
+            return Secrets(request.call, items, is_more)
 
 
 def send_page(peer: Recipient, request: List | AccessList, views: Sequence[Any]) -> None:

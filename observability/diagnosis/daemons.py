@@ -36,6 +36,7 @@ def diagnose_member(member: ServedMember[Any], config: MemberConfig, call: int) 
     if config.NOUN == "master":
         checks += check_master_credentials(member.server.credentials)
         checks += check_refused_agents(member.server.refused_agents.recent(time.monotonic()))
+    checks += member.diagnose()
     if reason := member.explain_unready():
         checks.append(
             warning("readiness", reason, "see `quorate master list` and the member's log")

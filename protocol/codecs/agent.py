@@ -26,6 +26,7 @@ from protocol.messages.agent import (
     AgentRefused,
     AgentRegistered,
     AgentUsage,
+    FetchSecret,
     FrameworkUsage,
     KeepVolumes,
     Kill,
@@ -38,6 +39,7 @@ from protocol.messages.agent import (
     Resize,
     ResizeTasks,
     RevokeGrants,
+    SecretFetched,
     StatusAcknowledgement,
     StatusUpdates,
     UsageCounted,
@@ -169,12 +171,14 @@ def write_register_agent(message: RegisterAgent, builder: Any) -> None:
 
 _AGENT_REGISTERED = _AGENT.AgentRegistered.schema.fields
 _AGENT_REGISTERED__AGENT_ID = _AGENT_REGISTERED["agentId"]
+_AGENT_REGISTERED__SERVES_SECRETS = _AGENT_REGISTERED["servesSecrets"]
 
 
 def read_agent_registered(reader: Any) -> AgentRegistered:
     get = reader._get_by_field
     return AgentRegistered(
         get(_AGENT_REGISTERED__AGENT_ID),
+        get(_AGENT_REGISTERED__SERVES_SECRETS),
     )
 
 
@@ -182,6 +186,8 @@ def write_agent_registered(message: AgentRegistered, builder: Any) -> None:
     put = builder._set_by_field
     if message.agent_id:
         put(_AGENT_REGISTERED__AGENT_ID, message.agent_id)
+    if message.serves_secrets:
+        put(_AGENT_REGISTERED__SERVES_SECRETS, message.serves_secrets)
 
 
 _AGENT_REFUSED = _AGENT.AgentRefused.schema.fields
@@ -764,6 +770,68 @@ def write_revoke_grants(message: RevokeGrants, builder: Any) -> None:
         put(_REVOKE_GRANTS__PRINCIPAL, message.principal)
 
 
+_FETCH_SECRET = _AGENT.FetchSecret.schema.fields
+_FETCH_SECRET__LAUNCH = _FETCH_SECRET["launch"]
+_FETCH_SECRET__NAME = _FETCH_SECRET["name"]
+_FETCH_SECRET__FRAMEWORK_ID = _FETCH_SECRET["frameworkId"]
+_FETCH_SECRET__TASK_ID = _FETCH_SECRET["taskId"]
+
+
+def read_fetch_secret(reader: Any) -> FetchSecret:
+    get = reader._get_by_field
+    return FetchSecret(
+        get(_FETCH_SECRET__LAUNCH),
+        get(_FETCH_SECRET__NAME),
+        get(_FETCH_SECRET__FRAMEWORK_ID),
+        get(_FETCH_SECRET__TASK_ID),
+    )
+
+
+def write_fetch_secret(message: FetchSecret, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.launch:
+        put(_FETCH_SECRET__LAUNCH, message.launch)
+    if message.name:
+        put(_FETCH_SECRET__NAME, message.name)
+    if message.framework_id:
+        put(_FETCH_SECRET__FRAMEWORK_ID, message.framework_id)
+    if message.task_id:
+        put(_FETCH_SECRET__TASK_ID, message.task_id)
+
+
+_SECRET_FETCHED = _AGENT.SecretFetched.schema.fields
+_SECRET_FETCHED__LAUNCH = _SECRET_FETCHED["launch"]
+_SECRET_FETCHED__NAME = _SECRET_FETCHED["name"]
+_SECRET_FETCHED__VALUE = _SECRET_FETCHED["value"]
+_SECRET_FETCHED__IS_MISSING = _SECRET_FETCHED["isMissing"]
+_SECRET_FETCHED__ERROR = _SECRET_FETCHED["error"]
+
+
+def read_secret_fetched(reader: Any) -> SecretFetched:
+    get = reader._get_by_field
+    return SecretFetched(
+        get(_SECRET_FETCHED__LAUNCH),
+        get(_SECRET_FETCHED__NAME),
+        get(_SECRET_FETCHED__VALUE),
+        get(_SECRET_FETCHED__IS_MISSING),
+        get(_SECRET_FETCHED__ERROR),
+    )
+
+
+def write_secret_fetched(message: SecretFetched, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.launch:
+        put(_SECRET_FETCHED__LAUNCH, message.launch)
+    if message.name:
+        put(_SECRET_FETCHED__NAME, message.name)
+    if message.value:
+        put(_SECRET_FETCHED__VALUE, message.value)
+    if message.is_missing:
+        put(_SECRET_FETCHED__IS_MISSING, message.is_missing)
+    if message.error:
+        put(_SECRET_FETCHED__ERROR, message.error)
+
+
 _AGENT_MESSAGE = _AGENT.AgentMessage.schema.fields
 _AGENT_MESSAGE__REGISTER_AGENT = _AGENT_MESSAGE["registerAgent"]
 _AGENT_MESSAGE__AGENT_REGISTERED = _AGENT_MESSAGE["agentRegistered"]
@@ -780,10 +848,12 @@ _AGENT_MESSAGE__RESIZE_TASKS = _AGENT_MESSAGE["resizeTasks"]
 _AGENT_MESSAGE__PASSED_NOTE = _AGENT_MESSAGE["passedNote"]
 _AGENT_MESSAGE__REVOKE_GRANTS = _AGENT_MESSAGE["revokeGrants"]
 _AGENT_MESSAGE__USAGE_COUNTED = _AGENT_MESSAGE["usageCounted"]
+_AGENT_MESSAGE__FETCH_SECRET = _AGENT_MESSAGE["fetchSecret"]
+_AGENT_MESSAGE__SECRET_FETCHED = _AGENT_MESSAGE["secretFetched"]
 
 _AGENT_MESSAGE_READERS: dict[str, loader.Arm[AgentMessage]] = {
     "registerAgent": (_AGENT_MESSAGE__REGISTER_AGENT, read_register_agent, 23),
-    "agentRegistered": (_AGENT_MESSAGE__AGENT_REGISTERED, read_agent_registered, 1),
+    "agentRegistered": (_AGENT_MESSAGE__AGENT_REGISTERED, read_agent_registered, 2),
     "agentRefused": (_AGENT_MESSAGE__AGENT_REFUSED, read_agent_refused, 2),
     "statusUpdates": (_AGENT_MESSAGE__STATUS_UPDATES, read_status_updates, 1),
     "acknowledgeStatuses": (_AGENT_MESSAGE__ACKNOWLEDGE_STATUSES, read_acknowledge_statuses, 1),
@@ -797,6 +867,8 @@ _AGENT_MESSAGE_READERS: dict[str, loader.Arm[AgentMessage]] = {
     "passedNote": (_AGENT_MESSAGE__PASSED_NOTE, read_passed_note, 3),
     "revokeGrants": (_AGENT_MESSAGE__REVOKE_GRANTS, read_revoke_grants, 1),
     "usageCounted": (_AGENT_MESSAGE__USAGE_COUNTED, read_usage_counted, 1),
+    "fetchSecret": (_AGENT_MESSAGE__FETCH_SECRET, read_fetch_secret, 4),
+    "secretFetched": (_AGENT_MESSAGE__SECRET_FETCHED, read_secret_fetched, 5),
 }
 _AGENT_MESSAGE_WRITERS: dict[type, tuple[Any, Callable[[Any, Any], None]]] = {
     RegisterAgent: (_AGENT_MESSAGE__REGISTER_AGENT, write_register_agent),
@@ -814,6 +886,8 @@ _AGENT_MESSAGE_WRITERS: dict[type, tuple[Any, Callable[[Any, Any], None]]] = {
     PassedNote: (_AGENT_MESSAGE__PASSED_NOTE, write_passed_note),
     RevokeGrants: (_AGENT_MESSAGE__REVOKE_GRANTS, write_revoke_grants),
     UsageCounted: (_AGENT_MESSAGE__USAGE_COUNTED, write_usage_counted),
+    FetchSecret: (_AGENT_MESSAGE__FETCH_SECRET, write_fetch_secret),
+    SecretFetched: (_AGENT_MESSAGE__SECRET_FETCHED, write_secret_fetched),
 }
 
 

@@ -81,6 +81,7 @@ from protocol.messages.operator import (
     JoinAgent,
     JoinTokens,
     JoinTokenView,
+    KeyUse,
     KillTaskByOperator,
     LiftGuard,
     ListAgents,
@@ -97,6 +98,7 @@ from protocol.messages.operator import (
     ListReservations,
     ListRoles,
     ListRules,
+    ListSecrets,
     ListTasks,
     ListUsage,
     ListUsers,
@@ -128,6 +130,7 @@ from protocol.messages.operator import (
     RemoveFramework,
     RemoveJoinToken,
     RemoveMaster,
+    RemoveSecret,
     RemoveUser,
     ReplayState,
     Reservations,
@@ -138,17 +141,23 @@ from protocol.messages.operator import (
     RoleQuota,
     Roles,
     RoleView,
+    RotateSecretsKey,
     RotateUser,
     Rules,
     SchedulerToken,
     ScheduleWindow,
+    Secrets,
+    SecretsKeys,
+    SecretView,
     SetBooking,
     SetGroups,
     SetPolicy,
     SetQuota,
+    SetSecret,
     SetWeight,
     ShowGuard,
     ShowNeed,
+    ShowSecretsKeys,
     SnapshotPart,
     StateCount,
     StreamEnded,
@@ -4513,6 +4522,241 @@ def write_agent_summary(message: AgentSummary, builder: Any) -> None:
         loader.write_structs(builder, _AGENT_SUMMARY__TASKS, message.tasks, write_state_count)
 
 
+_SET_SECRET = _OPERATOR.SetSecret.schema.fields
+_SET_SECRET__CALL = _SET_SECRET["call"]
+_SET_SECRET__ROLE = _SET_SECRET["role"]
+_SET_SECRET__NAME = _SET_SECRET["name"]
+_SET_SECRET__VALUE = _SET_SECRET["value"]
+
+
+def read_set_secret(reader: Any) -> SetSecret:
+    get = reader._get_by_field
+    return SetSecret(
+        get(_SET_SECRET__CALL),
+        get(_SET_SECRET__ROLE),
+        get(_SET_SECRET__NAME),
+        get(_SET_SECRET__VALUE),
+    )
+
+
+def write_set_secret(message: SetSecret, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.call:
+        put(_SET_SECRET__CALL, message.call)
+    if message.role:
+        put(_SET_SECRET__ROLE, message.role)
+    if message.name:
+        put(_SET_SECRET__NAME, message.name)
+    if message.value:
+        put(_SET_SECRET__VALUE, message.value)
+
+
+_REMOVE_SECRET = _OPERATOR.RemoveSecret.schema.fields
+_REMOVE_SECRET__CALL = _REMOVE_SECRET["call"]
+_REMOVE_SECRET__ROLE = _REMOVE_SECRET["role"]
+_REMOVE_SECRET__NAME = _REMOVE_SECRET["name"]
+
+
+def read_remove_secret(reader: Any) -> RemoveSecret:
+    get = reader._get_by_field
+    return RemoveSecret(
+        get(_REMOVE_SECRET__CALL),
+        get(_REMOVE_SECRET__ROLE),
+        get(_REMOVE_SECRET__NAME),
+    )
+
+
+def write_remove_secret(message: RemoveSecret, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.call:
+        put(_REMOVE_SECRET__CALL, message.call)
+    if message.role:
+        put(_REMOVE_SECRET__ROLE, message.role)
+    if message.name:
+        put(_REMOVE_SECRET__NAME, message.name)
+
+
+_LIST_SECRETS = _OPERATOR.ListSecrets.schema.fields
+_LIST_SECRETS__CALL = _LIST_SECRETS["call"]
+_LIST_SECRETS__AFTER = _LIST_SECRETS["after"]
+_LIST_SECRETS__ROLE = _LIST_SECRETS["role"]
+
+
+def read_list_secrets(reader: Any) -> ListSecrets:
+    get = reader._get_by_field
+    return ListSecrets(
+        get(_LIST_SECRETS__CALL),
+        get(_LIST_SECRETS__AFTER),
+        get(_LIST_SECRETS__ROLE),
+    )
+
+
+def write_list_secrets(message: ListSecrets, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.call:
+        put(_LIST_SECRETS__CALL, message.call)
+    if message.after:
+        put(_LIST_SECRETS__AFTER, message.after)
+    if message.role:
+        put(_LIST_SECRETS__ROLE, message.role)
+
+
+_SECRET_VIEW = _OPERATOR.SecretView.schema.fields
+_SECRET_VIEW__ROLE = _SECRET_VIEW["role"]
+_SECRET_VIEW__NAME = _SECRET_VIEW["name"]
+_SECRET_VIEW__VERSION = _SECRET_VIEW["version"]
+_SECRET_VIEW__CHANGED_NS = _SECRET_VIEW["changedNs"]
+_SECRET_VIEW__BY = _SECRET_VIEW["by"]
+_SECRET_VIEW__KEY_ID = _SECRET_VIEW["keyId"]
+
+
+def read_secret_view(reader: Any) -> SecretView:
+    get = reader._get_by_field
+    return SecretView(
+        get(_SECRET_VIEW__ROLE),
+        get(_SECRET_VIEW__NAME),
+        get(_SECRET_VIEW__VERSION),
+        get(_SECRET_VIEW__CHANGED_NS),
+        get(_SECRET_VIEW__BY),
+        get(_SECRET_VIEW__KEY_ID),
+    )
+
+
+def write_secret_view(message: SecretView, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.role:
+        put(_SECRET_VIEW__ROLE, message.role)
+    if message.name:
+        put(_SECRET_VIEW__NAME, message.name)
+    if message.version:
+        put(_SECRET_VIEW__VERSION, message.version)
+    if message.changed_ns:
+        put(_SECRET_VIEW__CHANGED_NS, message.changed_ns)
+    if message.by:
+        put(_SECRET_VIEW__BY, message.by)
+    if message.key_id:
+        put(_SECRET_VIEW__KEY_ID, message.key_id)
+
+
+_SECRETS = _OPERATOR.Secrets.schema.fields
+_SECRETS__CALL = _SECRETS["call"]
+_SECRETS__SECRETS = _SECRETS["secrets"]
+_SECRETS__IS_MORE = _SECRETS["isMore"]
+
+
+def read_secrets(reader: Any) -> Secrets:
+    get = reader._get_by_field
+    has = reader._has_by_field
+    return Secrets(
+        get(_SECRETS__CALL),
+        loader.read_structs(get(_SECRETS__SECRETS), read_secret_view, 6)
+        if has(_SECRETS__SECRETS)
+        else (),
+        get(_SECRETS__IS_MORE),
+    )
+
+
+def write_secrets(message: Secrets, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.call:
+        put(_SECRETS__CALL, message.call)
+    if message.secrets:
+        loader.write_structs(builder, _SECRETS__SECRETS, message.secrets, write_secret_view)
+    if message.is_more:
+        put(_SECRETS__IS_MORE, message.is_more)
+
+
+_ROTATE_SECRETS_KEY = _OPERATOR.RotateSecretsKey.schema.fields
+_ROTATE_SECRETS_KEY__CALL = _ROTATE_SECRETS_KEY["call"]
+_ROTATE_SECRETS_KEY__KEY_ID = _ROTATE_SECRETS_KEY["keyId"]
+
+
+def read_rotate_secrets_key(reader: Any) -> RotateSecretsKey:
+    get = reader._get_by_field
+    return RotateSecretsKey(
+        get(_ROTATE_SECRETS_KEY__CALL),
+        get(_ROTATE_SECRETS_KEY__KEY_ID),
+    )
+
+
+def write_rotate_secrets_key(message: RotateSecretsKey, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.call:
+        put(_ROTATE_SECRETS_KEY__CALL, message.call)
+    if message.key_id:
+        put(_ROTATE_SECRETS_KEY__KEY_ID, message.key_id)
+
+
+_SHOW_SECRETS_KEYS = _OPERATOR.ShowSecretsKeys.schema.fields
+_SHOW_SECRETS_KEYS__CALL = _SHOW_SECRETS_KEYS["call"]
+
+
+def read_show_secrets_keys(reader: Any) -> ShowSecretsKeys:
+    get = reader._get_by_field
+    return ShowSecretsKeys(
+        get(_SHOW_SECRETS_KEYS__CALL),
+    )
+
+
+def write_show_secrets_keys(message: ShowSecretsKeys, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.call:
+        put(_SHOW_SECRETS_KEYS__CALL, message.call)
+
+
+_KEY_USE = _OPERATOR.KeyUse.schema.fields
+_KEY_USE__KEY_ID = _KEY_USE["keyId"]
+_KEY_USE__SECRETS = _KEY_USE["secrets"]
+
+
+def read_key_use(reader: Any) -> KeyUse:
+    get = reader._get_by_field
+    return KeyUse(
+        get(_KEY_USE__KEY_ID),
+        get(_KEY_USE__SECRETS),
+    )
+
+
+def write_key_use(message: KeyUse, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.key_id:
+        put(_KEY_USE__KEY_ID, message.key_id)
+    if message.secrets:
+        put(_KEY_USE__SECRETS, message.secrets)
+
+
+_SECRETS_KEYS = _OPERATOR.SecretsKeys.schema.fields
+_SECRETS_KEYS__CALL = _SECRETS_KEYS["call"]
+_SECRETS_KEYS__KEY_IDS = _SECRETS_KEYS["keyIds"]
+_SECRETS_KEYS__PROBLEM = _SECRETS_KEYS["problem"]
+_SECRETS_KEYS__USES = _SECRETS_KEYS["uses"]
+
+
+def read_secrets_keys(reader: Any) -> SecretsKeys:
+    get = reader._get_by_field
+    has = reader._has_by_field
+    return SecretsKeys(
+        get(_SECRETS_KEYS__CALL),
+        tuple(get(_SECRETS_KEYS__KEY_IDS)) if has(_SECRETS_KEYS__KEY_IDS) else (),
+        get(_SECRETS_KEYS__PROBLEM),
+        loader.read_structs(get(_SECRETS_KEYS__USES), read_key_use, 2)
+        if has(_SECRETS_KEYS__USES)
+        else (),
+    )
+
+
+def write_secrets_keys(message: SecretsKeys, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.call:
+        put(_SECRETS_KEYS__CALL, message.call)
+    if message.key_ids:
+        loader.write_values(builder, _SECRETS_KEYS__KEY_IDS, message.key_ids)
+    if message.problem:
+        put(_SECRETS_KEYS__PROBLEM, message.problem)
+    if message.uses:
+        loader.write_structs(builder, _SECRETS_KEYS__USES, message.uses, write_key_use)
+
+
 _OPERATOR_MESSAGE = _OPERATOR.OperatorMessage.schema.fields
 _OPERATOR_MESSAGE__LIST_MASTERS = _OPERATOR_MESSAGE["listMasters"]
 _OPERATOR_MESSAGE__LIST_AGENTS = _OPERATOR_MESSAGE["listAgents"]
@@ -4623,6 +4867,13 @@ _OPERATOR_MESSAGE__RECORDS_PART = _OPERATOR_MESSAGE["recordsPart"]
 _OPERATOR_MESSAGE__REPLAY_STATE = _OPERATOR_MESSAGE["replayState"]
 _OPERATOR_MESSAGE__SUMMARIZE_AGENT = _OPERATOR_MESSAGE["summarizeAgent"]
 _OPERATOR_MESSAGE__AGENT_SUMMARY = _OPERATOR_MESSAGE["agentSummary"]
+_OPERATOR_MESSAGE__SET_SECRET = _OPERATOR_MESSAGE["setSecret"]
+_OPERATOR_MESSAGE__REMOVE_SECRET = _OPERATOR_MESSAGE["removeSecret"]
+_OPERATOR_MESSAGE__LIST_SECRETS = _OPERATOR_MESSAGE["listSecrets"]
+_OPERATOR_MESSAGE__SECRETS = _OPERATOR_MESSAGE["secrets"]
+_OPERATOR_MESSAGE__ROTATE_SECRETS_KEY = _OPERATOR_MESSAGE["rotateSecretsKey"]
+_OPERATOR_MESSAGE__SHOW_SECRETS_KEYS = _OPERATOR_MESSAGE["showSecretsKeys"]
+_OPERATOR_MESSAGE__SECRETS_KEYS = _OPERATOR_MESSAGE["secretsKeys"]
 
 _OPERATOR_MESSAGE_READERS: dict[str, loader.Arm[OperatorMessage]] = {
     "listMasters": (_OPERATOR_MESSAGE__LIST_MASTERS, read_list_masters, 1),
@@ -4746,6 +4997,13 @@ _OPERATOR_MESSAGE_READERS: dict[str, loader.Arm[OperatorMessage]] = {
     "replayState": (_OPERATOR_MESSAGE__REPLAY_STATE, read_replay_state, 4),
     "summarizeAgent": (_OPERATOR_MESSAGE__SUMMARIZE_AGENT, read_summarize_agent, 1),
     "agentSummary": (_OPERATOR_MESSAGE__AGENT_SUMMARY, read_agent_summary, 12),
+    "setSecret": (_OPERATOR_MESSAGE__SET_SECRET, read_set_secret, 4),
+    "removeSecret": (_OPERATOR_MESSAGE__REMOVE_SECRET, read_remove_secret, 3),
+    "listSecrets": (_OPERATOR_MESSAGE__LIST_SECRETS, read_list_secrets, 3),
+    "secrets": (_OPERATOR_MESSAGE__SECRETS, read_secrets, 3),
+    "rotateSecretsKey": (_OPERATOR_MESSAGE__ROTATE_SECRETS_KEY, read_rotate_secrets_key, 2),
+    "showSecretsKeys": (_OPERATOR_MESSAGE__SHOW_SECRETS_KEYS, read_show_secrets_keys, 1),
+    "secretsKeys": (_OPERATOR_MESSAGE__SECRETS_KEYS, read_secrets_keys, 4),
 }
 _OPERATOR_MESSAGE_WRITERS: dict[type, tuple[Any, Callable[[Any, Any], None]]] = {
     ListMasters: (_OPERATOR_MESSAGE__LIST_MASTERS, write_list_masters),
@@ -4860,6 +5118,13 @@ _OPERATOR_MESSAGE_WRITERS: dict[type, tuple[Any, Callable[[Any, Any], None]]] = 
     ReplayState: (_OPERATOR_MESSAGE__REPLAY_STATE, write_replay_state),
     SummarizeAgent: (_OPERATOR_MESSAGE__SUMMARIZE_AGENT, write_summarize_agent),
     AgentSummary: (_OPERATOR_MESSAGE__AGENT_SUMMARY, write_agent_summary),
+    SetSecret: (_OPERATOR_MESSAGE__SET_SECRET, write_set_secret),
+    RemoveSecret: (_OPERATOR_MESSAGE__REMOVE_SECRET, write_remove_secret),
+    ListSecrets: (_OPERATOR_MESSAGE__LIST_SECRETS, write_list_secrets),
+    Secrets: (_OPERATOR_MESSAGE__SECRETS, write_secrets),
+    RotateSecretsKey: (_OPERATOR_MESSAGE__ROTATE_SECRETS_KEY, write_rotate_secrets_key),
+    ShowSecretsKeys: (_OPERATOR_MESSAGE__SHOW_SECRETS_KEYS, write_show_secrets_keys),
+    SecretsKeys: (_OPERATOR_MESSAGE__SECRETS_KEYS, write_secrets_keys),
 }
 
 

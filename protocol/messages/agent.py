@@ -66,7 +66,10 @@ class RegisterAgent:
 
 @record
 class AgentRegistered:
+    """`serves_secrets`: the master answers `FetchSecret`."""
+
     agent_id: str = ""
+    serves_secrets: bool = False
 
 
 @record
@@ -256,6 +259,31 @@ class RevokeGrants:
     principal: str = ""
 
 
+@record
+class FetchSecret:
+    """Request one secret of a launch on this agent. The agent repeats the request until it is
+    answered.
+    """
+
+    launch: int = 0
+    name: str = ""
+    framework_id: str = ""
+    task_id: str = ""
+
+
+@record
+class SecretFetched:
+    """The response to `FetchSecret`. `is_missing`: the masters store no such secret for the task's
+    role. A value is sent only over TLS.
+    """
+
+    launch: int = 0
+    name: str = ""
+    value: bytes = b""
+    is_missing: bool = False
+    error: str = ""
+
+
 AgentMessage: TypeAlias = (
     RegisterAgent
     | AgentRegistered
@@ -272,4 +300,6 @@ AgentMessage: TypeAlias = (
     | PassedNote
     | RevokeGrants
     | UsageCounted
+    | FetchSecret
+    | SecretFetched
 )

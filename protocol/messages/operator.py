@@ -1483,6 +1483,88 @@ class AgentSummary:
     tasks: tuple[StateCount, ...] = ()
 
 
+@record
+class SetSecret:
+    """Set a secret for the tasks of a role and its descendants or, if `role` is empty, of all
+    roles. It is sent only over TLS, and no operator request returns the value.
+    """
+
+    call: int = 0
+    role: str = ""
+    name: str = ""
+    value: bytes = b""
+
+
+@record
+class RemoveSecret:
+    call: int = 0
+    role: str = ""
+    name: str = ""
+
+
+@record
+class ListSecrets:
+    """List the secrets that the tasks of `role` get or, without a role, all that the caller may
+    see. `after` is the role and the name of the last secret, separated by a space.
+    """
+
+    call: int = 0
+    after: str = ""
+    role: str = ""
+
+
+@record
+class SecretView:
+    role: str = ""
+    name: str = ""
+    version: int = 0
+    changed_ns: int = 0
+    by: str = ""
+    key_id: str = ""
+
+
+@record
+class Secrets:
+    call: int = 0
+    secrets: tuple[SecretView, ...] = ()
+    is_more: bool = False
+
+
+@record
+class RotateSecretsKey:
+    """Encrypt new secrets and one batch of the stored ones with this key. Repeat it for the others."""
+
+    call: int = 0
+    key_id: str = ""
+
+
+@record
+class ShowSecretsKeys:
+    """Make the receiving master read its key file again and describe it."""
+
+    call: int = 0
+
+
+@record
+class KeyUse:
+    """The number of secrets that a key encrypts."""
+
+    key_id: str = ""
+    secrets: int = 0
+
+
+@record
+class SecretsKeys:
+    """`key_ids` are the master's keys, oldest first. `problem` is set if it could not read its
+    file.
+    """
+
+    call: int = 0
+    key_ids: tuple[str, ...] = ()
+    problem: str = ""
+    uses: tuple[KeyUse, ...] = ()
+
+
 OperatorMessage: TypeAlias = (
     ListMasters
     | ListAgents
@@ -1593,4 +1675,11 @@ OperatorMessage: TypeAlias = (
     | ReplayState
     | SummarizeAgent
     | AgentSummary
+    | SetSecret
+    | RemoveSecret
+    | ListSecrets
+    | Secrets
+    | RotateSecretsKey
+    | ShowSecretsKeys
+    | SecretsKeys
 )

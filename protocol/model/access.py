@@ -18,6 +18,7 @@ ROLE_ACTIONS = {
     "kill": "kill tasks and remove frameworks",
     "resize": "resize tasks",
     "exec": "run commands in tasks and attach to them",
+    "secret": "set and remove the secrets of tasks",
     "reserve": "reserve and unreserve resources",
     "volume": "create, resize and destroy persistent volumes",
     "quota": "set quotas",
@@ -28,7 +29,7 @@ STATE = "state"
 # Actions that only a rule for the whole cluster can grant.
 CLUSTER_ACTIONS = {
     "maintenance": "deactivate and drain agents, schedule windows and lift the mass-failure guard",
-    "membership": "add, promote and remove masters, and compact or upgrade their log",
+    "membership": "add, promote and remove masters, maintain their log and rotate their key",
     "backup": "copy the complete log, with every stored value and verifier",
     "users": "add, list, rotate and remove principals, and set their groups",
     "tokens": "create, list and remove join tokens",
@@ -44,7 +45,7 @@ ACTIONS = {
 ADMIN = "admin"
 SETS = {
     "viewer": ("view",),
-    "developer": ("view", "logs", "run", "kill", "resize", "exec", STATE),
+    "developer": ("view", "logs", "run", "kill", "resize", "exec", "secret", STATE),
     ADMIN: tuple(ACTIONS),
 }
 # `admin` in a role grants these only in the role's descendants, so that a team cannot raise its

@@ -29,6 +29,7 @@ from protocol.messages.operator import (
     ListReservations,
     ListRoles,
     ListRules,
+    ListSecrets,
     ListTasks,
     ListUsers,
     ListVolumes,
@@ -36,16 +37,19 @@ from protocol.messages.operator import (
     RemoveBooking,
     RemoveFramework,
     RemoveJoinToken,
+    RemoveSecret,
     RemoveUser,
     ReserveByOperator,
     ResizeTaskByOperator,
     RevokeAccess,
+    RotateSecretsKey,
     RotateUser,
     ScheduleWindow,
     SetBooking,
     SetGroups,
     SetPolicy,
     SetQuota,
+    SetSecret,
     SetWeight,
     ShowGuard,
     ShowNeed,
@@ -67,6 +71,7 @@ AccessChange: TypeAlias = (
     | JoinAgent
     | UpgradeLog
 )
+SecretChange: TypeAlias = SetSecret | RemoveSecret | RotateSecretsKey
 Change: TypeAlias = (
     KillTaskByOperator
     | ResizeTaskByOperator
@@ -84,6 +89,7 @@ Change: TypeAlias = (
     | EndWindow
     | DrainStateChange
     | AccessChange
+    | SecretChange
 )
 
 
@@ -101,5 +107,5 @@ List: TypeAlias = (
     | ListBookings
     | ListOperations
 )
-AccessList: TypeAlias = ListUsers | ListRules | ListJoinTokens | ListAudit
+AccessList: TypeAlias = ListUsers | ListRules | ListJoinTokens | ListAudit | ListSecrets
 ReadRequest: TypeAlias = List | Explain | ShowGuard | ShowNeed

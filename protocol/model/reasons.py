@@ -65,7 +65,7 @@ class Reason(IntEnum):
     BAD_BOOKING = 57  # A booking is not valid.
     IS_REVOCABLE = 58  # Revocable resources cannot be reserved or resized.
     BAD_GROUP = 59  # A task group is incomplete or inconsistent.
-    NOT_PERMITTED = 60  # The agent's configuration forbids it.
+    NOT_PERMITTED = 60  # The agent's configuration or release, or the lack of TLS, forbids it.
     UNKNOWN_EXECUTOR = 61  # The task's executor is not running on the agent.
     AGENTS_NEEDED = 63  # No active agent would remain, or a guarantee would break.
     VOLUMES_LOST = 65  # The agent's volumes would be lost with it.
@@ -81,3 +81,5 @@ class Reason(IntEnum):
     UNKNOWN_TOKEN = 73  # The join token is unknown, expired or used up.
     LAST_ADMIN = 74  # No principal could change the rules afterwards.
     TASKS_DIFFER = 75  # The agent sent a digest and must register with all its tasks.
+    UNKNOWN_SECRET = 76  # The role has no secret with this name.
+    NO_SECRETS_KEY = 77  # The leading master lacks the key that encrypts the secrets.

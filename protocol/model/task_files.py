@@ -6,6 +6,10 @@ from protocol.messages.values import Container, TaskFile
 from protocol.model.digests import parse_digest
 from protocol.model.ids import check_id
 
+# The entry in a registration's `isolation` list with which an agent announces that it provides
+# files, secret variables and the masters' secrets. An older agent would ignore them.
+TASK_FILES = "task-files"
+SECRET_BYTES_MAX = 64 << 10  # Enough for a certificate chain or a key store.
 SECRET_NAME_CHARACTERS_MAX = 256
 SECRET_VARIABLES_MAX = 64
 FILES_MAX = 64  # A folder of any size counts as one.
@@ -19,6 +23,13 @@ def check_secret_name(name: str) -> str:
     if len(name) > SECRET_NAME_CHARACTERS_MAX:
         return f"it has more than {SECRET_NAME_CHARACTERS_MAX} characters"
     return next(filter(None, map(check_id, name.split("/"))), "")
+
+
+def secret_names_of(container: Container) -> tuple[str, ...]:
+    """Return the name of every secret that a task uses, without duplicates."""
+    sources = (each.secret for each in container.files if each.secret)
+    variables = (each.secret for each in container.secret_variables)
+    return tuple(dict.fromkeys((*container.secrets, *variables, *sources)))
 
 
 def validate_secret_variables(container: Container) -> str:

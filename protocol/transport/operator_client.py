@@ -8,13 +8,21 @@ from dataclasses import replace
 from protocol.codecs.operator import decode_operator_message, encode_operator_message
 from protocol.errors import Denied, Disconnected, Overloaded, TimedOut, Unavailable
 from protocol.messages.link import Leader
-from protocol.messages.operator import AskMember, ChangeOnce, Failed, OperatorMessage, ToldByMember
+from protocol.messages.operator import (
+    AskMember,
+    ChangeOnce,
+    Failed,
+    OperatorMessage,
+    SetSecret,
+    ToldByMember,
+)
 from protocol.model.operator_calls import Change, ReadRequest
 from protocol.security.handshake import LinkIdentity
 from protocol.support.jitter import default_rng
 from protocol.transport.connection import Peer
 from protocol.transport.leader_tracker import LeaderTracker
 from protocol.transport.reconnecting_client import ReconnectingClient
+from protocol.transport.sockets import may_carry_secrets
 
 DEADLINE_S = 10.0
 LEADER_WAIT_S = 1.0  # How long to wait for a leader announcement before using any master.
@@ -112,7 +120,8 @@ class OperatorClient:
     ) -> OperatorMessage:
         """Send a request and return its response, retrying across failovers and reconnections.
 
-        A change carries an idempotency token, so retries apply it only once.
+        A change carries an idempotency token, so retries apply it only once. A task's secret is
+        never sent without TLS; the response is then `Failed`.
         Raises: TimedOut at the deadline; Unavailable if the response cannot be sent; Overloaded if
         `PENDING_MAX` requests are pending.
         """
@@ -120,12 +129,13 @@ class OperatorClient:
         if len(self._pending) >= PENDING_MAX:
             raise Overloaded(f"{PENDING_MAX} requests are already pending")
         self._last_error = ""
+        needs_tls = isinstance(message, SetSecret)
         if isinstance(message, Change):
             token = f"{self._rng.getrandbits(128):032x}"
             message = ChangeOnce(token=token, change=encode_operator_message(message))
         try:
             async with asyncio.timeout(timeout_s):
-                return await self._ask_until_answered(message)
+                return await self._ask_until_answered(message, needs_tls=needs_tls)
         except TimeoutError:
             hint = "; the change may still be applied: check before you retry"
             text = f"{self._explain()}{hint if isinstance(message, ChangeOnce) else ''}"
@@ -233,11 +243,16 @@ class OperatorClient:
         if all(connection.failures >= CONNECT_FAILURES_MAX for connection in connections):
             raise Unavailable(self._explain())
 
-    async def _ask_until_answered(self, message: OperatorMessage) -> OperatorMessage:
+    async def _ask_until_answered(
+        self, message: OperatorMessage, *, needs_tls: bool
+    ) -> OperatorMessage:
         loop = asyncio.get_running_loop()
         began_s = loop.time()
         while True:
             peer = await self._find_peer()
+            if needs_tls and not may_carry_secrets(peer):
+                text = f"the secret was not sent, because the connection to {peer.name} has no TLS"
+                return Failed(0, "NOT_PERMITTED", f"{text}; remove `disable_tls` on both sides")
             try:
                 answer = await self._ask_once(peer, message)
             except Disconnected as gone:

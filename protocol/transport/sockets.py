@@ -13,6 +13,11 @@ def is_simulated() -> bool:
     return getattr(asyncio.get_running_loop(), "has_simulated_network", False)
 
 
+def may_carry_secrets(connection: object) -> bool:
+    """Return whether a connection uses TLS, or is simulated and so never leaves this process."""
+    return getattr(connection, "is_encrypted", False) or is_simulated()
+
+
 def format_address(host: str, port: int) -> str:
     """Return `host:port`, with brackets around an IPv6 host."""
     return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"

@@ -25,6 +25,7 @@ from protocol.messages.values import (
 )
 from protocol.model.start_deadline import explain_late_start
 from protocol.model.task import is_ended
+from protocol.model.task_files import TASK_FILES
 from protocol.resources import Resources
 from protocol.security.handshake import LinkIdentity
 from protocol.transport.reconnecting_client import ConnectionTimeouts
@@ -203,6 +204,7 @@ class SimulatedAgent:
             attributes=self._attributes,
             tasks=tuple(task.status for task in self._tasks.values()),
             volumes=tuple(self.volumes.values()),
+            isolation=(TASK_FILES,),
             keeps_volumes=True,
             can_resize=True,
         )

@@ -25,6 +25,7 @@ from rlog.client.election import TTL_S
 from schedulers.identity import Framework
 from schedulers.sdk import DeclarativeScheduler, Replica, Term
 
+SECRETS_KEY = "5a" * 32  # A fixed key keeps the log's bytes reproducible.
 EPOCH_S = 1_767_225_600.0  # 2026-01-01 00:00:00 UTC, the wall clock at the start
 RESOURCES = "cpus:4;mem:8GiB;disk:100GiB;ports:[31000-31999]"
 POLL_S = 0.02
@@ -144,8 +145,11 @@ class SimulatedCluster:
             peers=self._addresses,
             data_dir=os.path.join(self._directory, host),
             insecure=True,
+            secrets_key=os.path.join(self._directory, "secrets.key"),
         )
         os.makedirs(config.data_dir, exist_ok=True)
+        with open(config.secrets_key, "w", encoding="ascii") as file:
+            file.write(SECRETS_KEY)
 
         async def start() -> None:
             master = self._daemons[host] = Master(config, lambda: int(self.now() * 1e9), self.rng)

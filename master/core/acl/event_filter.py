@@ -38,6 +38,8 @@ def show_event(state: State, rights: Rights, event: Any) -> Any | None:
         if not rights.allows(action):
             return None
         return replace(event, verifier=SecretVerifier()) if hasattr(event, "verifier") else event
+    if isinstance(event, of.SecretSet | of.SecretRemoved | of.SecretsReencrypted):
+        return _show_secrets(rights, event)
     if rights.exemption or isinstance(event, _PUBLIC):
         return event
     if type(event) in SPACE_EVENTS:
@@ -56,6 +58,20 @@ def show_event(state: State, rights: Rights, event: Any) -> Any | None:
         case of.FrameworkSubscribed() | of.RolesSet() | of.RolesSuppressed() | of.RolesRevived():
             return _show_roles(state, rights, event)
     return event if rights.sees_all or _is_visible(state, rights, event) else None
+
+
+def _show_secrets(
+    rights: Rights, event: of.SecretSet | of.SecretRemoved | of.SecretsReencrypted
+) -> Any | None:
+    """Show names and versions, but no ciphertext."""
+    match event:
+        case of.SecretSet(secret) if rights.sees(secret.role):
+            return replace(event, secret=replace(secret, ciphertext=b""))
+        case of.SecretRemoved(role) if rights.sees(role):
+            return event
+        case of.SecretsReencrypted() if rights.sees_all:
+            return replace(event, secrets=tuple(replace(s, ciphertext=b"") for s in event.secrets))
+    return None
 
 
 def _show_roles(state: State, rights: Rights, event: Any) -> Any | None:

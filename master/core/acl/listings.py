@@ -21,7 +21,6 @@ from protocol.messages.operator import (
 )
 from protocol.model.access import validate_permission
 from protocol.model.bounds import check_count
-from protocol.model.operator_calls import AccessList
 from protocol.model.reasons import Reason
 from protocol.support.decision import Refused
 
@@ -29,7 +28,11 @@ PERMISSIONS_MAX = 1000  # Per `CheckAccess`.
 
 
 def view_access(
-    access: Access, request: AccessList, rights: Rights, file: FilePrincipals | None, page: Page
+    access: Access,
+    request: ListUsers | ListRules | ListJoinTokens | ListAudit,
+    rights: Rights,
+    file: FilePrincipals | None,
+    page: Page,
 ) -> Sequence[Any]:
     """Return one page. Without `users` or `acl`, a principal sees only itself and its own rules."""
     match request:

@@ -10,7 +10,7 @@ from master.core.acl.visibility import hide_references
 from master.core.decision_builder import OperatorReply, Outcome
 from master.core.events import AuditRecorded
 from protocol.messages.operator import Permission, RotateUser
-from protocol.model.operator_calls import AccessChange
+from protocol.model.operator_calls import AccessChange, SecretChange
 from protocol.support.decision import Refused
 
 
@@ -21,11 +21,12 @@ def decide_authorized(asking: Asking, request: object, decide: Callable[[], Outc
         return _hide_in(asking, outcome)
     if isinstance(outcome.reply, OperatorReply):
         outcome = replace(outcome, reply=OperatorReply(_hide(asking, outcome.reply.text)))
-    # A change to access control itself raises the log to a version with an audit trail.
-    is_audited = asking.state.version >= audit.VERSION or isinstance(request, AccessChange)
+    # These changes themselves raise the log to a version with an audit trail.
+    is_sensitive = isinstance(request, AccessChange | SecretChange)
+    is_audited = asking.state.version >= audit.VERSION or is_sensitive
     if not outcome.events or not is_audited:
         return outcome
-    if isinstance(request, AccessChange) and isinstance(outcome.reply, OperatorReply):
+    if is_sensitive and isinstance(outcome.reply, OperatorReply):
         text = outcome.reply.text.partition("; ")[0]
     else:
         text = audit.describe_request(request)

@@ -52,11 +52,14 @@ def show_description(rights: Rights, role: str, description: TaskDescription) ->
         return description
     container = description.container
     image = replace(container.image, name=redact_secrets(container.image.name))
+    files = tuple(
+        replace(each, content=each.content and HIDDEN.encode()) for each in container.files
+    )
     return replace(
         description,
         environment=tuple(replace(each, value=HIDDEN) for each in description.environment),
         uris=tuple(replace(each, value=redact_secrets(each.value)) for each in description.uris),
-        container=replace(container, image=image),
+        container=replace(container, image=image, files=files),
         execution=replace(description.execution, data=b""),
         opaque=b"",
     )

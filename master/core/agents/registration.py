@@ -97,7 +97,7 @@ def decide_register(
     if has_changed and (refused := check_fit(agent, register, staying)):
         return refused
     builder.session_effects.append(
-        ConfirmRegistration(agent_id, AgentRegistered(agent_id), command.link)
+        ConfirmRegistration(agent_id, AgentRegistered(agent_id, serves_secrets=True), command.link)
     )
     if has_changed:
         # Admit after the task updates, so that tasks which have ended need not fit.

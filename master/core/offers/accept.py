@@ -72,6 +72,7 @@ from protocol.model.description import check_description
 from protocol.model.description_size import estimate_description_bytes
 from protocol.model.ids import TaskKey, task_key
 from protocol.model.reasons import Reason
+from protocol.model.task_files import TASK_FILES
 from protocol.model.task_permissions import find_forbidden, permissions_of, validate_isolation
 from protocol.resources import Resources
 from protocol.support.decision import Refused
@@ -91,6 +92,23 @@ def check_isolation(description: TaskDescription, agent: Agent, user: str) -> Re
         text = f"task {description.task_id} requests {forbidden}, which agent {agent.id} does not"
         return Refused(Reason.NOT_PERMITTED, f"{text} allow (see the agent setting `allow`)")
     return None
+
+
+def check_release(
+    state: State, description: TaskDescription, agent: Agent, role: str
+) -> Refused | None:
+    """Refuse a task with files or secrets that an agent of an older release would not provide."""
+    if TASK_FILES in agent.isolation:
+        return None
+    container = description.container
+    is_stored = any("/" in name or state.secrets.find(role, name) for name in container.secrets)
+    if not (is_stored or container.secret_variables or container.files):
+        return None
+    text = (
+        f"task {description.task_id} has secrets or files that agent {agent.id} of version "
+        f"{agent.version} cannot provide; upgrade the agent"
+    )
+    return Refused(Reason.NOT_PERMITTED, text)
 
 
 # An operation that produces one of these events stays pending until the agent confirms it.
@@ -189,7 +207,10 @@ class Acceptance:
                 return Refused(Reason.UNKNOWN_RESERVATION, text)
         user = description.user or self._framework.user
         if self._agent and self._allowed != (description.container, user):
-            if refused := check_isolation(description, self._agent, user):
+            refused = check_isolation(description, self._agent, user)
+            if refused := refused or check_release(
+                self._state, description, self._agent, offer.role
+            ):
                 return refused
             self._allowed = description.container, user
         if description.volumes and (error := self.left.mount(description)):

@@ -69,11 +69,11 @@ def test_registrar_reads_back_what_a_later_version_wrote(later: None) -> None:
 
 def test_registrar_stops_at_what_a_later_version_wrote() -> None:
     with pytest.MonkeyPatch.context() as patch:
-        grow(patch, 3)
+        grow(patch, 4)
         entry, snapshot = entry_and_snapshot()
-    with pytest.raises(NewerLog, match="an entry of the log has version 3, but this"):
+    with pytest.raises(NewerLog, match="an entry of the log has version 4, but this"):
         MasterStateMachine().decode(entry)
-    with pytest.raises(NewerLog, match="a snapshot of the log has version 3"):
+    with pytest.raises(NewerLog, match="a snapshot of the log has version 4"):
         MasterStateMachine().load(snapshot)
 
 

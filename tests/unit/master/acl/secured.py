@@ -17,13 +17,14 @@ from protocol.messages import framework as calls
 from protocol.messages import operator as wire
 from protocol.messages.link import LinkRole
 from protocol.messages.values import AccessRule, TaskDescription, TaskState, TaskStatus, Variable
+from protocol.model.task_files import TASK_FILES
 from protocol.resources import parse_resources
 from protocol.security.bootstrap import Bootstrap, BootstrapToken, format_bootstrap
 from protocol.security.directory import make_secret_verifier
 from protocol.security.handshake import LinkIdentity
 from protocol.security.tokens import JoinToken
 from protocol.transport.reconnecting_client import ReconnectingClient
-from quorate.testing.cluster import EPOCH_S, SimulatedCluster, _no_logs
+from quorate.testing.cluster import EPOCH_S, SECRETS_KEY, SimulatedCluster, _no_logs
 from quorate.testing.loop import VirtualLoop
 from rlog.kv.codec import decode_space_answer, encode_space_request
 from tests.unit.master.leader import registration, subscription
@@ -137,6 +138,9 @@ class SecuredCluster(SimulatedCluster):
         directory = Path(self._directory)
         (directory / "credentials").write_text(CREDENTIALS)
         (directory / "credentials").chmod(0o600)
+        key_file = self.key_file(host)
+        if not key_file.exists():
+            key_file.write_text(f"{SECRETS_KEY}\n")
         token = BootstrapToken(TOKEN.token_id, verifier(TOKEN.secret))
         first = Bootstrap("admin", verifier(secret_of("admin")), token)
         (directory / "bootstrap").write_text(format_bootstrap(first))
@@ -146,6 +150,7 @@ class SecuredCluster(SimulatedCluster):
             data_dir=str(directory / host),
             credentials=str(directory / "credentials"),
             bootstrap=str(directory / "bootstrap") if self.is_bootstrapped else "",
+            secrets_key=str(key_file),
         )
         os.makedirs(config.data_dir, exist_ok=True)
 
@@ -155,6 +160,9 @@ class SecuredCluster(SimulatedCluster):
             await master.start()
 
         self.spawn(host, start())
+
+    def key_file(self, host):
+        return Path(self._directory, f"{host}.key")
 
     @property
     def state(self):
@@ -189,12 +197,12 @@ class SecuredCluster(SimulatedCluster):
         joining = await self.connect(TOKEN.principal)
         return await joining.ask(wire.JoinAgent(0, agent_id, verifier(f"secret-agent:{agent_id}")))
 
-    async def register(self, agent_id, principal="", *tasks):
+    async def register(self, agent_id, principal="", *tasks, isolation=(TASK_FILES,)):
         """Connect an agent, and return its client and the response to its registration."""
         principal = principal or f"agent:{agent_id}"
         client = await self.connect(principal, LinkRole.AGENT, name=agent_id)
         sent = registration(agent_id, "cpus:16;mem:8GiB;disk:100GiB", *tasks)
-        client.send(replace(sent, can_resize=True))
+        client.send(replace(sent, can_resize=True, isolation=isolation))
         answers = (agent_wire.AgentRegistered, agent_wire.AgentRefused)
         return client, await client.take(lambda each: isinstance(each, answers))
 

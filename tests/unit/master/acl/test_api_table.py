@@ -130,6 +130,13 @@ OPERATOR_TABLE = [
     (wire.ListJoinTokens(), ADMIN),
     (wire.JoinAgent(0, "a2", verifier("new")), allowed_but("UNKNOWN_TOKEN")),
     (wire.ListAudit(), ADMIN),
+    (wire.SetSecret(0, "web", "db", b"value"), TEAM),
+    (wire.SetSecret(0, "", "db", b"value"), ADMIN),
+    (wire.RemoveSecret(0, "web", "db"), allowed_but("UNKNOWN_SECRET", TEAM)),
+    (wire.ListSecrets(), EVERY_USER),
+    (wire.ListSecrets(role="web"), VIEWERS),
+    (wire.RotateSecretsKey(), ADMIN),
+    (wire.ShowSecretsKeys(), ADMIN),
     (wire.RecordAudit(0, "", "run", "web", "applied"), VIEWERS),
     (wire.RecordAudit(0, "web-team", "run", "web", "applied"), TEAM),
     # Agents serve these, to the holder of a grant. The rows of `IssueGrant` decide who gets one.
@@ -144,7 +151,8 @@ OPERATOR_TABLE = [
 OPERATOR_RESPONSES = """Masters Agents Frameworks Tasks OfferList Roles Quotas Reservations Policies
     GuardView Volumes Windows Bookings Operations Explanation Done FileChunk FileList StreamOutput
     StreamEnded SnapshotPart EntriesPart LogCompacted ToldByMember Failed Usages Users Rules
-    Verdicts JoinTokens TaskGrant AuditRecords SchedulerToken Diagnosis RecordsPart AgentSummary"""
+    Verdicts JoinTokens TaskGrant AuditRecords SchedulerToken Diagnosis RecordsPart AgentSummary
+    Secrets SecretsKeys"""
 
 # The own team calls as fw-1. The others first subscribe a framework of their own, if they may.
 NOT_IN = "NOT_SUBSCRIBED"
@@ -220,10 +228,11 @@ AGENT_TABLE = [
     (agents.StatusUpdates(), THE_AGENT),
     (agents.VolumeReports(), THE_AGENT),
     (agents.AgentUsage(), THE_AGENT),
+    (agents.FetchSecret(1, "db", "fw-1", "web-0"), THE_AGENT),
     (agents.PassedNote("fw-1", "web-0"), THE_AGENT),
 ]
 AGENT_RESPONSES = """AgentRegistered AgentRefused AcknowledgeStatuses LaunchTasks KillTasks
-    KeepVolumes RemoveVolumes ResizeTasks RevokeGrants UsageCounted"""
+    KeepVolumes RemoveVolumes ResizeTasks RevokeGrants UsageCounted SecretFetched"""
 
 
 def rows(table):

@@ -52,12 +52,12 @@ def test_access_control_waits_for_the_last_old_master(request_):
 
 @pytest.mark.parametrize(
     ("slowest", "has_bootstrap", "version"),
-    [(2, False, 2), (1, False, 1), (0, False, 1), (2, True, 2), (1, True, 1), (0, True, 2)],
+    [(3, False, 3), (1, False, 1), (0, False, 1), (3, True, 3), (1, True, 1), (0, True, 3)],
 )
 def test_first_entry_of_a_new_cluster_respects_the_other_masters(slowest, has_bootstrap, version):
     bootstrap = Bootstrap("admin", ADD.verifier) if has_bootstrap else None
     state = Leader(machine(slowest, bootstrap=bootstrap, sets_up=True)).state
-    assert (state.version, state.access.is_enforced) == (version, has_bootstrap and version == 2)
+    assert (state.version, state.access.is_enforced) == (version, has_bootstrap and version == 3)
 
 
 @secured(masters=3, is_bootstrapped=False)

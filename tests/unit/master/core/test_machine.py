@@ -12,7 +12,7 @@ from master.core.agents.failure_guard import LiftGuard
 from master.core.agents.maintenance import EndWindow, ScheduleWindow
 from master.core.agents.registration import AgentConnectionLost, RegisterAgent
 from master.core.allocation.policies import SetPolicy
-from master.core.events import AuditRecorded, Event
+from master.core.events import AuditRecorded, EncryptedSecret, Event
 from master.core.frameworks.lifecycle import (
     FrameworkConnectionLost,
     LeaveFramework,
@@ -30,6 +30,7 @@ from master.core.reservations.reserve import ReserveByOperator, UnreserveByOpera
 from master.core.reservations.volumes import ChangeVolumeByOperator, ReportVolumes
 from master.core.roles.quotas import SetQuota
 from master.core.roles.weights import ReviveOffers, SetWeight, SuppressOffers
+from master.core.secrets.changes import DeleteSecret, ReplaceKey, StoreSecret
 from master.core.settings import DAY_NS, SECOND_NS
 from master.core.tasks.lifecycle import KillTasks
 from master.core.tasks.resizes import ResizeTask
@@ -126,7 +127,7 @@ def busy_leader() -> Leader:
 
 
 def control_access(leader: Leader) -> None:
-    """Make every kind of change to principals, rules and join tokens."""
+    """Make every kind of change to principals, rules, join tokens and secrets."""
     verifier, token = make_secret_verifier("secret", b"8 or more"), "0123456789ab"
     for request in (
         operator.UpgradeLog(),
@@ -145,6 +146,10 @@ def control_access(leader: Leader) -> None:
     unaudited, leader.machine = leader.machine, machine.Machine(audited)
     leader.submit(AppendAudit(AuditRecorded("web-team", "exec", "web", "entered a task")))
     leader.machine = unaudited
+    for name in ("db", "old"):
+        leader.submit(StoreSecret("web", name, "key-1", b"ciphertext", "web-team"))
+    leader.submit(ReplaceKey("key-2", (EncryptedSecret("web", "db", 1, b"another"),)))
+    leader.submit(DeleteSecret("web", "old"))
 
 
 def keep_spaces(leader: Leader) -> None:

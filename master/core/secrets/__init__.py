@@ -1,0 +1,1 @@
+"""The secrets of tasks, which the state holds only in encrypted form."""
