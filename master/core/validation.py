@@ -8,6 +8,7 @@ from collections.abc import Iterable, Sequence
 from master.core.settings import Settings
 from protocol.messages.agent import RegisterAgent
 from protocol.messages.framework import Subscribe
+from protocol.model.access import FRAMEWORK_ROLES_MAX
 from protocol.model.bounds import (
     LABELS_MAX,
     check_count,
@@ -21,7 +22,7 @@ from protocol.model.reasons import Reason
 from protocol.resources import format_resources
 from protocol.support.decision import Refused
 
-ROLES_MAX = 32  # Per framework.
+ROLES_MAX = FRAMEWORK_ROLES_MAX
 OPERATIONS_MAX = 1000  # Operations in one accept, or kills in one call.
 OFFERS_MAX = 100  # Offers in one accept.
 RECONCILED_MAX = 10_000

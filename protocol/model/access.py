@@ -56,11 +56,14 @@ GROUP_PREFIX = "group:"
 AGENT_PREFIX = "agent:"
 JOIN_PREFIX = "join:"
 ANY_OS_USER = "*"
+# As a permission's role: some role, or the whole cluster. No role has this name.
+ANY_ROLE = " "
 
 NAME_CHARS_MAX = 128
 GROUPS_MAX = 32  # Per principal. A check reads the rules of each group.
 OS_USERS_MAX = 64  # Per rule.
 ROLE_DEPTH_MAX = 8
+FRAMEWORK_ROLES_MAX = 32
 
 # A Kerberos principal such as `build/host@EXAMPLE.ORG` is a valid name.
 _NAME = re.compile(r"\w[\w.@/+$-]*")
@@ -146,7 +149,7 @@ def validate_rule(rule: AccessRule) -> str:
     for user in rule.os_users:
         if user != ANY_OS_USER and not (len(user) <= NAME_CHARS_MAX and _OS_USER.fullmatch(user)):
             return f"{user[:40]!r} is not an operating-system user; use a name, a UID or *"
-    return _validate_role(rule.role)
+    return validate_role(rule.role)
 
 
 def validate_permission(permission: Permission) -> str:
@@ -155,7 +158,8 @@ def validate_permission(permission: Permission) -> str:
         return "an operating-system user applies only to the action `run`"
     if permission.action in SETS:
         return f"{permission.action} is a set; check one of {', '.join(SETS[permission.action])}"
-    return _validate_action(permission.action, "") or _validate_role(permission.role)
+    role = "" if permission.role == ANY_ROLE else permission.role
+    return _validate_action(permission.action, "") or validate_role(role)
 
 
 def _validate_action(action: str, role: str) -> str:
@@ -169,7 +173,8 @@ def _validate_action(action: str, role: str) -> str:
     return ""
 
 
-def _validate_role(role: str) -> str:
+def validate_role(role: str) -> str:
+    """Return an error message if `role` is neither a role nor empty, otherwise ""."""
     if role in ("", "*"):
         return ""
     names = role.split("/", ROLE_DEPTH_MAX)

@@ -7,6 +7,7 @@ ADDRESS_LABEL = "quorate.http"  # The leader's `host:port`.
 CERTIFICATE_LABEL = "quorate.https"
 SIGNED_BY_CA = "ca"
 STORAGE_PATH = "/quorate/storage"  # The route at which a scheduler reports the use of its store.
+ROLE_HEADER = "quorate-role"  # The role of the new workloads of a request that name none.
 TOKEN_SCHEME = "Bearer"  # noqa: S105 - The `Authorization` scheme of a `SchedulerToken`.
 
 

@@ -11,7 +11,7 @@ from urllib.parse import quote, unquote
 
 SCHEME = "quorate-gateway"  # The scheme of the `Authorization` header.
 KEY_NAME = "gateway-key"  # The key in the scheduler's space.
-KIND_LABEL = "quorate.api"  # The framework label that names a scheduler's API: services or cron.
+KIND_LABEL = "quorate.api"  # The framework label that names a scheduler's kind, such as cron.
 SKEW_S_MAX = 300  # The clock difference that Kerberos tolerates too.
 
 

@@ -126,10 +126,18 @@ class SimulatedCluster:
         framework: Framework | None = None,
         *,
         lease_s: float = TTL_S,
+        takes_up_roles: bool = False,
     ) -> SimulatedReplica[S]:
         """Start one more replica of a declarative scheduler."""
         host, framework = f"s{len(self.replicas) + 1}", framework or self.framework()
-        replica = Replica(framework, make_scheduler, lease_s=lease_s, now=self.now, rng=self.rng)
+        replica = Replica(
+            framework,
+            make_scheduler,
+            lease_s=lease_s,
+            now=self.now,
+            rng=self.rng,
+            takes_up_roles=takes_up_roles,
+        )
         self.spawn(host, replica.run())
         self.replicas.append(SimulatedReplica(host, self._processes[host], replica))
         return self.replicas[-1]

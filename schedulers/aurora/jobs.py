@@ -31,8 +31,16 @@ class Jobs:
         return self._roles.get(key) or self.role_if_new(key)
 
     def role_if_new(self, key: str) -> str:
-        """Return the role in which a job with this key would be created now."""
-        return parent_role(key.split("/")[1], self._term.framework.roles)
+        """Return the role in which a job with this key would be created now.
+
+        The key selects only among a fixed list. Roles that were taken up come and go, and a team
+        could attract other teams' jobs by naming a sub-role after them.
+        """
+        roles, job_role = self._term.roles, key.split("/")[1]
+        listed = self._term.framework.roles[:1] if roles.is_open else self._term.framework.roles
+        found = parent_role(job_role, listed)
+        is_named = not roles.is_open and found.rpartition("/")[2] == job_role
+        return found if is_named else roles.login_role or found
 
     def task_role_of(self, key: str) -> str:
         """Return the role in which the tasks of a job's latest definition run."""

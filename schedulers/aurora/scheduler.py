@@ -13,7 +13,7 @@ from schedulers.aurora.history import History
 from schedulers.aurora.jobs import Jobs
 from schedulers.aurora.keys import number_of
 from schedulers.aurora.sla import Sla
-from schedulers.aurora.specs import complete_task
+from schedulers.aurora.specs import complete_task, framework_roles
 from schedulers.aurora.updates import Updates
 from schedulers.sdk import DeclarativeScheduler, Instance, Term
 
@@ -53,6 +53,13 @@ class AuroraScheduler(DeclarativeScheduler):
             async with asyncio.TaskGroup() as group:
                 group.create_task(_repeat(self.preemptor.run_round))
                 group.create_task(_repeat(self.sla.ask_coordinators))
+
+    def roles_in_use(self) -> set[str]:
+        active = (key for key in self.jobs.records if not self.history.has_ended(key))
+        return set(map(self.jobs.role_of, active))
+
+    def framework_roles(self, role: str) -> tuple[str, ...]:
+        return framework_roles([role])
 
     def instance_changed(self, before: Instance | None, after: Instance | None) -> None:
         instance = after or before

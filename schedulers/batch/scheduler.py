@@ -65,6 +65,9 @@ class BatchScheduler(DeclarativeScheduler):
                 await asyncio.sleep(0)
             await asyncio.sleep(max(self._round_s, POLL_S_PER_AGENT * len(self.agents.hosts or ())))
 
+    def roles_in_use(self) -> set[str]:
+        return {*super().roles_in_use(), *+self.jobs.active_jobs}
+
     def submit(self, job: Job) -> None:
         """Queue a valid job, and set its ID."""
         self.jobs.add(job)

@@ -82,14 +82,18 @@ class CronScheduler(DeclarativeScheduler):
     def with_role(self, job: Job) -> Job:
         """Return a definition as it is stored. Without a role, it keeps its job's role.
 
-        A new job gets the first role. The implicit role stays empty, as in older records.
+        A new job gets the default role. The implicit role stays empty, as in older records.
         """
         if job.role:
             return job
         if (old := self.jobs.get(job.name)) is not None:
             return replace(job, role=old.role)
-        first = self.term.framework.roles[0]
-        return job if first == self._implicit_role else replace(job, role=first)
+        role = self.term.roles.default
+        self.term.roles.require(role)
+        return job if role == self._implicit_role else replace(job, role=role)
+
+    def roles_in_use(self) -> set[str]:
+        return {*super().roles_in_use(), *+self.usage.jobs}
 
     def apply(self, jobs: Iterable[Job], now: float) -> dict[str, Change]:
         """Create or replace valid jobs that have their roles, all or none. Raises: InvalidJob.

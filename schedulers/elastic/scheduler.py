@@ -59,6 +59,9 @@ class ElasticScheduler(DeclarativeScheduler):
             self._load(adapter)
         self.clusters[adapter.cluster].reconcile()
 
+    def roles_in_use(self) -> set[str]:
+        return {*super().roles_in_use(), *(each.record.role for each in self.clusters.values())}
+
     def instance_changed(self, before: Instance | None, after: Instance | None) -> None:
         if before is None or after is None or after.last in (None, before.last):
             return

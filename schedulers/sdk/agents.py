@@ -40,7 +40,7 @@ class AgentDirectory:
     def __init__(self, framework: Framework, rng: random.Random) -> None:
         self.hosts: list[Host] | None = None  # The agents that accept tasks. None: not known.
         self.on_change: Callable[[], None] = lambda: None
-        self._framework, self._rng = framework, rng
+        self.framework, self._rng = framework, rng
         self._client: OperatorClient | None = None
         self._lock = asyncio.Lock()
         self._listings = 0
@@ -80,7 +80,7 @@ class AgentDirectory:
             if YIELDS in view.labels and view.tasks and view.state == "connected":
                 with contextlib.suppress(QuorateError):
                     tasks += await self._list_tasks(view.framework_id)
-        self._yielded = yielded_by_agent(tasks, self._framework)
+        self._yielded = yielded_by_agent(tasks, self.framework)
 
     async def run(self) -> None:
         """Refresh the list periodically until cancelled."""
@@ -143,7 +143,7 @@ class AgentDirectory:
 
     async def _connect(self) -> OperatorClient:
         if self._client is None:
-            addresses = self._framework.addresses
+            addresses = self.framework.addresses
             self._client = await OperatorClient.connect(
                 addresses, self._identity, DEADLINE_S, self._rng
             )

@@ -59,14 +59,14 @@ class Launcher:
         self.backlog = Backlog()
         self._term, self._driver, self._instances = term, driver, instances
         self._pending, self._prepare = pending, prepare
-        self._releases = VolumeReleases(term, instances)
+        self.releases = VolumeReleases(term, instances)
         self._unmatched: deque[Offer] = deque()
         self._accepts: dict[int, _Accept] = {}  # by call
         self._in_flight: set[str] = set()  # first task ids of launches with an unknown outcome
         self._suspects: set[str] = set()  # instances of a refused accept; each is tried alone
         self._unsent = 0  # accepts that wait for their launches to be stored
         self._turn = 0
-        pending.on_change = self._releases.on_change = self.request_soon
+        pending.on_change = self.releases.on_change = self.request_soon
         term.agents.on_change = self._agents_changed
         instances.listeners.append(self._instance_changed)
 
@@ -90,7 +90,7 @@ class Launcher:
             if offer.offer_id not in self._driver.offers:
                 continue  # It was rescinded while it waited.
             accept = _Accept(offer)
-            accept.operations, accept.released = self._releases.operations(offer)
+            accept.operations, accept.released = self.releases.operations(offer)
             if not accept.operations:
                 self._fill(accept)
             matched += len(accept.operations)
@@ -107,7 +107,7 @@ class Launcher:
     def done(self, call: int) -> None:
         """Handle the success of a call."""
         if accept := self._accepts.pop(call, None):
-            self._releases.forget(accept.released)
+            self.releases.forget(accept.released)
             for instance in self._settle(accept):
                 self._suspects.discard(instance.name)
                 self.on_settled(instance)
@@ -137,7 +137,7 @@ class Launcher:
             role = self._pending.role_of(instance)
             need, hosts = self._pending.need_of(instance), self._term.agents.hosts or ()
             needs.get(role, []).extend(widen_for_fixed_ports(need, count, hosts))
-        for role, need in (*self._releases.needs(), *self.other_needs()):
+        for role, need in (*self.releases.needs(), *self.other_needs()):
             needs.get(role, []).append((need, 1))
         for role, need, count in self.backlog.needs():
             needs.get(role, []).append((need, count))

@@ -23,6 +23,7 @@ from schedulers.identity import Framework
 from schedulers.keeper import StateClient
 from schedulers.sdk.agents import AgentDirectory
 from schedulers.sdk.context import IDENTITY_TABLE, Term
+from schedulers.sdk.roles import ROLES_TABLE
 from schedulers.sdk.scheduler import DeclarativeScheduler
 from schedulers.sdk.session import Session
 from schedulers.sdk.store import Store
@@ -62,14 +63,16 @@ class Replica(Generic[S]):
         lease_s: float = TTL_S,
         now: Callable[[], float] = time.time,
         rng: random.Random | None = None,
+        takes_up_roles: bool = False,
     ) -> None:
         """`address` is this replica's HTTP address, which is published while it leads.
 
         A standby takes over about `lease_s` after the leader dies. A framework without a failover
-        timeout gets one of a week.
+        timeout gets one of a week. With `takes_up_roles`, the scheduler adds the roles of its work
+        to those of `framework`; see `Term.roles`.
         """
         self.scheduler: S | None = None
-        self.address = address
+        self.address, self.takes_up_roles = address, takes_up_roles
         self.gateway_key = secrets.token_bytes(32) if address else b""
         self.response_counts: Counter[int] = Counter()  # by HTTP status
         labels = (Label(ADDRESS_LABEL, address),) if address else ()
@@ -156,15 +159,16 @@ class Replica(Generic[S]):
         identity = store.table(IDENTITY_TABLE, str)
         if identity.get("token", self._removed_token) == self._removed_token:
             identity["token"] = f"{self._rng.getrandbits(128):032x}"
+            # The masters would refuse a new framework with a role whose rule has been revoked.
+            store.table(ROLES_TABLE, tuple[str, ...]).clear()
         identity.setdefault("role", self.framework.roles[0])
         self._token = identity["token"]
         framework = replace(self.framework, token=self._token, epoch=leadership.token)
         timers = Timers(self._now, store.handling_event)
         agents = AgentDirectory(framework, self._rng)
         with store.using_reserve():
-            scheduler = self._make_scheduler(
-                Term(framework, store, timers, agents, self._now, self._rng)
-            )
+            term = Term(framework, store, timers, agents, self._now, self._rng, self.takes_up_roles)
+            scheduler = self._make_scheduler(term)
             session = Session(scheduler)
             scheduler.started()
 
@@ -184,7 +188,7 @@ class Replica(Generic[S]):
             await asyncio.Event().wait()
 
         parts = (leadership.lost.wait, store.run, timers.run, agents.run, subscribe, run_scheduler)
-        tasks = [asyncio.ensure_future(part()) for part in parts]
+        tasks = [asyncio.ensure_future(part()) for part in (*parts, term.roles.run)]
         try:
             done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
         finally:

@@ -1,5 +1,7 @@
 """The base class of schedulers that declare their instances and leave the rest to the SDK."""
 
+from collections.abc import Iterable
+
 from protocol.messages.values import Constraint, TaskDescription
 from schedulers.sdk.backlog import Backlog
 from schedulers.sdk.context import Term
@@ -59,6 +61,18 @@ class DeclarativeScheduler:
 
     def replica_set_changed(self, before: ReplicaSet | None, after: ReplicaSet | None) -> None:
         """Called for each change of a replica set, such as the end of an update."""
+
+    def roles_in_use(self) -> Iterable[str]:
+        """Return the roles that have work. A replica that takes up roles gives up the others.
+
+        Extend it if work can exist without an instance or a replica set, as a queued job does.
+        """
+        specs = {each.spec_id for each in self.instances.values() if not each.is_finished}
+        return map(self.instances.role_of, specs | self.replica_sets.spec_ids())
+
+    def framework_roles(self, role: str) -> tuple[str, ...]:
+        """Return the roles to which the framework subscribes when it takes up `role`."""
+        return (role,)
 
     def extra_constraints(self, instance: Instance) -> tuple[Constraint, ...]:
         """Return constraints that apply to a waiting instance now, in addition to its spec's.

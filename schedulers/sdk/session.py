@@ -1,5 +1,6 @@
 """Connect a declarative scheduler to the driver for one term as leader."""
 
+import asyncio
 import functools
 from collections.abc import Callable, Sequence
 from typing import Any, TypeVar, cast
@@ -12,6 +13,7 @@ from schedulers.driver import Driver, Scheduler
 from schedulers.sdk.killer import Killer
 from schedulers.sdk.launcher import Launcher
 from schedulers.sdk.pending import PendingQueue
+from schedulers.sdk.roles import RoleRefusedError
 from schedulers.sdk.scheduler import DeclarativeScheduler
 from schedulers.sdk.store import LeadershipLostError, Store
 
@@ -66,12 +68,17 @@ class Session(Scheduler):
         # The scheduler's hook comes last, because it may change instances itself.
         instances.listeners.append(_hook(term.store, scheduler.instance_changed))
         scheduler.replica_sets.on_change = _hook(term.store, scheduler.replica_set_changed)
+        self._role_changes: dict[int, asyncio.Future[None]] = {}  # by call
+        term.roles.expand, term.roles.in_use = scheduler.framework_roles, self._roles_in_use
+        term.roles.send, term.roles.on_change = self._set_roles, self._launcher.request_soon
+        self._is_subscribed = asyncio.Event()
         term.store.reclaim = self._drop_unused_specs
         term.timers.set("sdk.sweep", term.now() + SWEEP_S, self._sweep)
 
     @_event
     def subscribed(self, driver: Driver, tasks: Sequence[TaskStatus]) -> None:
         self._scheduler.framework_id, self._scheduler.is_subscribed = driver.framework_id, True
+        self._is_subscribed.set()
         for status in tasks:
             self._apply(status)
         listed = {status.task_id for status in tasks}
@@ -91,6 +98,7 @@ class Session(Scheduler):
     def disconnected(self, driver: Driver) -> None:
         self._instances.reconciliation.interrupt()
         self._scheduler.is_subscribed = False
+        self._is_subscribed.clear()
         self._scheduler.drains.remove()
 
     @_event
@@ -100,12 +108,17 @@ class Session(Scheduler):
 
     @_event
     def done(self, driver: Driver, call: int) -> None:
+        if (change := self._role_changes.get(call)) and not change.done():
+            change.set_result(None)
         self._resizer.done(call)
         self._launcher.done(call)
 
     @_event
     def refused(self, driver: Driver, call: int, reason: str, text: str) -> None:
-        if not self._resizer.refused(call, reason, text):
+        if (change := self._role_changes.get(call)) and not change.done():
+            refusal = f"the masters refused the scheduler's roles: {text or reason}"
+            change.set_exception(RoleRefusedError(refusal))
+        elif not self._resizer.refused(call, reason, text):
             self._launcher.refused(call, reason, text)
 
     @_event
@@ -135,6 +148,19 @@ class Session(Scheduler):
             self._instances.update(instance, status)
         elif not is_ended(status.state) and status.state != TaskState.UNKNOWN:
             self._killer.kill((status.task_id,))
+
+    async def _set_roles(self, roles: tuple[str, ...]) -> None:
+        await self._is_subscribed.wait()
+        call = self.driver.set_roles(roles, self._term.framework.filters)
+        self._role_changes[call] = asyncio.get_running_loop().create_future()
+        try:
+            await self._role_changes[call]
+        finally:
+            del self._role_changes[call]
+
+    def _roles_in_use(self) -> set[str]:
+        releasing = (role for role, _ in self._launcher.releases.needs())
+        return {*self._scheduler.roles_in_use(), *releasing}
 
     def _drop_unused_specs(self) -> None:
         self._instances.drop_unused_specs(self._scheduler.replica_sets.spec_ids())

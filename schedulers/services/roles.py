@@ -21,7 +21,12 @@ class Roles:
 
     def __init__(self, term: Term) -> None:
         self.implicit = term.implicit_role
-        self.current = term.framework.roles
+        self._term = term
+
+    @property
+    def current(self) -> tuple[str, ...]:
+        """The roles in which the scheduler gets offers."""
+        return self._term.framework.roles
 
     def of(self, definition: App | Pod) -> str:
         """Return the role of a stored definition."""
@@ -33,7 +38,7 @@ class Roles:
 
     def inherited(self, old: App | Pod | None) -> str:
         """Return the role of a request that names none, for a workload that is `old` or new."""
-        return self.current[0] if old is None else self.of(old)
+        return self._term.roles.default if old is None else self.of(old)
 
     def assign(self, given: D, old: App | Pod | None) -> D:
         """Return a requested definition as it is stored, with the role that it inherits."""
@@ -43,6 +48,7 @@ class Roles:
 
     def require_current(self, role: str) -> None:
         """Raises: Invalid unless the scheduler gets offers in the role."""
+        self._term.roles.require(role)
         if role not in self.current:
             reason = f"the scheduler's roles are {', '.join(self.current)}; add one with --role"
             raise Invalid("/role", reason)

@@ -58,6 +58,11 @@ class ServicesScheduler(DeclarativeScheduler):
     def started(self) -> None:
         self.storage.trim()  # An earlier release may have stored more history than now fits.
 
+    def roles_in_use(self) -> set[str]:
+        services = map(self.catalog.role_of, self.catalog.services.values())
+        sets = map(self.stateful.role_of, self.stateful.records.values())
+        return {*super().roles_in_use(), *services, *sets}
+
     def known_roles(self) -> list[str]:
         """Return the scheduler's roles, and then the former ones that still have records."""
         return list(dict.fromkeys([*self.roles.current, *self.store.roles]))

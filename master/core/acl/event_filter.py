@@ -10,11 +10,12 @@ from typing import Any
 
 from master.core import events as of
 from master.core.acl.requirements import role_of_reservation, role_of_volume
-from master.core.acl.rights import ANY_ROLE, Rights
+from master.core.acl.rights import Rights
 from master.core.acl.visibility import sees_framework, sees_whole_framework, show_description
 from master.core.state import State
 from master.core.views.explain_task import find_launch
 from protocol.messages.values import SecretVerifier, TaskStatus
+from protocol.model.access import ANY_ROLE
 from protocol.model.ids import AgentId, FrameworkId, TaskId
 from rlog.kv.commands import APPLY as SPACE_EVENTS
 

@@ -12,7 +12,7 @@ from master.core import events as of
 from master.core.acl.audit import audit_events
 from master.core.acl.records import FilePrincipals
 from master.core.acl.requirements import role_of_reservation, role_of_volume
-from master.core.acl.rights import ANY_ROLE, Rights, rights_of
+from master.core.acl.rights import Rights, rights_of
 from master.core.acl.visibility import hide_references
 from master.core.agents.registration import RegisterAgent
 from master.core.allocation.demand import RequestResources
@@ -27,7 +27,7 @@ from master.core.settings import Settings
 from master.core.state import State
 from master.core.tasks.resizes import ResizeTask
 from protocol.messages.operator import Permission
-from protocol.model.access import STATE, agent_principal, os_user_of
+from protocol.model.access import ANY_ROLE, STATE, agent_principal, os_user_of
 from protocol.model.ids import AgentId, FrameworkId, task_key
 from protocol.model.reasons import Reason
 from protocol.support.decision import Refused

@@ -8,14 +8,14 @@ from collections.abc import Callable, Iterable, Iterator
 from typing import Any, TypeAlias, get_args
 
 from master.core.acl.records import FilePrincipals
-from master.core.acl.rights import ANY_ROLE, ANY_RULE, branches_of, is_user, rights_of
+from master.core.acl.rights import ANY_RULE, branches_of, is_user, rights_of
 from master.core.acl.visibility import is_shared, roles_of, sees_framework
 from master.core.records import Agent, Task
 from master.core.state import State
 from master.core.views.explain_task import find_launch
 from protocol.messages import operator as wire
 from protocol.messages.operator import Permission
-from protocol.model.access import ACTIONS, JOIN_PREFIX
+from protocol.model.access import ACTIONS, ANY_ROLE, JOIN_PREFIX
 from protocol.model.ids import AgentId, FrameworkId, TaskId, task_key
 from protocol.model.operator_calls import DrainStateChange, List
 from protocol.model.reasons import Reason

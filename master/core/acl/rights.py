@@ -15,6 +15,7 @@ from protocol.messages.values import AccessRule
 from protocol.model.access import (
     ADMIN,
     ANY_OS_USER,
+    ANY_ROLE,
     CLUSTER_ACTIONS,
     GROUP_PREFIX,
     ROLE_DEPTH_MAX,
@@ -27,8 +28,6 @@ from protocol.model.access import (
 from protocol.model.reasons import Reason
 from protocol.support.decision import Refused
 
-# As a permission's role: some role, or the whole cluster. No role has this name.
-ANY_ROLE = " "
 # The permission to see agents and masters, which every rule gives.
 ANY_RULE = Permission("view", ANY_ROLE)
 

@@ -99,6 +99,7 @@ def _authorize(scheduler: AuroraScheduler, request: Request, job: Job) -> Instan
     task = spec.tasks[0]
     permission = Permission("run", role, os_user_of(task.container, task.user))
     request.state.caller.require([permission], job.key)
+    scheduler.term.roles.require(role)
     if spec.role not in scheduler.term.framework.roles:
         raise HttpError(
             409,

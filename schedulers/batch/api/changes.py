@@ -8,7 +8,7 @@ import msgspec
 from msgspec import Meta
 
 from protocol.messages.operator import Permission
-from protocol.model.access import os_user_of
+from protocol.model.access import os_user_of, validate_role
 from protocol.parsing.numbers import show
 from schedulers.batch.api import limits, views
 from schedulers.batch.api.queries import find, visible_roles
@@ -111,9 +111,10 @@ def set_weight(scheduler: BatchScheduler, request: Request) -> None:
     """Set a user's weight in a role."""
     body: Weight = read_json(request, Weight)
     roles = scheduler.term.framework.roles
-    role = body.role or roles[0]
+    role = body.role or scheduler.term.roles.default
     is_reset = body.weight == 1 and role in scheduler.weights
-    if role not in roles and not is_reset:
+    is_possible = scheduler.term.roles.is_open and not validate_role(role)
+    if role not in roles and not is_reset and not is_possible:
         problem = f"the scheduler lacks the role {show(role)}; use {' or '.join(roles)}"
         raise HttpError(400, problem, field="role")
     if not body.owner:
@@ -131,13 +132,15 @@ async def _prepare(
     roles, now = scheduler.term.framework.roles, round(scheduler.now(), 1)
     jobs, keys, elements = [], set(), 0
     for index, each in enumerate(definitions):
+        role = each.role or scheduler.term.roles.default
+        scheduler.term.roles.require(role)
         for field, problem in find_faults(each, roles):
             raise HttpError(400, problem, field=f"jobs[{index}].{field}")
         if each.key and each.key in keys:
             problem = f"two jobs have the key {show(each.key)}; change one"
             raise HttpError(400, problem, field=f"jobs[{index}].key")
         keys.add(each.key)
-        jobs.append(job := Job(0, JobRecord(owner, each.role or roles[0], each, now)))
+        jobs.append(job := Job(0, JobRecord(owner, role, each, now)))
         elements += len(job.states)
         limits.check_request_size(elements)
         scheduler.dispatcher.is_possible(job.need)  # The queue then finds the answer cached.

@@ -179,6 +179,8 @@ def _parse(scheduler: CronScheduler, value: Any, path: str, now: float) -> Job:
         # A job may keep a role that the scheduler no longer has.
         old = scheduler.jobs.get(job.name)
         keeps_role = old is not None and job.role == scheduler.role_of(old)
+        if not keeps_role:
+            scheduler.term.roles.require(job.role)
         validation.validate(job, (job.role,) if keeps_role else scheduler.term.framework.roles, now)
     except InvalidJob as error:
         raise HttpError(400, error.message, field=path + error.field) from None

@@ -49,10 +49,12 @@ async def create_cluster(scheduler: ElasticScheduler, request: Request) -> Respo
     """Create a cluster, or change the definition of one. Running tasks are not restarted."""
     if len(request.state.body) > DEFINITION_BYTES_MAX:
         raise HttpError(413, f"a definition has at most {DEFINITION_BYTES_MAX >> 10} KiB")
-    definition, roles = read_definition(read_json(request)), scheduler.term.framework.roles
+    definition = read_definition(read_json(request))
     await scheduler.agents.refresh()
     existing = scheduler.clusters.get(definition.name)
-    role = definition.role or (existing.record.role if existing else roles[0])
+    role = definition.role or (existing.record.role if existing else scheduler.term.roles.default)
+    scheduler.term.roles.require(role)
+    roles = scheduler.term.framework.roles
     record = ClusterRecord(definition, role, scheduler.now())
     adapter = scheduler.adapter_for(definition)
     if record.role in roles:

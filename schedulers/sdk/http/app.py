@@ -11,8 +11,10 @@ from starlette.requests import ClientDisconnect, Request
 from starlette.responses import PlainTextResponse, Response
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
+from protocol.errors import Unavailable
 from protocol.messages.operator import Permission
-from protocol.model.scheduler_labels import is_loopback
+from protocol.model.access import ANY_ROLE
+from protocol.model.scheduler_labels import ROLE_HEADER, is_loopback
 from protocol.security.tls_settings import TlsSettings
 from protocol.support.library_logging import log
 from schedulers.sdk.http.authentication import Authenticator
@@ -24,6 +26,7 @@ from schedulers.sdk.http.forwarding import FORWARDED_HEADER, Forwarder
 from schedulers.sdk.http.routes import LocalRoute, Route, S
 from schedulers.sdk.http.storage import STORAGE_ROUTE
 from schedulers.sdk.replica import Replica
+from schedulers.sdk.roles import RoleNeededError, RoleRefusedError, logged_in_to
 from schedulers.sdk.room import StoreFullError, UnstorableError
 from schedulers.sdk.scheduler import DeclarativeScheduler
 from schedulers.sdk.store import LeadershipLostError, Store
@@ -116,6 +119,8 @@ class App:
             await reply.fail(error, request)
         except (StoreFullError, UnstorableError) as error:
             await reply.fail(_refusal(error), request)
+        except RoleRefusedError as error:
+            await reply.fail(HttpError(400, str(error), field="role"), request)
         except LeadershipLostError as error:
             await reply.fail(unavailable(str(error), may_be_applied=True), request)
         except Exception:
@@ -194,7 +199,9 @@ class App:
         self, route: Route[Any], scheduler: DeclarativeScheduler, request: Request, reply: _Reply
     ) -> None:
         caller: Caller = request.state.caller
-        response = await self._call(route, scheduler, request, scheduler.store)
+        with logged_in_to(request.headers.get(ROLE_HEADER, "")):
+            response = await self._call_in_roles(route, scheduler, request)
+        roles = scheduler.term.framework.roles
         is_stream = not hasattr(response, "body")
 
         async def send_when_durable(message: Message) -> None:
@@ -205,7 +212,30 @@ class App:
             await reply(message)
 
         sending = response(request.scope, request.receive, send_when_durable)
-        await (_unless_deposed(sending, _wait_for_new_verdicts(caller)) if is_stream else sending)
+        if is_stream:
+            await _unless_deposed(sending, _wait_for_new_verdicts(caller, scheduler, roles))
+        else:
+            await sending
+
+    async def _call_in_roles(
+        self, route: Route[Any], scheduler: DeclarativeScheduler, request: Request
+    ) -> Response:
+        """Call the handler, and take up each role that it needs and the caller may use."""
+        caller: Caller = request.state.caller
+        while True:
+            try:
+                return await self._call(route, scheduler, request, scheduler.store)
+            except RoleNeededError as needed:
+                role = needed.role
+            caller.forget_changes()
+            await caller.resolve([Permission("run", role)])
+            caller.require([Permission("run", role)])
+            try:
+                await scheduler.term.roles.take_up(role)
+            except RoleRefusedError as error:
+                raise HttpError(409, str(error)) from None
+            except Unavailable as error:
+                raise unavailable(str(error)) from None
 
     async def _call(
         self,
@@ -216,13 +246,15 @@ class App:
     ) -> Response:
         """Call the handler, again and again until it has all the verdicts that it asks for."""
         caller: Caller = request.state.caller
-        roles, is_read = self._replica.framework.roles, request.method in SAFE_METHODS
+        leader, is_read = self._replica.scheduler, request.method in SAFE_METHODS
+        roles = (leader.term if leader else self._replica).framework.roles
+        wildcard = (ANY_ROLE,) if self._replica.takes_up_roles else ()
         await caller.resolve(Permission(action, role) for action in USUAL_ACTIONS for role in roles)
         while True:
             try:
                 if route.checks_access:
                     # A team can still see and remove its work after its role's flag is gone.
-                    caller.require_any("view", [*roles, *(store.roles if store else ())])
+                    caller.require_any("view", [*roles, *(store.roles if store else ()), *wildcard])
                 else:
                     caller.require(Permission("view" if is_read else "run", each) for each in roles)
                 with _all_or_nothing(store, request) if store else contextlib.nullcontext():
@@ -261,7 +293,7 @@ def _all_or_nothing(store: Store, request: Request) -> Iterator[None]:
             yield
     except Exception as error:
         step = store.current_step()
-        if isinstance(error, (HttpError, UnresolvedError)):
+        if isinstance(error, (HttpError, UnresolvedError, RoleNeededError, RoleRefusedError)):
             is_halfway = step.was_refused and (step.has_assigned or step.has_deleted)
         elif isinstance(error, StoreFullError) and not step.was_refused:
             is_halfway = step.has_assigned  # A handler may trim history before `require_room`.
@@ -273,10 +305,17 @@ def _all_or_nothing(store: Store, request: Request) -> Iterator[None]:
         raise
 
 
-async def _wait_for_new_verdicts(caller: Caller) -> None:
-    """Return once the caller's permissions differ, or its credentials are no longer valid."""
+async def _wait_for_new_verdicts(
+    caller: Caller, scheduler: DeclarativeScheduler, roles: Sequence[str]
+) -> None:
+    """Return once the caller's permissions differ, or its credentials are no longer valid.
+
+    A role that is added to `roles` also counts, because the stream has no verdicts for it.
+    """
     while True:
         await asyncio.sleep(RECHECK_S)
+        if not set(scheduler.term.framework.roles) <= set(roles):
+            return
         try:
             if await caller.has_changed():
                 return

@@ -72,7 +72,8 @@ class Access:
         Existing services are checked first, so that no validation error describes a hidden one.
         """
         roles = self.scheduler.known_roles()
-        self.caller.require_any("run" if any(change.services.values()) else "view", roles)
+        action = "run" if any(change.services.values()) else "view"
+        self.caller.require_any(action, [*roles, *self.scheduler.term.roles.wildcard])
         for service_id, definition in change.services.items():
             if (old := self._catalog.services.get(service_id)) is not None:
                 self.require("kill" if definition is None else "run", old)

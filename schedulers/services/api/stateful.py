@@ -124,7 +124,7 @@ def _define(
 ) -> None:
     sets, is_forced = scheduler.stateful, flag(request, "force")
     caller: Caller = request.state.caller
-    caller.require_any("run", scheduler.known_roles())
+    caller.require_any("run", [*scheduler.known_roles(), *scheduler.term.roles.wildcard])
     # Existing sets are checked first, so that no validation error describes a hidden one.
     for definition in definitions.values():
         for set_id in (definition.id, *definition.dependencies):

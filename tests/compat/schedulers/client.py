@@ -30,7 +30,7 @@ def routes_of(kind):
 class Client:
     """Starts one replica, as `quorate KIND serve` does. `on_load` gets each term's scheduler."""
 
-    def __init__(self, cluster, kind, roles=ROLES, on_load=lambda _: None):
+    def __init__(self, cluster, kind, roles=ROLES, on_load=lambda _: None, **replica_options):
         self.cluster, self.kind, self.ci_server = cluster, kind, CiServer(cluster)
         make = pkgutil.resolve_name(f"schedulers.{SCHEDULERS[kind][0]}")
         options = {"roles": roles}
@@ -45,7 +45,9 @@ class Client:
             on_load(scheduler)
             return scheduler
 
-        self.leader = cluster.start_replica(load, cluster.framework(kind, **options))
+        self.leader = cluster.start_replica(
+            load, cluster.framework(kind, **options), **replica_options
+        )
         self._transport = httpx.ASGITransport(make_app(self.leader.replica, routes_of(kind)))
 
     @property
@@ -56,8 +58,8 @@ class Client:
         await self.cluster.until(lambda: self.scheduler and self.scheduler.is_subscribed)
         return self
 
-    async def send(self, method, path, body=None):
-        request = httpx.Request(method, f"http://{self.kind}{path}", json=body)
+    async def send(self, method, path, body=None, headers=None):
+        request = httpx.Request(method, f"http://{self.kind}{path}", json=body, headers=headers)
         response = await self._transport.handle_async_request(request)
         await response.aread()
         return response

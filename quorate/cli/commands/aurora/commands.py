@@ -15,9 +15,8 @@ from quorate.cli.commands.frameworks.options import (
     serve_options,
 )
 from quorate.cli.options import Output
+from quorate.schedulers.kinds import AURORA
 
-NAME, PORT = "aurora", 8081
-LEASE_S = 5.0
 ROLES_MAX = 16  # A framework has at most 32 roles, and each served role becomes two.
 
 app = typer.Typer(
@@ -29,7 +28,7 @@ cron_app = typer.Typer(help="Run jobs on a schedule.", no_args_is_help=True)
 app.add_typer(job_app, name="job")
 app.add_typer(update_app, name="update")
 app.add_typer(cron_app, name="cron")
-on_aurora = on_scheduler("aurora", NAME)
+on_aurora = on_scheduler(AURORA.group, AURORA.name)
 
 Key = Annotated[str, typer.Argument(metavar="KEY", help="CLUSTER/ROLE/ENVIRONMENT/NAME.")]
 Selection = Annotated[
@@ -50,7 +49,7 @@ Wait = Annotated[
 
 
 @app.command("serve")
-@serve_options(NAME, PORT, LEASE_S)
+@serve_options(AURORA.name, AURORA.port, AURORA.lease_s)
 def serve(
     options: ServeOptions,
     preemption_delay: Annotated[
@@ -71,9 +70,8 @@ def serve(
     ] = None,
 ) -> None:
     """Run one replica of the scheduler. Tasks run in ROLE/preferred and ROLE/preemptible."""
-    from quorate.cli.commands.frameworks.serve import run_scheduler
+    from quorate.cli.commands.frameworks.serve import run_kind
     from quorate.cli.target import MisuseError
-    from schedulers.aurora.api import ROUTES
     from schedulers.aurora.scheduler import AuroraScheduler
     from schedulers.aurora.sla import is_http_url
     from schedulers.aurora.specs import framework_roles
@@ -87,9 +85,7 @@ def serve(
     make = partial(
         AuroraScheduler, preemption_delay_s=preemption_delay, coordinators=coordinators or ()
     )
-    run_scheduler(
-        replace(options, roles=framework_roles(roles), takes_revocable=True), make, ROUTES
-    )
+    run_kind(AURORA, replace(options, roles=framework_roles(roles), takes_revocable=True), make)
 
 
 @job_app.command("create")

@@ -14,15 +14,14 @@ from quorate.cli.commands.frameworks.options import (
     serve_options,
 )
 from quorate.cli.options import Follow, Output, Stderr, Tail
+from quorate.schedulers.kinds import BATCH
 
-NAME, PORT = "batch", 12321
-LEASE_S = 10.0  # loading or compacting a long queue takes seconds
 QUEUE, TASK = "Queue", "Resources and software"
 
 app = typer.Typer(
     help="Queue jobs and job arrays, and share the cluster between users.", no_args_is_help=True
 )
-on_batch = on_scheduler("batch", NAME)
+on_batch = on_scheduler(BATCH.group, BATCH.name)
 
 JobId = Annotated[
     str,
@@ -38,7 +37,7 @@ def _option(panel: str, metavar: str, text: str, default: str = "") -> Any:
 
 
 @app.command("serve")
-@serve_options(NAME, PORT, LEASE_S)
+@serve_options(BATCH.name, BATCH.port, BATCH.lease_s)
 def serve(
     options: ServeOptions,
     *,
@@ -55,13 +54,11 @@ def serve(
     ] = False,
 ) -> None:
     """Run one replica of the batch scheduler."""
-    from quorate.cli.commands.frameworks.serve import run_scheduler
-    from schedulers.batch.api import ROUTES
-    from schedulers.batch.metrics import samples
+    from quorate.cli.commands.frameworks.serve import run_kind
     from schedulers.batch.scheduler import BatchScheduler
 
     make = partial(BatchScheduler, preempt_after_s=preempt_after, preempts=not no_preemption)
-    run_scheduler(options, make, ROUTES, samples=samples)
+    run_kind(BATCH, options, make)
 
 
 @app.command("submit", context_settings={"allow_interspersed_args": False})

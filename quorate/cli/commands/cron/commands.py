@@ -17,18 +17,16 @@ from quorate.cli.commands.frameworks.options import (
 from quorate.cli.options import Output
 from quorate.cli.target import MisuseError
 from quorate.cli.user_command import CommandAfterName
-
-NAME, PORT = "cron", 4400
-LEASE_S = 5.0  # far below the default window, and long enough for a burst of due runs
+from quorate.schedulers.kinds import CRON
 
 app = typer.Typer(help="Run jobs on a schedule or after other jobs.", no_args_is_help=True)
-on_cron = on_scheduler("cron", NAME)
+on_cron = on_scheduler(CRON.group, CRON.name)
 
 JobName = Annotated[str, typer.Argument(metavar="JOB", help="Name of the job.")]
 
 
 @app.command("serve")
-@serve_options(NAME, PORT, LEASE_S)
+@serve_options(CRON.name, CRON.port, CRON.lease_s)
 def serve(
     options: ServeOptions,
     webhook: Annotated[
@@ -53,10 +51,8 @@ def serve(
     ] = "quorate@localhost",
 ) -> None:
     """Run one replica of the cron scheduler, which serves the API of Chronos."""
-    from quorate.cli.commands.frameworks.serve import run_scheduler
-    from schedulers.cron.api import ROUTES
+    from quorate.cli.commands.frameworks.serve import run_kind
     from schedulers.cron.channels import Mail, Webhook
-    from schedulers.cron.metrics import samples
     from schedulers.cron.notifications import Channel
     from schedulers.cron.scheduler import CronScheduler
 
@@ -71,7 +67,7 @@ def serve(
     except ValueError as error:
         raise MisuseError(f"--mail-server or --mail-from: {error}") from None
     make_scheduler = partial(CronScheduler, channels=channels)
-    run_scheduler(options, make_scheduler, ROUTES, kind="cron", samples=samples)
+    run_kind(CRON, options, make_scheduler)
 
 
 @app.command("apply")

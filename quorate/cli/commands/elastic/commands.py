@@ -14,14 +14,12 @@ from quorate.cli.commands.frameworks.options import (
     serve_options,
 )
 from quorate.cli.options import Output
-
-NAME, PORT = "elastic", 8192
-LEASE_S = 5.0  # the managed systems keep working without a leader
+from quorate.schedulers.kinds import ELASTIC
 
 app = typer.Typer(
     help="Run YARN, Dask or build agents as clusters that grow and shrink.", no_args_is_help=True
 )
-on_elastic = on_scheduler("elastic", NAME)
+on_elastic = on_scheduler(ELASTIC.group, ELASTIC.name)
 
 ClusterName = Annotated[str, typer.Argument(metavar="CLUSTER", help="Name of the cluster.")]
 Wait = Annotated[
@@ -35,15 +33,14 @@ Wait = Annotated[
 
 
 @app.command("serve")
-@serve_options(NAME, PORT, LEASE_S)
+@serve_options(ELASTIC.name, ELASTIC.port, ELASTIC.lease_s)
 def serve(options: ServeOptions) -> None:
     """Run one replica of the control plane, which serves the API of Myriad."""
-    from quorate.cli.commands.frameworks.serve import run_scheduler
-    from schedulers.elastic.api import ROUTES
+    from quorate.cli.commands.frameworks.serve import run_kind
     from schedulers.elastic.scheduler import ElasticScheduler
     from schedulers.sdk.yielding import YIELDS
 
-    run_scheduler(options, ElasticScheduler, ROUTES, labels=[YIELDS])
+    run_kind(ELASTIC, options, ElasticScheduler, labels=[YIELDS])
 
 
 @app.command("create")

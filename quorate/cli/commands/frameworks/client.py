@@ -11,7 +11,7 @@ from urllib.parse import quote, urlencode, urlsplit
 
 from protocol.credentials import Credentials, CredentialsError, load_credentials
 from protocol.messages.operator import SchedulerToken
-from protocol.model.scheduler_labels import pinned_pem
+from protocol.model.scheduler_labels import ROLE_HEADER, pinned_pem
 from protocol.security.tls import http_client_context
 from protocol.security.tls_settings import TlsError
 from quorate.cli.commands.frameworks.authorization import authorization
@@ -120,6 +120,8 @@ class SchedulerClient:
         is_idempotent: bool,
     ) -> tuple[http.client.HTTPConnection, http.client.HTTPResponse]:
         headers = {"Content-Type": "application/json", **headers}
+        if role := self.target.role:
+            headers[ROLE_HEADER] = role
         content = None if body is None else json.dumps(body).encode()
         target = quote(path, errors="replace") + (f"?{urlencode(query, True)}" if query else "")
         deadline = time.monotonic() + DEADLINE_S

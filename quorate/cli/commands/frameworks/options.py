@@ -41,8 +41,8 @@ Roles = Annotated[
     typer.Option(
         "--role",
         metavar="ROLE",
-        help="A role in which to run tasks. Can be repeated; the first is the default for tasks.",
-        show_default="default",
+        help="Serve only this role. Can be repeated; the first is the default for workloads.",
+        show_default="default, and every role in which a user submits work",
     ),
 ]
 NoHttpAuth = Annotated[
@@ -141,6 +141,7 @@ class ServeOptions:
     metrics: str = ""
     tls: TlsSettings = field(default_factory=TlsSettings)  # of the listeners
     takes_revocable: bool = False  # whether the framework is also offered revocable resources
+    takes_up_roles: bool = False  # whether it adds the roles in which users submit work
 
 
 @dataclass(frozen=True, slots=True)
@@ -201,6 +202,7 @@ def serve_options(
             lease,
             metrics,
             tls,
+            takes_up_roles=not roles,
         )
 
     return with_option_group(gather)

@@ -26,6 +26,7 @@ from protocol.support.stop_signals import handle_stop_signals, ignore_hangup_dur
 from protocol.transport.reconnecting_client import explain_wrong_secret
 from quorate.cli.commands.frameworks.options import ServeOptions
 from quorate.cli.target import CommandError, MisuseError
+from quorate.schedulers.kinds import Kind
 from rlog.client import Refusal
 from schedulers.identity import Framework, load_secrets
 from schedulers.sdk import DeclarativeScheduler, Replica, Term
@@ -34,6 +35,17 @@ from schedulers.sdk.http.server import listener_settings
 from schedulers.sdk.metrics import serve_metrics
 
 S = TypeVar("S", bound=DeclarativeScheduler)
+
+
+def run_kind(
+    kind: Kind,
+    options: ServeOptions,
+    make_scheduler: Callable[[Term], S],
+    labels: Sequence[Label] = (),
+) -> None:
+    """Serve a built-in scheduler, as `run_scheduler` does."""
+    routes, samples = kind.routes(), kind.samples()
+    run_scheduler(options, make_scheduler, routes, kind=kind.name, samples=samples, labels=labels)
 
 
 def run_scheduler(
@@ -88,7 +100,11 @@ async def _serve(
         )
         listener = listen(options.listen, options.advertise)
         replica = Replica(
-            framework, make_scheduler, address=listener.address, lease_s=options.lease_s
+            framework,
+            make_scheduler,
+            address=listener.address,
+            lease_s=options.lease_s,
+            takes_up_roles=options.takes_up_roles,
         )
     except ValueError as error:
         raise MisuseError(str(error)) from None

@@ -14,11 +14,10 @@ from quorate.cli.commands.frameworks.options import (
     serve_options,
 )
 from quorate.cli.options import Follow, Output, Stderr, Tail
-
-NAME, PORT = "services", 8080
+from quorate.schedulers.kinds import SERVICES
 
 app = typer.Typer(help="Run and update long-running services.", no_args_is_help=True)
-on_services = on_scheduler("service", NAME)
+on_services = on_scheduler(SERVICES.group, SERVICES.name)
 
 Service = Annotated[str, typer.Argument(metavar="SERVICE", help="The service's id, such as /web.")]
 Force = Annotated[
@@ -33,15 +32,13 @@ Detach = Annotated[
 
 
 @app.command("serve")
-@serve_options(NAME, PORT)
+@serve_options(SERVICES.name, SERVICES.port, SERVICES.lease_s)
 def serve(options: ServeOptions) -> None:
     """Start a replica of the services scheduler, which serves Marathon's REST API."""
-    from quorate.cli.commands.frameworks.serve import run_scheduler
-    from schedulers.services.api.routes import ROUTES
-    from schedulers.services.metrics import samples
+    from quorate.cli.commands.frameworks.serve import run_kind
     from schedulers.services.scheduler import ServicesScheduler
 
-    run_scheduler(options, ServicesScheduler, ROUTES, kind="services", samples=samples)
+    run_kind(SERVICES, options, ServicesScheduler)
 
 
 @app.command("apply")
