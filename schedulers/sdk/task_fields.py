@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from typing import Annotated
 
 import msgspec
-from msgspec import Meta
+from msgspec import UNSET, Meta, UnsetType
 
 from protocol.messages.values import HostPath
 
@@ -50,14 +50,38 @@ class Limits(Fields, frozen=True):
     mem: Annotated[float, Meta(ge=0, le=1 << 30)] = 0
 
 
+Files = Annotated[tuple[File, ...], Meta(max_length=LIST_MAX)]
+
+
 class TaskFields(Fields, frozen=True, kw_only=True):
     """Base class of a definition. It adds the fields that no other system's format has."""
 
     limits: Limits | None = None
     secrets: Texts = ()  # Each appears as the file secrets/NAME in the sandbox.
-    files: Annotated[tuple[File, ...], Meta(max_length=LIST_MAX)] = ()
+    files: Files = ()
     host_paths: Texts = ()  # Each is HOST_PATH[:PATH][:ro].
     devices: Texts = ()
+
+
+class OptionalTaskFields(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """Base class of a definition that is stored with its defaults.
+
+    These fields are left out while they are unset, so that older replicas can read the definition.
+    """
+
+    files: Files | UnsetType = UNSET
+    host_paths: Texts | UnsetType = msgspec.field(default=UNSET, name="hostPaths")
+    devices: Texts | UnsetType = UNSET
+
+    def to_task_fields(self, secrets: Texts | UnsetType, limits: Limits | None) -> TaskFields:
+        """Return these fields with the two that each format stores in its own way."""
+        return TaskFields(
+            limits=limits,
+            secrets=secrets or (),
+            files=self.files or (),
+            host_paths=self.host_paths or (),
+            devices=self.devices or (),
+        )
 
 
 def parse_host_path(text: str) -> HostPath:

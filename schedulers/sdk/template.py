@@ -49,6 +49,7 @@ class TaskTemplate:
     name: str = ""
     command: str | Sequence[str] = ()  # A text runs in a shell, without an image's entry point.
     image: str = ""
+    ignores_entrypoint: bool = False  # Makes a list run without the entry point too.
     env: Mapping[str, str | SecretValue] = field(default_factory=dict)
     user: str = ""
     resources: Resources = EMPTY
@@ -72,6 +73,7 @@ class TaskTemplate:
         The rules may have become stricter since the definition was accepted.
         """
         is_shell = isinstance(self.command, str) and bool(self.command)
+        ignores_entrypoint = bool(self.image) and (is_shell or self.ignores_entrypoint)
         task = TaskDescription(
             name=self.name,
             command=("/bin/sh", "-c", str(self.command)) if is_shell else tuple(self.command),
@@ -82,7 +84,7 @@ class TaskTemplate:
             completion_ns=round(self.time_limit_s * SECOND_NS),
             container=Container(
                 network=self.network,
-                image=Image(self.image, ignores_entrypoint=is_shell and bool(self.image)),
+                image=Image(self.image, ignores_entrypoint),
                 isolation=Isolation(host_paths=tuple(self.host_paths)),
             ),
         )

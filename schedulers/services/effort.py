@@ -9,6 +9,7 @@ from collections.abc import Mapping, Sequence
 
 from schedulers.sdk import stored_size
 from schedulers.services.definitions.app import App
+from schedulers.services.definitions.common import TaskPart
 from schedulers.services.definitions.pod import Pod
 from schedulers.services.errors import Invalid
 from schedulers.services.records import Service
@@ -41,13 +42,14 @@ def effort_of(definition: App | Pod) -> int:
         items += len(app.accepted_resource_roles or ())
         parts = len(app.fetch) + len(app.health_checks) + len(app.readiness_checks)
         parts += len(app.container.volumes) if app.container else 0
+        parts += _count_added(app)
         return effort + TASK + items + PART * parts + _constraints(app.constraints)
     # Each container's task repeats the variables and the labels of its pod.
     pod = definition
     items += VARIABLE * len(pod.environment) + len(pod.volumes)
-    shared = items + stored_size((pod.environment, pod.labels)) // BYTES_PER_UNIT
+    shared = items + stored_size((pod.environment, pod.labels, pod.files or ())) // BYTES_PER_UNIT
     for each in pod.containers:
-        parts = len(each.artifacts) + len(each.volume_mounts)
+        parts = len(each.artifacts) + len(each.volume_mounts) + _count_added(pod, each)
         effort += TASK + shared + VARIABLE * len(each.environment) + PART * parts
     constraints = pod.scheduling.placement.constraints
     return effort + _constraints([(each.field_name, each.operator) for each in constraints])
@@ -79,6 +81,12 @@ def require_effort(effort: int) -> None:
         raise Invalid("/", f"{reason}; {remedy}")
 
 
+def _count_added(*parts: TaskPart) -> int:
+    added = (each.task_fields for each in parts)
+    return sum(len((*each.files, *each.secrets, *each.host_paths, *each.devices)) for each in added)
+
+
 def _constraints(constraints: Sequence[Sequence[str]]) -> int:
-    operators = (each[1].upper() if len(each) > 1 else "" for each in constraints)
+    """A constraint that is one text may hold a pattern."""
+    operators = (each[1].upper() if any(each[1:]) else "LIKE" for each in constraints)
     return sum(PATTERN if each.endswith("LIKE") else PART for each in operators)

@@ -3,17 +3,21 @@
 from collections.abc import Iterator
 from contextlib import contextmanager
 
+from schedulers.field_error import FieldError
+
 
 class ServiceError(Exception):
     """A request was refused."""
 
 
-class Invalid(ServiceError):
+class Invalid(ServiceError, FieldError):
     """A field is invalid or unsupported. `path` has Marathon's form: `/healthChecks(0)/path`."""
 
     def __init__(self, path: str, reason: str, service_id: str = "") -> None:
-        super().__init__(f"{service_id}{': ' if service_id else ''}{path or '/'}: {reason}")
+        FieldError.__init__(self, path or "/", reason)
+        self.args = (f"{service_id}: {self}" if service_id else str(self),)
         self.path, self.reason, self.service_id = path or "/", reason, service_id
+        self.all_problems: list[Invalid] = []  # of the same request, if they were searched for
 
 
 class Missing(ServiceError):

@@ -7,8 +7,7 @@ from dataclasses import dataclass, field
 
 from msgspec.structs import replace
 
-from schedulers.sdk import InstanceSpec, ReplicaSets
-from schedulers.sdk.validation import checked_spec
+from schedulers.sdk import ReplicaSets
 from schedulers.services.catalog import Catalog
 from schedulers.services.change import Change, is_scaled_down, scaled
 from schedulers.services.claims import NameCheck, name_claims
@@ -24,6 +23,7 @@ from schedulers.services.service_ports import ServicePorts
 from schedulers.services.translation.app import translate_app
 from schedulers.services.translation.blueprint import Blueprint
 from schedulers.services.translation.labels import read_extensions
+from schedulers.services.translation.launch_rules import check_spec, check_tasks
 from schedulers.services.translation.pod import translate_pod
 
 
@@ -45,14 +45,6 @@ class Plan:
         """Whether all services allow a rollback after a failure."""
         present = filter(None, self.services.values())
         return all(read_extensions(each.definition.labels).rollback for each in present)
-
-
-def _check_spec(spec: InstanceSpec) -> None:
-    """Refuse now what the SDK would refuse in a later step, such as an excessive sum of sizes."""
-    try:
-        checked_spec(spec, None)
-    except ValueError as error:
-        raise Invalid("", str(error)) from None
 
 
 def translate(definition: App | Pod, implicit_role: str) -> Blueprint:
@@ -160,7 +152,10 @@ class Planner:
             or count_ports(definition) > count_ports(old.definition)
         ):
             check_published_labels(definition)
-        _check_spec(blueprint.spec)
+        check_spec(blueprint.spec)
+        # A stored definition can still be scaled and restarted if the rules have become stricter.
+        if old is None or scaled(old.definition, definition.instances) != definition:
+            check_tasks(definition, blueprint.spec)
         new = self._next(old, definition, blueprint, plan.version, is_restart=is_restart)
         plan.services[definition.id] = new
 

@@ -7,6 +7,7 @@ from schedulers.sdk.http import Request
 from schedulers.sdk.http.redaction import redact
 from schedulers.services.api.permissions import Access
 from schedulers.services.api.task_json import count_tasks, shown_launch, task_json, task_stats
+from schedulers.services.definitions.common import ADDED_FIELDS
 from schedulers.services.definitions.decoding import Json, to_json
 from schedulers.services.records import Service, timestamp
 from schedulers.services.scheduler import ServicesScheduler
@@ -21,6 +22,13 @@ def embedded(request: Request, *defaults: str) -> set[str]:
 
 
 def definition_json(access: Access, service: Service) -> Json:
+    """Return `complete_json` without the fields of an app that Marathon's clients would reject."""
+    fields = complete_json(access, service)
+    omitted = ADDED_FIELDS if service.app else ()
+    return {name: value for name, value in fields.items() if name not in omitted}
+
+
+def complete_json(access: Access, service: Service) -> Json:
     """Return one version of an app or a pod, without the values that the caller may not see."""
     access.require("view", service)  # An earlier version may have had another role.
     fields = to_json(service.definition) | {"version": service.version}

@@ -4,8 +4,9 @@ from collections.abc import Callable
 
 from schedulers.sdk.http import HttpError, Request, Response
 from schedulers.services.api import status_json
-from schedulers.services.api.app_json import definition_json
+from schedulers.services.api.app_json import complete_json
 from schedulers.services.api.permissions import Access
+from schedulers.services.api.problems import listing_problems, validate_service
 from schedulers.services.api.requests import (
     body,
     deploy_plan,
@@ -36,11 +37,12 @@ class Scale(Part, frozen=True):
 async def apply(scheduler: ServicesScheduler, request: Request) -> Response | Json:
     """Deploy whole definitions, or with `dryRun` only report the steps and the obstacles."""
     document, is_dry = body(request), flag(request, "dryRun")
-    tree = read_documents(document)
-    await scheduler.refresh_agents()
-    keep_service_counts(tree, document, scheduler.catalog.services)
-    change = define(scheduler.catalog, tree)
-    plan = Access(scheduler, request).plan(change)
+    with listing_problems(document, validate_service):
+        tree = read_documents(document)
+        await scheduler.refresh_agents()
+        keep_service_counts(tree, document, scheduler.catalog.services)
+        change = define(scheduler.catalog, tree)
+        plan = Access(scheduler, request).plan(change)
     report: Json = {"steps": status_json.plan_steps(scheduler, plan), "warnings": plan.warnings}
     if is_dry:
         scheduler.storage.require_for_plan(plan, is_dry=True)
@@ -98,7 +100,7 @@ def get_service(scheduler: ServicesScheduler, request: Request) -> Json:
     )
     return status_json.service_summary(scheduler, service) | {
         "frameworkId": scheduler.framework_id,
-        "definition": definition_json(Access(scheduler, request), service),
+        "definition": complete_json(Access(scheduler, request), service),
         "versions": [each.version for each in versions_of(scheduler.catalog, service.id)],
         "members": [status_json.instance_status(scheduler, service, each) for each in instances],
         "lastFailure": failure

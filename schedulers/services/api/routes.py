@@ -117,7 +117,8 @@ def _with_statuses(handler: Handler) -> Handler:
             result = handler(scheduler, request)
             return await result if inspect.isawaitable(result) else result
         except Invalid as error:
-            details = [{"path": error.path, "errors": [error.reason]}]
+            problems = error.all_problems or [error]
+            details = [{"path": each.path, "errors": [each.reason]} for each in problems]
             raise HttpError(422, str(error), extra={"details": details}) from None
         except Missing as error:
             raise HttpError(404, str(error)) from None

@@ -21,6 +21,7 @@ from schedulers.services.definitions.common import (
     ResourceLimits,
     Seconds,
     Secret,
+    TaskPart,
     Unreachable,
     UpgradeStrategy,
 )
@@ -112,7 +113,7 @@ class Residency(Part, frozen=True):
     task_lost_behavior: Literal["WAIT_FOREVER", "RELAUNCH_AFTER_TIMEOUT"] = "WAIT_FOREVER"
 
 
-class App(Part, frozen=True):
+class App(TaskPart, frozen=True):
     """A number of equal long-running tasks."""
 
     id: str = ""

@@ -11,6 +11,7 @@ from schedulers.services.definitions.common import (
     default_upgrade,
 )
 from schedulers.services.definitions.decoding import Json, convert, fields_of, to_json
+from schedulers.services.definitions.short_names import expand_app
 from schedulers.services.errors import Invalid
 
 # Responses have these fields, and clients send them back with an edited definition.
@@ -28,7 +29,10 @@ def read_app(document: object, base: str = ids.ROOT, current: App | None = None)
 
     With `current`, the document is a partial update, which replaces top-level fields.
     """
-    fields = fields_of(document, READ_ONLY + OBSOLETE)
+    given = fields_of(document, READ_ONLY + OBSOLETE)
+    fields = expand_app(given)
+    if current is not None and "image" in given and "container" not in given:
+        fields["container"] = _with_image(to_json(current).get("container", {}), given["image"])
     app = convert(fields if current is None else _merge(to_json(current), fields), App)
     app_id = ids.resolve_service(app.id, base)
     dependencies = (
@@ -50,6 +54,11 @@ def read_app(document: object, base: str = ids.ROOT, current: App | None = None)
         or default_unreachable(has_volumes=app.has_volumes),
     )
     return _with_ports(_with_network(app))
+
+
+def _with_image(container: Json, image: object) -> Json:
+    """Return the container with another image, so that it keeps its volumes and ports."""
+    return container | {"docker": container.get("docker", {}) | {"image": image}}
 
 
 def _merge(current: Json, update: Json) -> Json:

@@ -6,9 +6,12 @@ Definitions are stored, so a field is never renamed and a new field has a defaul
 from typing import Annotated, Any, Literal
 
 import msgspec
-from msgspec import Meta
+from msgspec import UNSET, Meta, UnsetType
+
+from schedulers.sdk.task_fields import OptionalTaskFields, TaskFields, Texts
 
 INSTANCES_MAX = 10_000  # of one app or pod
+ADDED_FIELDS = ("files", "hostPaths", "devices", "secretFiles")  # those of `TaskPart`
 
 # Numbers keep the type that they were written with, so that clients read back what they sent.
 Seconds = Annotated[int, Meta(ge=0, le=86_400)] | Annotated[float, Meta(ge=0, le=86_400)]
@@ -27,6 +30,17 @@ Environment = dict[str, Any]
 
 class Part(msgspec.Struct, frozen=True, rename="camel", forbid_unknown_fields=True):
     """A JSON object of a definition. None stands for an absent field."""
+
+
+class TaskPart(OptionalTaskFields, frozen=True, kw_only=True, rename="camel"):
+    """An app, a pod or a container, with the shared fields that Marathon does not have."""
+
+    secret_files: Texts | UnsetType = UNSET  # Users write it as a list in `secrets`.
+
+    @property
+    def task_fields(self) -> TaskFields:
+        """The shared fields in the form that the SDK adds to a task."""
+        return self.to_task_fields(self.secret_files, None)
 
 
 class Artifact(Part, frozen=True):

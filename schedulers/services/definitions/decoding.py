@@ -8,11 +8,14 @@ from typing import Any, TypeVar
 import msgspec
 import msgspec.inspect
 
-from schedulers.services.definitions.common import Part
+from schedulers.field_error import FieldError
+from schedulers.sdk.short_names import read_duration
+from schedulers.services.definitions.common import ADDED_FIELDS
 from schedulers.services.errors import Invalid
 
 DEFINITION_BYTES_MAX = 64 << 10  # of one app or pod, so that its task fits in the masters' limit
 _FREE_FORM = ("env", "environment", "labels")  # objects whose keys are chosen by the user
+_DURATIONS = ("Seconds", "backoff", "maxLaunchDelay")  # the ends of the fields' names
 _ERROR = re.compile(r"(?P<reason>.*?)(?: - at `\$(?P<path>[^`]*)`)?", re.DOTALL)
 _FIELD = re.compile(r"Object (contains unknown|missing required) field `(.*)`", re.DOTALL)
 
@@ -33,7 +36,7 @@ def convert(fields: Json, kind: type[T]) -> T:
     """Return the definition of one app or pod. A null counts as absent. Raises: Invalid."""
     if (size := len(msgspec.json.encode(fields))) > DEFINITION_BYTES_MAX:
         raise Invalid("/", f"the definition has {size} bytes; the limit is {DEFINITION_BYTES_MAX}")
-    return convert_part(_without_nulls(fields), kind)
+    return convert_part(_canonical(fields, ""), kind)
 
 
 def convert_part(document: object, kind: type[T]) -> T:
@@ -44,10 +47,27 @@ def convert_part(document: object, kind: type[T]) -> T:
         raise _invalid(str(error), kind) from None
 
 
-def to_json(definition: Part) -> Json:
+def to_json(definition: msgspec.Struct) -> Json:
     """Return a definition as a JSON object, without its absent fields."""
     fields: Json = _without_nulls(msgspec.to_builtins(definition))
     return fields
+
+
+def _canonical(value: Any, path: str) -> Any:
+    """Return a value with durations in seconds, and without nulls and empty added fields."""
+    if isinstance(value, dict):
+        return {
+            key: each if key in _FREE_FORM else _canonical(each, f"{path}/{key}")
+            for key, each in value.items()
+            if each is not None and not (key in ADDED_FIELDS and each == [])
+        }
+    if isinstance(value, list | tuple):
+        return [_canonical(each, f"{path}({index})") for index, each in enumerate(value)]
+    try:
+        is_duration = isinstance(value, str) and path.endswith(_DURATIONS)
+        return read_duration(value, path) if is_duration else value
+    except FieldError as error:
+        raise Invalid(path[:200], error.problem) from None
 
 
 def _without_nulls(value: Any) -> Any:

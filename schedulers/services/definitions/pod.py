@@ -23,12 +23,14 @@ from schedulers.services.definitions.common import (
     ResourceLimits,
     Seconds,
     Secret,
+    TaskPart,
     Unreachable,
     UpgradeStrategy,
     default_unreachable,
     default_upgrade,
 )
 from schedulers.services.definitions.decoding import convert, fields_of
+from schedulers.services.definitions.short_names import expand_pod
 
 Name = Annotated[str, Meta(pattern=r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?\Z", max_length=63)]
 
@@ -97,7 +99,7 @@ class Lifecycle(Part, frozen=True):
     kill_grace_period_seconds: Seconds | None = None
 
 
-class Container(Part, frozen=True):
+class Container(TaskPart, frozen=True):
     name: Name
     resources: Resources
     exec: Exec | None = None
@@ -156,7 +158,7 @@ class Scheduling(Part, frozen=True):
     unreachable_strategy: Unreachable = None
 
 
-class Pod(Part, frozen=True):
+class Pod(TaskPart, frozen=True):
     """A number of equal groups of containers. Each group starts and ends together on one agent."""
 
     containers: Annotated[tuple[Container, ...], Meta(min_length=1, max_length=64)]
@@ -187,7 +189,7 @@ class Pod(Part, frozen=True):
 
 def read_pod(document: object, base: str = ids.ROOT) -> Pod:
     """Return the canonical form of a pod in the group `base`. Raises: Invalid."""
-    pod = convert(fields_of(document, ("version",)), Pod)
+    pod = convert(expand_pod(fields_of(document, ("version",))), Pod)
     given, has_volumes = pod.scheduling, pod.has_volumes
     scheduling = replace(
         given,

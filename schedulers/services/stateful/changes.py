@@ -18,6 +18,7 @@ from schedulers.services.stateful.controller import StatefulSets, with_member
 from schedulers.services.stateful.definition import SetDefinition, check_size
 from schedulers.services.stateful.records import Member, Run, StatefulSet, set_claims
 from schedulers.services.stateful.rollout import explain_quorum
+from schedulers.services.translation.launch_rules import check_tasks
 
 ROLE_SETS_MAX = 500  # Each change of a set visits all sets, to find those that depend on it.
 
@@ -41,7 +42,10 @@ def define(
             if old is None or not is_reduced(old.definition, definition):
                 roles.require_current(roles.of(definition))
                 check_published_labels(definition, 1 + definition.instances)
-                specs.check_specs(definition, roles.implicit)
+                spec = specs.check_specs(definition, roles.implicit)
+                # A stored definition can still grow if the rules have become stricter.
+                if old is None or not is_reduced(definition, old.definition):
+                    check_tasks(definition, spec)
             revision = specs.revision_of(specs.base_spec(definition, roles.implicit))
             names.require_free(definition.id, roles.of(definition), set_claims(definition))
             _check_dependencies(definition, known)

@@ -13,6 +13,7 @@ from schedulers.services.definitions.app_reader import read_app
 from schedulers.services.definitions.common import Amount, Count, Part, Seconds
 from schedulers.services.definitions.decoding import Json, convert, fields_of
 from schedulers.services.definitions.documents import STATEFUL_FIELDS
+from schedulers.services.definitions.short_names import expand_app
 from schedulers.services.errors import Invalid, located
 from schedulers.services.translation.labels import PREFIX
 
@@ -87,7 +88,7 @@ def _read_set(fields: Json) -> SetDefinition:
             raise Invalid(f"/{name}", f"a stateful set does not have this field: {remedy}")
     if "members" in fields:
         raise Invalid("/members", "unknown field; instances is the number of members")
-    whole = convert(fields, SetDefinition)
+    whole = convert(expand_app(fields), SetDefinition)
     app = read_app({name: value for name, value in fields.items() if name not in STATEFUL_FIELDS})
     definition = replace(whole, **asdict(replace(app, require_ports=True)))
     check_size(definition)

@@ -8,12 +8,12 @@ from msgspec.structs import replace
 from protocol.messages.values import Constraint
 from schedulers.sdk import Instances, InstanceSpec
 from schedulers.sdk.specs import digest_of
-from schedulers.sdk.validation import checked_spec
-from schedulers.services.errors import Invalid, located
+from schedulers.services.errors import located
 from schedulers.services.roles import Roles
 from schedulers.services.stateful.definition import Command, SetDefinition
 from schedulers.services.stateful.records import Address
 from schedulers.services.translation.app import translate_app
+from schedulers.services.translation.launch_rules import check_spec
 from schedulers.services.translation.task_parts import nanoseconds
 
 PLACEHOLDER_COMMAND = "exec sleep 2147483647"
@@ -27,10 +27,10 @@ def base_spec(definition: SetDefinition, implicit_role: str) -> InstanceSpec:
 def check_specs(definition: SetDefinition, implicit_role: str) -> InstanceSpec:
     """Return the base spec if the SDK accepts it and every command's spec. Raises: Invalid."""
     spec = base_spec(definition, implicit_role)
-    _check(spec)
+    check_spec(spec)
     for index, command in enumerate(definition.commands):
         with located(f"/commands({index})"):
-            _check(command_spec(definition, implicit_role, command, (), "any"))
+            check_spec(command_spec(definition, implicit_role, command, (), "any"))
     return spec
 
 
@@ -113,10 +113,3 @@ def declare(instances: Instances, roles: Roles, name: str, spec: InstanceSpec, g
     old = instances.get(name)
     running = instances.spec_of(old.spec_id) if old and old.goal != "remove" else None
     instances.declare_all([name], roles.for_sdk(spec, running), group, allows_any_role=True)
-
-
-def _check(spec: InstanceSpec) -> None:
-    try:
-        checked_spec(spec, None)
-    except ValueError as error:
-        raise Invalid("", str(error)) from None

@@ -11,7 +11,12 @@ from schedulers.services.errors import Invalid, located
 from schedulers.services.translation import scheduling, task_parts
 from schedulers.services.translation.blueprint import Blueprint, PublishedPort
 from schedulers.services.translation.labels import check_labels, read_extensions
-from schedulers.services.translation.process import Process, add_persistent, check_sandbox_path
+from schedulers.services.translation.process import (
+    Process,
+    add_persistent,
+    check_sandbox_path,
+    with_shared_fields,
+)
 from schedulers.services.translation.task_parts import nanoseconds, refuse
 
 _PORT_NAME = re.compile(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
@@ -23,19 +28,19 @@ def translate_app(app: App, implicit_role: str) -> Blueprint:
     extensions, has_volumes = read_extensions(app.labels), app.has_volumes
     is_bridged = scheduling.is_bridged(app.networks)
     docker = app.container.docker if app.container else None
-    process = Process(app.secrets, docker.image if docker else "")
+    uses_entrypoint = docker is not None and not app.cmd
+    process = Process(app.secrets, docker.image if docker else "", uses_entrypoint=uses_entrypoint)
     process.add_environment(app.env, "/env")
     volumes = _volumes(app, process)
     ports, published = _ports(app)
     checks = _checks(app, process, ports)
     if app.cmd and app.args:
         raise Invalid("/args", "set either cmd or args, not both")
-    uses_entrypoint = docker is not None and not app.cmd
     if app.cmd:
         command = process.shell_command(app.cmd, "/cmd")
     else:
         path = "/args" if app.args else "/cmd"
-        command = process.plain_command(app.args or (), path, uses_entrypoint=uses_entrypoint)
+        command = process.plain_command(app.args or (), path)
     task = TaskDescription(
         name=app.id,
         command=command,
@@ -48,16 +53,13 @@ def translate_app(app: App, implicit_role: str) -> Blueprint:
         discovery=task_parts.discovery_of(app.id),
         checks=checks,
         container=process.container(
-            "/container/docker/image",
-            uses_entrypoint=uses_entrypoint,
-            is_bridged=is_bridged,
-            has_terminal=bool(app.tty),
+            "/container/docker/image", is_bridged=is_bridged, has_terminal=bool(app.tty)
         ),
     )
     constraints, rules = scheduling.translate_constraints(app.constraints, "/constraints")
     accepted = app.accepted_resource_roles or ()
     spec = InstanceSpec(
-        (task,),
+        (with_shared_fields(task, app),),
         ports=tuple(ports),
         volumes=volumes,
         constraints=constraints,

@@ -11,7 +11,7 @@ from schedulers.services.errors import Invalid, located
 from schedulers.services.translation import scheduling, task_parts
 from schedulers.services.translation.blueprint import Blueprint, PublishedPort
 from schedulers.services.translation.labels import check_labels, read_extensions
-from schedulers.services.translation.process import Process, add_persistent
+from schedulers.services.translation.process import Process, add_persistent, with_shared_fields
 from schedulers.services.translation.task_parts import refuse
 
 SHARED = "group"  # the directory that the tasks of a group share
@@ -35,7 +35,8 @@ def translate_pod(pod: Pod, implicit_role: str) -> Blueprint:
     is_bridged = scheduling.is_bridged(pod.networks)
     volumes, ports, tasks = _persistent_volumes(pod), _Ports(), []
     for index, container in enumerate(pod.containers):
-        process = Process(pod.secrets, container.image.id if container.image else "")
+        image = container.image.id if container.image else ""
+        process = Process(pod.secrets, image, uses_entrypoint=_uses_entrypoint(container))
         process.add_environment(pod.environment, "/environment")
         with located(f"/containers({index})"):
             _add_endpoints(container, index, ports, is_bridged=is_bridged)
@@ -110,16 +111,14 @@ def _task(
     process.add_environment(container.environment, "/environment")
     _mount_volumes(pod, container, process)
     given = container.exec.command if container.exec else Command()
-    is_overridden = bool(given.shell or (container.exec and container.exec.override_entrypoint))
-    uses_entrypoint = image is not None and not is_overridden
     checks: tuple[Check, ...] = ()
     if container.health_check is not None:
         with located("/healthCheck"):
             checks = (_health_check(container.health_check, index, process, ports),)
     grace_s = container.lifecycle.kill_grace_period_seconds if container.lifecycle else None
-    return TaskDescription(
+    task = TaskDescription(
         name=f"{pod.id}:{container.name}",
-        command=_command(given, process, uses_entrypoint=uses_entrypoint),
+        command=_command(given, process),
         resources=task_parts.translate_resources(container.resources, "/resources"),
         limits=task_parts.translate_limits(container.resource_limits, container.resources),
         environment=process.environment,
@@ -129,24 +128,24 @@ def _task(
         discovery=task_parts.discovery_of(pod.id),
         checks=checks,
         container=process.container(
-            "/image/id",
-            uses_entrypoint=uses_entrypoint,
-            is_bridged=is_bridged,
-            has_terminal=bool(container.tty),
+            "/image/id", is_bridged=is_bridged, has_terminal=bool(container.tty)
         ),
     )
+    return with_shared_fields(task, pod, container)
 
 
-def _command(
-    command: Command, process: Process, *, uses_entrypoint: bool = False, is_check: bool = False
-) -> tuple[str, ...]:
+def _uses_entrypoint(container: Container) -> bool:
+    given = container.exec
+    is_overridden = given is not None and bool(given.command.shell or given.override_entrypoint)
+    return container.image is not None and not is_overridden
+
+
+def _command(command: Command, process: Process, *, is_check: bool = False) -> tuple[str, ...]:
     if command.shell and command.argv:
         raise Invalid("/exec/command", "set either shell or argv, not both")
     if command.shell:
         return process.shell_command(command.shell, "/exec/command/shell", is_check=is_check)
-    return process.plain_command(
-        command.argv or (), "/exec/command", uses_entrypoint=uses_entrypoint, is_check=is_check
-    )
+    return process.plain_command(command.argv or (), "/exec/command", is_check=is_check)
 
 
 def _mount_volumes(pod: Pod, container: Container, process: Process) -> None:

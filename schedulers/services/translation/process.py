@@ -1,14 +1,17 @@
 """Build a task's command, environment and container from secrets, volumes and an image.
 
-The agent provides secrets as files and mounts volumes inside the sandbox. Where a definition wants
-a secret in a variable, or a file at another path, a short shell script arranges that and then runs
-the command.
+A short shell script creates the links to volumes, and reads the secrets of Marathon's `secrets` map
+into variables. It is part of the spec, so replacing it would restart running services. The agent
+itself provides the secrets that a script cannot, such as those of an image's entry point.
 """
 
+import dataclasses
 import posixpath
 import re
 import shlex
 from collections.abc import Mapping, Sequence
+
+import msgspec
 
 from protocol.messages import values
 from protocol.model.container_validation import (
@@ -17,9 +20,13 @@ from protocol.model.container_validation import (
     validate_mount_paths,
 )
 from protocol.model.ids import check_id
+from protocol.model.task_files import check_secret_name
 from protocol.model.task_permissions import validate_isolation
+from schedulers.field_error import FieldError
 from schedulers.sdk import VolumeSpec
-from schedulers.services.definitions.common import Environment, Persistent, Secret
+from schedulers.sdk.task_fields import SecretValue
+from schedulers.sdk.template import add_fields
+from schedulers.services.definitions.common import Environment, Persistent, Secret, TaskPart
 from schedulers.services.errors import Invalid
 from schedulers.services.translation.task_parts import MIB, refuse
 
@@ -33,8 +40,10 @@ _SHELL_NAME = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
 class Process:
     """Collects the settings of one task. Each method takes its field's path and raises Invalid."""
 
-    def __init__(self, secrets: Mapping[str, Secret], image: str) -> None:
-        self._secrets, self._image = secrets, image
+    def __init__(self, secrets: Mapping[str, Secret], image: str, *, uses_entrypoint: bool) -> None:
+        self._secrets, self._image, self._uses_entrypoint = secrets, image, uses_entrypoint
+        self._secret_variables: dict[str, values.SecretVariable] = {}
+        self._files: list[values.TaskFile] = []
         self._variables: dict[str, str] = {}
         self._exports: dict[str, str] = {}  # shell commands by the variable that they set
         self._links: list[str] = []  # shell commands
@@ -52,12 +61,9 @@ class Process:
         for name, value in environment.items():
             place = f"{path}/{name[:80]}"
             self._exports.pop(name, None)
-            if isinstance(value, dict) and set(value) == {"secret"} and _SHELL_NAME.fullmatch(name):
-                file = self._secret_file(value["secret"], place)
-                self._exports[name] = f'{name}="$(cat {SANDBOX}/{file})" || exit; export {name}'
-                self._script_path = self._script_path or place
-            elif not isinstance(value, str):
-                raise Invalid(place, 'expected a string in quotes, or {"secret": NAME}')
+            self._secret_variables.pop(name, None)
+            if not isinstance(value, str):
+                self._add_secret_variable(name, value, place)
             elif not name or "=" in name or "\0" in name + value:
                 raise Invalid(place, "a name cannot be empty or contain =, and NUL is not allowed")
             else:
@@ -66,8 +72,15 @@ class Process:
             raise Invalid(path, f"at most {ITEMS_MAX} variables are allowed")
 
     def mount_secret(self, name: str, target: str, path: str) -> None:
-        """Make a secret appear as the file `target` in the sandbox."""
-        self.link(self._secret_file(name, path), target, path)
+        """Make a secret appear as the file `target`. A relative path is in the sandbox."""
+        source = self._source(name, path)
+        file = f"{SECRETS}/{source}"
+        if file == target or not (self._uses_entrypoint or target.startswith("/")):
+            self.link(file, target, path)
+            return
+        self._files.append(values.TaskFile(target, secret=source))
+        if error := validate_container(values.Container(files=tuple(self._files))):
+            raise Invalid(path, error)
 
     def mount_host_path(self, source: str, target: str, path: str, *, is_read_only: bool) -> None:
         """Mount a path of the agent, which the agent must permit."""
@@ -115,14 +128,10 @@ class Process:
         return (*SHELL, "\n".join([*lines, text]))
 
     def plain_command(
-        self,
-        arguments: Sequence[str],
-        path: str,
-        *,
-        uses_entrypoint: bool = False,
-        is_check: bool = False,
+        self, arguments: Sequence[str], path: str, *, is_check: bool = False
     ) -> tuple[str, ...]:
         """Return the arguments that run a program, or that follow the image's entry point."""
+        uses_entrypoint = self._uses_entrypoint and not is_check
         if len(arguments) > ITEMS_MAX or any("\0" in each for each in arguments):
             raise Invalid(path, f"at most {ITEMS_MAX} arguments without NUL are allowed")
         if not uses_entrypoint and not any(arguments[:1]):
@@ -131,7 +140,7 @@ class Process:
         if lines and uses_entrypoint:
             reason = (
                 "this needs a shell command, since the image's entry point cannot be wrapped; "
-                f"set one, or read secrets from $QUORATE_SANDBOX/{SECRETS}/SOURCE"
+                "set one, or use an absolute path"
             )
             raise Invalid(self._script_path, reason)
         return (
@@ -141,10 +150,10 @@ class Process:
         )
 
     def container(
-        self, image_path: str, *, uses_entrypoint: bool, is_bridged: bool, has_terminal: bool
+        self, image_path: str, *, is_bridged: bool, has_terminal: bool
     ) -> values.Container:
         """Return the task's container."""
-        image = values.Image(self._image, bool(self._image) and not uses_entrypoint)
+        image = values.Image(self._image, bool(self._image) and not self._uses_entrypoint)
         secrets = tuple(sorted(self._sources))
         for path, part in (
             (image_path, values.Container(image=image)),
@@ -157,21 +166,53 @@ class Process:
             image=image,
             isolation=values.Isolation(host_paths=tuple(self._host_paths)),
             secrets=secrets,
+            secret_variables=tuple(each for _, each in sorted(self._secret_variables.items())),
+            files=tuple(self._files),
             console=values.Console(has_terminal=has_terminal),
         )
 
     def _script(self, *, is_check: bool) -> list[str]:
         return [*sorted(self._exports.values()), *(() if is_check else self._links)]
 
-    def _secret_file(self, name: object, path: str) -> str:
-        if not isinstance(name, str) or name not in self._secrets:
-            raise Invalid(path, f"the secret {str(name)[:80]!r} is not defined in secrets")
+    def _add_secret_variable(self, name: str, value: object, path: str) -> None:
+        """Add `{secret: NAME}`. NAME is a key of Marathon's map, if the definition has one."""
+        try:
+            reference = msgspec.convert(value, SecretValue)
+        except msgspec.ValidationError:
+            raise Invalid(path, 'expected a string in quotes, or {"secret": NAME}') from None
+        source, version = reference.secret, reference.secret_version
+        if self._secrets:
+            source = self._source(source, path)
+            if _SHELL_NAME.fullmatch(name) and not (self._uses_entrypoint or version):
+                file = f"{SANDBOX}/{SECRETS}/{source}"
+                self._exports[name] = f'{name}="$(cat {file})" || exit; export {name}'
+                return
+        self._variables.pop(name, None)
+        variable = self._secret_variables[name] = values.SecretVariable(name, source, version)
+        if error := validate_container(values.Container(secret_variables=(variable,))):
+            raise Invalid(path, error)
+
+    def _source(self, name: str, path: str) -> str:
+        """Return the secret that a key of Marathon's map stands for, and give the task its file."""
+        if name not in self._secrets:
+            raise Invalid(path, f"the secret {name[:80]!r} is not defined in secrets")
         source = self._secrets[name].source.removeprefix("/")
-        if error := check_id(source):
-            reason = f"expected the name of a file in the agents' secrets_dir: {error}"
+        if error := check_secret_name(source):
+            reason = f"expected the name of a secret: {error}"
             raise Invalid(f"/secrets/{name[:80]}/source", reason)
         self._sources[source] = None
-        return f"{SECRETS}/{source}"
+        return source
+
+
+def with_shared_fields(task: values.TaskDescription, *parts: TaskPart) -> values.TaskDescription:
+    """Return the task with the secrets, files, host paths and devices of these parts."""
+    try:
+        for part in parts:
+            task = add_fields(task, part.task_fields)
+    except FieldError as error:
+        raise Invalid(f"/{error.field}", error.problem) from None
+    secrets = tuple(dict.fromkeys(task.container.secrets))  # Several fields can name one secret.
+    return dataclasses.replace(task, container=dataclasses.replace(task.container, secrets=secrets))
 
 
 def check_sandbox_path(target: str, path: str) -> None:

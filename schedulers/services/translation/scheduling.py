@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from protocol.constraints import number_of
 from protocol.messages.values import Constraint
 from protocol.model.patterns import validate_pattern
+from protocol.parsing.constraints import parse_constraints
 from schedulers.sdk import PlacementRule
 from schedulers.services.definitions.common import Network, Unreachable, UpgradeStrategy
 from schedulers.services.errors import Invalid, located
@@ -21,14 +22,25 @@ def translate_constraints(
     """Split `[field, operator, value]` lists into conditions on agents and rules over instances."""
     if len(constraints) > CONSTRAINTS_MAX:
         raise Invalid(path, f"at most {CONSTRAINTS_MAX} constraints are allowed")
-    translated = []
+    translated: list[Constraint | PlacementRule] = []
     for index, constraint in enumerate(constraints):
         with located(f"{path}({index})"):
-            translated.append(_translate(constraint))
+            is_text = len(constraint) in (1, 3) and not any(constraint[1:])
+            translated += _parse(constraint[0]) if is_text else [_translate(constraint)]
     return (
         tuple(each for each in translated if isinstance(each, Constraint)),
         tuple(each for each in translated if isinstance(each, PlacementRule)),
     )
+
+
+def _parse(text: str) -> tuple[Constraint, ...]:
+    """Parse the form that all kinds of workload share, such as `gen>=3`."""
+    if len(text) > CHARACTERS_MAX:
+        raise Invalid("", f"a constraint has at most {CHARACTERS_MAX} characters")
+    try:
+        return parse_constraints(text)
+    except ValueError as error:
+        raise Invalid("", f"{error}; or write [field, operator, value]") from None
 
 
 def _translate(constraint: Sequence[str]) -> Constraint | PlacementRule:
