@@ -15,6 +15,7 @@ from schedulers.sdk.http.misspellings import suggest_field
 
 BODY_S_MAX = 30.0
 DEPTH_MAX = 64  # nested arrays and objects
+NUMBER_MIN, NUMBER_MAX = -(2**63), 2**64 - 1  # the integers that MessagePack encodes
 _NAMED_FIELD = re.compile(r"Object (contains unknown|missing required) field `(.*)`", re.DOTALL)
 
 T = TypeVar("T")
@@ -43,47 +44,38 @@ def read_json(request: Request, kind: type[T] | Any = Any, *, status: int = 400)
     Raises: HttpError, with 400 if the body is not JSON or holds a value that cannot be stored, and
     with `status` if it has another type.
     """
-    too_deep = HttpError(400, f"the request body is nested more than {DEPTH_MAX} levels deep")
     try:
         value = msgspec.json.decode(request.state.body.removeprefix(codecs.BOM_UTF8))
     except RecursionError:
-        raise too_deep from None
+        raise _too_deep() from None
     except (msgspec.DecodeError, UnicodeError) as error:
         raise HttpError(400, f"the request body is not valid JSON: {error}") from None
-    level = [value]
-    for _ in range(DEPTH_MAX + 1):
-        if any(map(_is_out_of_range, level)):
-            text = "the number does not fit in 64 bits; pass a smaller one, or quote it as text"
-            raise HttpError(400, text, field=_find_out_of_range(value).lstrip("."))
-        containers = [each for each in level if isinstance(each, (dict, list))]
-        level = [
-            child
-            for each in containers
-            for child in (each.values() if isinstance(each, dict) else each)
-        ]
-    if containers:
-        raise too_deep
+    if path := _find_large_number([value], 0):
+        text = "the number does not fit in 64 bits; pass a smaller one, or quote it as text"
+        raise HttpError(400, text, field=path.removeprefix("[0]").lstrip("."))
     converted: T = convert(value, kind, status=status)
     return converted
 
 
-def _is_out_of_range(value: object) -> bool:
-    return isinstance(value, (int, float)) and not -(2**63) <= value < 2**64
+def _too_deep() -> HttpError:
+    return HttpError(400, f"the request body is nested more than {DEPTH_MAX} levels deep")
 
 
-def _find_out_of_range(value: object) -> str:
-    """Return the path of one of the least deeply nested numbers that are out of range."""
-    level = [("", value)]
-    while True:
-        children: list[tuple[str, object]] = []
-        for path, each in level:
-            if _is_out_of_range(each):
-                return path
-            if isinstance(each, dict):
-                children += ((f"{path}.{key[:100]}", child) for key, child in each.items())
-            elif isinstance(each, list):
-                children += ((f"{path}[{index}]", child) for index, child in enumerate(each))
-        level = children
+def _find_large_number(container: list[Any] | dict[str, Any], depth: int) -> str:
+    """Return the path of a number that no table can hold, or "". Raises: HttpError if too deep."""
+    if depth > DEPTH_MAX:
+        raise _too_deep()
+    for key, value in container.items() if isinstance(container, dict) else enumerate(container):
+        kind, inner = type(value), ""
+        if kind is int or kind is float:
+            if NUMBER_MIN <= value <= NUMBER_MAX:
+                continue
+        elif (kind is not dict and kind is not list) or not (
+            inner := _find_large_number(value, depth + 1)
+        ):
+            continue
+        return (f".{key}" if isinstance(key, str) else f"[{key}]") + inner
+    return ""
 
 
 def convert(value: Any, kind: type[T] | Any, *, status: int = 400, field: str = "") -> T:

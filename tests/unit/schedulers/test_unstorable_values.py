@@ -5,13 +5,14 @@ import itertools
 import json
 import pkgutil
 import random
+from types import SimpleNamespace
 
 import httpx
 import pytest
 from msgspec import inspect
 
 from quorate.testing import simulate
-from schedulers.sdk.http import make_app
+from schedulers.sdk.http import HttpError, make_app, read_json
 from tests.compat import releases_with
 from tests.compat.schedulers.client import Client, routes_of
 from tests.support.effort import effort
@@ -172,3 +173,14 @@ def test_extreme_value_in_any_field_is_refused_or_stored(kind):
         simulate(scenario, agents=0)
     finally:
         assert not problems, "\n".join(problems)
+
+
+def test_refusal_names_the_field_and_the_limits_are_exact():
+    def read(text):
+        return read_json(SimpleNamespace(state=SimpleNamespace(body=text.encode())))
+
+    assert read(f"[{2**64 - 1}, {-(2**63)}]") and read("[" * 64 + "]" * 64)
+    with pytest.raises(HttpError, match=r"^jobs\[1\]\.env\.SEED: the number does not fit"):
+        read(f'{{"jobs": [{{}}, {{"env": {{"SEED": {2**64}}}}}]}}')
+    with pytest.raises(HttpError, match="more than 64 levels"):
+        read("[" * 65 + "]" * 65)
