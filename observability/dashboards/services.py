@@ -3,6 +3,8 @@
 from observability.dashboards.model import Dashboard, Panel, Row, bars, graph
 
 SERIES_MAX = 20  # Grafana draws thousands of lines slowly, and they are unreadable.
+WORKLOAD = "framework, role, workload"  # A name alone does not identify a workload.
+LEGEND = "{{workload}} ({{framework}}, {{role}})"
 
 
 def _top(expression: str) -> str:
@@ -10,9 +12,9 @@ def _top(expression: str) -> str:
 
 
 def _sum(metric: str, resource: str) -> str:
-    """Return the sum over frameworks and roles, counting a deposed leader's series only once."""
+    """Return the value of each workload, counting a deposed leader's series only once."""
     series = f'quorate_workload_{metric}{{resource="{resource}"}}'
-    return f"sum by (workload) (max without (instance) ({series}))"
+    return f"sum by ({WORKLOAD}) (max without (instance) ({series}))"
 
 
 def _usage(noun: str, resource: str, unit: str) -> tuple[Panel, ...]:
@@ -24,27 +26,27 @@ def _usage(noun: str, resource: str, unit: str) -> tuple[Panel, ...]:
             f"{noun} used",
             "The workloads that use the most.",
             unit,
-            {"{{workload}}": _top(_sum("used", resource))},
+            {LEGEND: _top(_sum("used", resource))},
         ),
         bars(
             f"{noun} requested but unused",
             "`quorate capacity size` recommends better requests.",
             unit,
-            "{{workload}}",
+            LEGEND,
             _top(unused),
         ),
     )
 
 
 def _instances(state: str) -> str:
-    return f'max by (framework, workload) (quorate_service_instances{{state="{state}"}})'
+    return f'max by ({WORKLOAD}) (quorate_service_instances{{state="{state}"}})'
 
 
 def _storage(kind: str) -> str:
     return f"max by (framework, role) (quorate_scheduler_storage_{kind}_bytes)"
 
 
-def _increases(counter: str, labels: str = "workload") -> str:
+def _increases(counter: str, labels: str = WORKLOAD) -> str:
     return _top(f"round(sum by ({labels}) (increase({counter}[1h]))) > 0")
 
 
@@ -56,8 +58,8 @@ LIMITS = Row(
             "The fraction of scheduling periods in which the CPU limit stopped a workload.",
             "percentunit",
             {
-                "{{workload}}": _top(
-                    "sum by (workload) (cluster_workload:quorate_workload_throttled:ratio5m)"
+                LEGEND: _top(
+                    f"sum by ({WORKLOAD}) (cluster_workload:quorate_workload_throttled:ratio5m)"
                 )
             },
         ),
@@ -65,7 +67,7 @@ LIMITS = Row(
             "OOM kills",
             "Processes killed at their memory limit during the time range.",
             "none",
-            "{{workload}}",
+            LEGEND,
             _increases("quorate_workload_oom_kills_total"),
         ),
     ),
@@ -83,13 +85,13 @@ SERVICES = Row(
             "Missing instances",
             "Instances that are wanted but not available.",
             "none",
-            {"{{workload}}": _top(f"{_instances('wanted')} - {_instances('available')} > 0")},
+            {LEGEND: _top(f"{_instances('wanted')} - {_instances('available')} > 0")},
         ),
         bars(
             "Failed instances",
             "Failures during the time range.",
             "none",
-            "{{workload}}",
+            LEGEND,
             _increases("quorate_service_failures_total"),
         ),
     ),
@@ -107,15 +109,17 @@ JOBS = Row(
             "Runs without success",
             "Runs during the time range, by outcome.",
             "none",
-            "{{workload}} {{outcome}}",
-            _increases('quorate_cron_runs_ended_total{outcome!="succeeded"}', "workload, outcome"),
+            LEGEND + " {{outcome}}",
+            _increases(
+                'quorate_cron_runs_ended_total{outcome!="succeeded"}', f"{WORKLOAD}, outcome"
+            ),
         ),
         bars(
             "Time since the last success",
             "The jobs with the oldest successes.",
             "s",
-            "{{workload}}",
-            _top("time() - max by (workload) (quorate_cron_last_success_timestamp_seconds)"),
+            LEGEND,
+            _top(f"time() - max by ({WORKLOAD}) (quorate_cron_last_success_timestamp_seconds)"),
         ),
     ),
 )

@@ -38,7 +38,7 @@ class Monitored:
         return self.api("query", query=expression)["result"]
 
     def panels(self, dashboard, **selectors):
-        """Return the values of each panel by legend. A legend's IDs and addresses are left out."""
+        """Return the values of each panel by legend. Its IDs, addresses and owners are left out."""
         shown = {}
         for title, legend, expression in queries_of(dashboard):
             window = {"__rate_interval": "10m" if RARE.search(expression) else "20s"}
@@ -46,6 +46,9 @@ class Monitored:
             for series in self.query(interpolate(expression, **window, **selectors)):
                 labels = series["metric"]
                 text = "{{hostname}}" if legend.startswith("{{hostname}}") else legend
+                if "{{workload}}" in text:
+                    assert {"framework", "role"} <= labels.keys(), f"{title} mixes workloads"
+                    text = text.replace(" ({{framework}}, {{role}})", "")
                 name = re.sub(r"{{(\w+)}}", lambda found, known=labels: known[found[1]], text)
                 assert name not in values, f"{title} has two series named {name}"
                 values[name] = float(series["value"][1])
