@@ -145,6 +145,7 @@ PANELS = {
     "Time since the last success": {"fine": (5, 600)},
     "Leading replicas": {"services": 1, "cron": 1},
     "Running deployments": {"services": 2},
+    "Storage used": {"services web": (1e-9, 0.01)},
     "HTTP responses": {"services 201": POSITIVE, "cron 200": POSITIVE},
     # Agents
     "Agents by state": {"active": 2},
