@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from protocol.messages.values import Constraint
 from schedulers.elastic.adapters.adapter import Adapter, AdapterError, Endpoint, Node
-from schedulers.elastic.definition import read_constraints
+from schedulers.elastic.definition import Definition, read_constraints
 from schedulers.elastic.nodes import Nodes
 from schedulers.elastic.observations import Observations
 from schedulers.elastic.policy.scaling import explain_misfit
@@ -33,6 +33,11 @@ SPEC_BYTES = 4 << 10  # for the command and the variables that an adapter adds t
 DECLARING = "/declaring"  # The key of an error in declaring the instances. No node has this name.
 
 
+def member_bytes_of(definition: Definition) -> int:
+    """Return the stored bytes of a node or service instance, whose spec repeats the definition."""
+    return stored_size(definition) + SPEC_BYTES + INSTANCE_BYTES
+
+
 class Cluster:
     """Changes the stored state and the instances. `Poller` makes the calls to the adapter."""
 
@@ -48,6 +53,7 @@ class Cluster:
         self.held: Set[str] = frozenset()  # The agents on which no node may start.
         # The calls that are failing, by node. The key "" stands for the whole system.
         self.errors: dict[str, str] = {}
+        self.lacks_room = False  # The role's room in the store has held back the latest plan.
         self.head_name = f"{self.name}/head"
 
     @property
@@ -77,18 +83,31 @@ class Cluster:
 
     @property
     def member_bytes(self) -> int:
-        """The stored bytes of one node or service instance, whose spec repeats the definition."""
-        return stored_size(self.record.definition) + SPEC_BYTES + INSTANCE_BYTES
+        """The stored bytes of one node or service instance."""
+        return member_bytes_of(self.record.definition)
+
+    @property
+    def promised_bytes(self) -> int:
+        """The bytes of the nodes that `min_nodes` or a request has asked for, until they exist."""
+        return (self._count_missing() + self._count_undeclared()) * self.member_bytes
 
     def room_for_members(self) -> int:
-        """Return how many more nodes or service instances fit into the scheduler's store."""
+        """Return how many nodes may be added. Those up to `min_nodes` may use the store's reserve.
+
+        Their room was checked when the definition was accepted.
+        """
         free_bytes = self.scheduler.store.free_bytes(self.record.role)
-        return max(0, free_bytes // self.member_bytes - self._count_undeclared())
+        fitting = free_bytes // self.member_bytes - self._count_undeclared()
+        return max(fitting, self._count_missing())
 
     def require_room(self, members: int) -> None:
         """Raises: StoreFullError unless this many more nodes or service instances fit."""
         added = (members + self._count_undeclared()) * self.member_bytes if members else 0
         self.scheduler.store.require_room({self.record.role: added})
+
+    def _count_missing(self) -> int:
+        staying = sum(1 for _ in self.nodes.staying())
+        return max(0, self.record.definition.scaling.min_nodes - staying)
 
     def _count_undeclared(self) -> int:
         return sum(self.nodes.instance_of(node.name) is None for node in self.nodes.staying())

@@ -124,7 +124,9 @@ class ElasticScheduler(DeclarativeScheduler):
         cluster.targets = plan.targets | cluster.targets
         for name in plan.removed:
             cluster.drain(name)
-        for profile, size in plan.added[: cluster.room_for_members()] if plan.added else ():
+        added = plan.added[: cluster.room_for_members()] if plan.added else []
+        cluster.lacks_room = len(added) < len(plan.added)
+        for profile, size in added:
             cluster.nodes.add(profile, size)
 
     async def _claims(self, states: Sequence[ClusterState]) -> list[Claim]:

@@ -6,6 +6,7 @@ from msgspec.structs import replace
 from schedulers.elastic.api import access
 from schedulers.elastic.api.checks import check_cluster, check_node, check_server
 from schedulers.elastic.api.views import Json, view_cluster, view_definition
+from schedulers.elastic.cluster import member_bytes_of
 from schedulers.elastic.definition import Definition, Section, read_definition, require_profile
 from schedulers.elastic.records import ClusterRecord
 from schedulers.elastic.scheduler import ElasticScheduler
@@ -70,13 +71,27 @@ async def create_cluster(scheduler: ElasticScheduler, request: Request) -> Respo
     else:
         change = "unchanged" if definition == known.definition else "updated"
         record = replace(known, definition=definition, not_before=0)
-    # The spec of the head repeats most of the definition.
-    added = 2 * (stored_size(record) - stored_size(known)) + (0 if known else INSTANCE_BYTES)
-    scheduler.store.require_room({record.role: added})
+    _require_room(scheduler, record, known)
     scheduler.put(record, adapter)
     cluster = scheduler.clusters[definition.name]
     access.audit(request, "run", cluster, change)
     return json_response(view_cluster(cluster) | {"change": change}, 200 if known else 201)
+
+
+def _require_room(
+    scheduler: ElasticScheduler, record: ClusterRecord, known: ClusterRecord | None
+) -> None:
+    """Raises: StoreFullError unless the cluster fits with its head and its minimum of nodes."""
+
+    def size_of(cluster: ClusterRecord) -> int:
+        nodes_bytes = cluster.definition.scaling.min_nodes * member_bytes_of(cluster.definition)
+        # The spec of the head repeats most of the definition.
+        return 2 * stored_size(cluster) + INSTANCE_BYTES + nodes_bytes
+
+    if (added := size_of(record) - (size_of(known) if known else 0)) > 0:
+        clusters = (each for each in scheduler.clusters.values() if not each.record.is_removed)
+        added += sum(each.promised_bytes for each in clusters if each.record.role == record.role)
+    scheduler.store.require_room({record.role: added})
 
 
 def _find_changeable(

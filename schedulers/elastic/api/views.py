@@ -12,6 +12,11 @@ from schedulers.sdk import Instance
 from schedulers.sdk.http import Caller
 from schedulers.sdk.http.redaction import HIDDEN, redact
 
+NO_ROOM = (
+    "no node is added, because the scheduler's storage is full for this role; "
+    "remove clusters or nodes that are not needed"
+)
+
 Json = dict[str, Any]
 
 
@@ -22,6 +27,7 @@ def view_cluster(cluster: Cluster) -> Json:
     failure = record.failure
     reports = observed.reports
     joined = [name for name in cluster.nodes if name in reports and cluster.nodes.launch_of(name)]
+    shortage = [NO_ROOM] if cluster.lacks_room else []
     return {
         "name": cluster.name,
         "kind": record.definition.kind,
@@ -37,7 +43,7 @@ def view_cluster(cluster: Cluster) -> Json:
         "head": head and _view_instance(cluster, head),
         "services": [_view_instance(cluster, each) for each in cluster.services()],
         "nodes": [_view_node(cluster, each) for each in cluster.nodes.values()],
-        "problems": [*sorted(set(cluster.errors.values())), *cluster.misfits()],
+        "problems": [*sorted(set(cluster.errors.values())), *cluster.misfits(), *shortage],
         "failure": failure and {"taskId": failure.task_id, "message": failure.message},
     }
 

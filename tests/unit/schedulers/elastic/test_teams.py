@@ -2,6 +2,8 @@
 
 import asyncio
 
+import pytest
+
 from protocol.messages.values import TaskReason, TaskState
 from tests.unit.schedulers.elastic.harness import PROFILES, Elastic
 from tests.unit.schedulers.sdk.harness import scenario
@@ -39,12 +41,29 @@ async def test_nodes_stay_within_the_room_of_their_role(cluster, monkeypatch):
     await elastic.create(environment=LARGE)
     refusal = await elastic.http.put("/api/cluster/flexup", json={"instances": 50})
     assert (refusal.status_code, len(elastic.scheduler.clusters["pool"].nodes)) == (409, 0)
-    await elastic.create(scaling={"min_nodes": 500, "max_nodes": 500}, environment=LARGE)
+    with pytest.raises(AssertionError, match="storage is full for the role default"):
+        await elastic.create(scaling={"min_nodes": 500, "max_nodes": 500}, environment=LARGE)
+    await elastic.create(scaling={"max_nodes": 500}, environment=LARGE, one_per_agent=False)
+    elastic.system.waiting = 500
     await asyncio.sleep(10)
     assert 0 < len(elastic.scheduler.clusters["pool"].nodes) < 500
+    assert "storage is full" in (await elastic.status())["problems"][-1]
     assert elastic.scheduler.store.free_bytes("default") >= 0
     await elastic.call("DELETE", "/v1/clusters/pool")
     await cluster.until(lambda: not elastic.scheduler.clusters)
+
+
+@scenario()
+async def test_lost_node_is_replaced_although_the_room_is_full(cluster, monkeypatch):
+    monkeypatch.setattr("schedulers.sdk.room.CAPACITY_BYTES", 64 << 10)
+    elastic = await Elastic(cluster).start()
+    await elastic.create(scaling={"min_nodes": 1})
+    (node,) = await cluster.until(elastic.nodes)
+    store = elastic.scheduler.store
+    filler = store.table("filler", bytes, role_of=lambda *_: "default")
+    filler["all"] = bytes(store.free_bytes("default"))
+    node.end(TaskState.FAILED, TaskReason.AGENT_RESTARTED)
+    await cluster.until(elastic.nodes)
 
 
 @scenario()
