@@ -1,0 +1,1 @@
+"""For each kind of workload: the actions of its users, and the results that they may expect."""
