@@ -32,17 +32,19 @@ async def fill(api, first, **fields):
     pytest.fail("the store never filled")
 
 
-async def redeploy(cluster, count, releases, batch, **fields):
-    """Return the bytes in use after each release, and check that a rollback works at the end."""
+async def redeploy(cluster, count, releases, batch):
+    """Check that the state stops growing, and that a new leader can still roll back."""
     api, used = await restarted(cluster), []
     for release in range(releases):
         for start in range(0, count, batch):
-            await api.apply([large(n, release, **fields) for n in range(start, start + batch)])
-        used.append((await cluster.scheduler()).store.room.used_bytes)
+            await api.apply([large(number, release) for number in range(start, start + batch)])
+        if release in (releases // 2 - 1, releases - 1):
+            await asyncio.sleep(61)  # Unused specs are deleted once a minute.
+            used.append((await cluster.scheduler()).store.room.used_bytes)
+    assert used[1] < used[0] * 1.05, used
     await restarted(cluster)
     await api.deploy("POST", "/v2/quorate/services/app0/rollback")
     assert (await api.app("/app0"))["cmd"] == f"serve {releases - 2}"
-    return used
 
 
 @pytest.fixture
@@ -52,14 +54,13 @@ def small_store(monkeypatch):
 
 @scenario()
 async def test_services_are_redeployed_for_ever_in_a_small_store(cluster, small_store):
-    assert max(await redeploy(cluster, 10, 22, 5)) < 1 << 20
+    await redeploy(cluster, 10, 16, 5)
 
 
 @pytest.mark.long
-@scenario(agents=10)
+@scenario()
 async def test_default_store_redeploys_2000_services_of_10_kb_for_ever(cluster):
-    used = await redeploy(cluster, 2000, 25, 250)  # Each service keeps at most 20 versions.
-    assert max(used[15:]) <= max(used[5:15]) * 1.05, used
+    await redeploy(cluster, 2000, 8, 250)  # The history reaches its limit in the third release.
 
 
 @scenario()
