@@ -8,6 +8,7 @@ import msgspec
 
 from schedulers.aurora.definition import FieldError, Job
 
+DIGITS_MAX = 20  # of a port number with leading zeros; `int` fails on thousands of digits
 PORT_NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,62}")
 LATE_REFERENCE = re.compile(
     rf"mesos\.instance|mesos\.hostname|thermos\.task_id|thermos\.ports\[({PORT_NAME.pattern})\]"
@@ -44,6 +45,8 @@ def resolve_ports(job: Job) -> dict[str, str | int]:
                 raise FieldError("announce.portmap", f"{' -> '.join(chain)} is a cycle")
         target = chain[-1]
         if len(chain) > 1 and target.isdecimal():
+            if len(target) > DIGITS_MAX:
+                raise FieldError(f"announce.portmap.{name}", "a port number must be 1 to 65535")
             resolved[name] = int(target)
         else:
             resolved[name] = resolved[target] = target
