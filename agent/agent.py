@@ -56,6 +56,7 @@ from observability.diagnosis.daemons import diagnose_agent
 from protocol.errors import Broken, QuorateError
 from protocol.messages.agent import RegisterAgent
 from protocol.messages.link import LinkRole
+from protocol.model.task_files import TASK_FILES
 from protocol.model.task_permissions import ALLOWS
 from protocol.resources import Resources, parse_resources
 from protocol.support.decision import Refused
@@ -290,6 +291,7 @@ class Agent:
                 *self._containerizer.isolation,
                 self._starter.disk.name,
                 *(ALLOWS + each for each in list_permissions(config.allow, config.user)),
+                TASK_FILES,
                 *self.metrics_entries,
                 *self.gateway_entries,
             ),
@@ -346,7 +348,8 @@ class Agent:
         state, config = self._loop.state, self._config
         live = list(state.live.values())
         has_mounts = any("mnt" in each for each in self._containerizer.isolation)
-        self._starter.mounts.mode = restrict_sandboxes(self.paths, live, has_mounts=has_mounts)
+        mode = restrict_sandboxes(self.paths, live, has_mounts=has_mounts)
+        self._starter.secret_copies.mode = mode
         found: list[ContainerStarted | ContainerEnded] = []
         if live and state.boot_id != config.boot_id:
             log.warning("the host rebooted; its tasks are lost", tasks=len(live))
@@ -398,6 +401,7 @@ class Agent:
         session.rejoin = partial(self._identity.rejoin, agent_id)
         session.on_accepted = self._identity.note_accepted
         session.on_revoked = self._identity.note_revoked
+        self._starter.secret_sources.ask_masters = session.secrets.fetch
         self._session = self._effects.session = session
         return session
 

@@ -40,6 +40,7 @@ from agent.containerizer.linux.processes import (
 )
 from agent.containerizer.linux.userns import find_owner, read_first_id
 from agent.containerizer.runtime_dir import LaunchSpec, StepError, read_pid, read_spec
+from agent.containerizer.secret_storage import add_variables
 from agent.containerizer.supervisor.child_exec import confine, reset_process_state, run_command
 from agent.containerizer.supervisor.control import exit_with_failure
 
@@ -77,6 +78,7 @@ def _run_session(control: socket.socket, directory: str, oom: str) -> None:
     task = open_process(record.pid, record.start_ticks) if record else None
     if record is None or task is None:
         raise StepError("enter", "the task is not running")
+    spec = add_variables(spec)
     namespaces = find_foreign_namespaces(record.pid)
     set_subreaper()
     if spec.runtime:

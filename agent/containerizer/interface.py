@@ -51,6 +51,10 @@ class ContainerSpec:
     - `working_directory`: created if it is missing. The default is the sandbox.
     - `hidden`: host paths that the container never sees, whatever its user and mounts are.
     - `grace_s`: the task's time to exit if the host shuts down without a kill from the agent.
+    - `placed`: pairs of a file or folder of the task and the absolute path at which it is mounted
+      read-only. The mount point is created in the container only.
+    - `private`: a directory from `secret_storage.write_variables`. Its variables override those in
+      `environment`, for the task and for `enter`.
     """
 
     container: str
@@ -82,6 +86,8 @@ class ContainerSpec:
     hidden: tuple[str, ...] = ()
     agent_host: str = ""
     grace_s: float = DEFAULT_GRACE_S
+    placed: tuple[tuple[str, str], ...] = ()
+    private: str = ""
 
 
 @dataclass(frozen=True, slots=True)

@@ -90,6 +90,8 @@ class LaunchSpec(NamedTuple):
     hidden: tuple[str, ...] = ()  # Host paths to mask.
     runtime: str = ""  # The path of an OCI runtime. Empty for native isolation.
     runtime_changes: dict[str, object] | None = None  # A merge patch for config.json.
+    placed: tuple[tuple[str, str], ...] = ()  # The task's files: host path, container path.
+    private: str = ""  # The tmpfs directory with the secret variables; see `secret_storage`.
 
 
 class PidRecord(NamedTuple):

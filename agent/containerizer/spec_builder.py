@@ -47,6 +47,8 @@ def build_launch_spec(spec: ContainerSpec, chosen: Isolation, cpus: str) -> Laun
         ),
         groups=spec.groups,
         hidden=spec.hidden,
+        placed=spec.placed,
+        private=spec.private,
         runtime=chosen.runtime.program,
         runtime_changes=chosen.runtime.changes,
     )

@@ -257,13 +257,13 @@ class EffectRunner:
         sandbox = Sandbox(effect.framework_id, effect.task_id, effect.launch, path)
         ended_ns = self.loop.state.now_ns
         self._starter.executor_server.close(effect.launch)
-        images, mounts = self._starter.provisioner.images, self._starter.mounts
+        images, secrets = self._starter.provisioner.images, self._starter.secret_copies
         steps: list[Callable[[], Awaitable[None]]] = [
             partial(self._clear, mark_ended, sandbox, ended_ns),
             partial(self._containerizer.destroy, str(effect.launch)),
             partial(self._network.leave, str(effect.launch)),
             partial(self._clear, images.remove_root, effect.launch),
-            partial(self._clear, mounts.clear, effect.launch),
+            partial(self._clear, secrets.clear, effect.launch),
             partial(self._clear, self._starter.provisioner.archives.release, effect.launch),
         ]
         if effect.group and not any(map(self._is_live, effect.group)):

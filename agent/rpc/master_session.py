@@ -10,15 +10,18 @@ import structlog
 
 from agent.metrics_hooks import AgentHooks
 from agent.rpc.grant_verifier import GrantVerifier
+from agent.rpc.secret_client import SecretClient
 from protocol.codecs.agent import decode_agent_message, encode_agent_message
 from protocol.messages.agent import (
     AgentMessage,
     AgentRefused,
     AgentRegistered,
     AgentUsage,
+    FetchSecret,
     PassedNote,
     RegisterAgent,
     RevokeGrants,
+    SecretFetched,
     StatusUpdates,
     VolumeReport,
     VolumeReports,
@@ -86,6 +89,7 @@ class Session:
         self.on_accepted: Callable[[], None] = lambda: None
         self.on_revoked: Callable[[], None] = lambda: None
         self.grants = GrantVerifier(identity.name)
+        self.secrets = SecretClient(self._request_secret)
         self._joining: asyncio.Task[None] | None = None
         self._is_stopped = False
         self._agent_id = identity.name
@@ -214,6 +218,12 @@ class Session:
         self.is_host_stopping = True
         self.send_usage(replace(self._usage, is_repeat=True))
 
+    def _request_secret(self, request: FetchSecret) -> bool:
+        if not self.is_registered or self._peer is None or not self._peer.is_writable:
+            return False
+        self._peer.send(encode_agent_message(request), self._epoch)
+        return True
+
     def report_busy_ports(self, ports: Resources) -> None:
         """Report the ports that other programs hold, now and in later reports and registrations."""
         self._busy_ports = ports
@@ -248,6 +258,9 @@ class Session:
         message = decode_agent_message(payload)
         if isinstance(message, AgentRegistered):
             self._on_registered(message)
+        elif isinstance(message, SecretFetched):
+            self.secrets.received(message)
+            return
         elif isinstance(message, RevokeGrants):
             self.grants.revoke(message.principal)
             return
@@ -276,6 +289,7 @@ class Session:
             log.error("the master registered a different agent id", name=message.agent_id)
             return
         self._cancel_retry()
+        self.secrets.is_served = message.serves_secrets
         if not self.is_registered:
             log.info("registered", epoch=self._epoch)
             self._hooks.registered(self._epoch)

@@ -3,8 +3,10 @@
 import asyncio
 import errno
 import os
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import replace
+from functools import partial
+from pathlib import Path
 from typing import TypeAlias
 
 import structlog
@@ -31,6 +33,7 @@ from agent.paths import Paths, Sandbox
 from agent.tasks.amounts import amounts_for
 from agent.tasks.busy_ports import BusyPorts, PortInUse
 from agent.tasks.environment import TOKEN, environment_of
+from agent.tasks.file_placement import check_paths, place_files
 from agent.tasks.group_barrier import GroupBarrier
 from agent.tasks.mounts import Mounts
 from agent.tasks.provisioner import PendingLaunch, Provisioner
@@ -45,6 +48,8 @@ from agent.tasks.sandbox import (
     make_changes_dir,
     make_sandbox,
 )
+from agent.tasks.secret_copies import SecretCopies
+from agent.tasks.secret_sources import SecretSources
 from protocol.errors import Unavailable
 from protocol.messages.agent import Launch
 from protocol.messages.values import TaskDescription, TaskReason, TaskTotals
@@ -75,6 +80,8 @@ class TaskStarter:
         hooks: AgentHooks,
     ) -> None:
         self.find_host: Callable[[], str] = lambda: config.advertise  # The advertised host.
+        # Returns the local copy of each of a launch's files that has a digest, by the file's path.
+        self.find_stored: Callable[[PendingLaunch], Awaitable[Mapping[str, Path]]] = _find_nothing
         self.busy_ports = BusyPorts()
         self._config = config
         self._allowed = list_permissions(config.allow, config.user)
@@ -86,7 +93,9 @@ class TaskStarter:
         self._containerizer = containerizer
         self._hooks = hooks
         self.disk = DiskEnforcer(paths)
-        self.mounts = Mounts(config, paths, self.disk)
+        self.mounts = Mounts(paths, self.disk)
+        self.secret_sources = SecretSources(config)
+        self.secret_copies = SecretCopies(paths)
         self.provisioner = Provisioner(config, paths, self.disk, hooks)
 
     async def run(self, start: PendingLaunch, state: State) -> Outcome:
@@ -114,7 +123,7 @@ class TaskStarter:
         """
         self.provisioner.open()
         self.disk.open()
-        self.mounts.sweep()
+        self.secret_copies.sweep()
 
     def stop(self) -> None:
         """Stop fetching."""
@@ -164,7 +173,7 @@ class TaskStarter:
         return outcome_of(launch.launch, found)
 
     async def _prepare(self, start: PendingLaunch, state: State, sandbox: Sandbox) -> ContainerSpec:
-        """Prepare the sandbox, image, mounts and fetched files, and return the container spec.
+        """Prepare the sandbox, image, mounts, files and secrets, and return the container spec.
 
         Raises: NoSuchUser, FetchFailed, OSError, ValueError.
         """
@@ -184,6 +193,8 @@ class TaskStarter:
                 make_changes_dir(changes, launch.launch, self.disk, disk_bytes)
 
         await loop.run_in_executor(None, make_directories)
+        check_paths(description.container.files, has_mounts=has_mounts)
+        secrets = await self.secret_sources.read(start)
         spec = self._spec_of(start, state, sandbox, account, str(changes or ""))
         self.provisioner.masked.check_host_paths(spec.isolation.host_paths, spec.sandbox)
         if is_in_image:
@@ -202,7 +213,14 @@ class TaskStarter:
         if description.execution.is_executor:
             token = self.executor_server.open(launch.launch, str(sandbox.path))
             spec = replace(spec, environment=(*spec.environment, (TOKEN, token)))
-        return replace(spec, volumes=mounted.volumes, groups=mounted.groups)
+        spec = replace(spec, volumes=mounted.volumes, groups=mounted.groups)
+        if files := description.container.files:
+            stored = await self.find_stored(start)
+            spec = await loop.run_in_executor(None, place_files, spec, files, stored, owner)
+        if secrets:
+            add = partial(self.secret_copies.add_to, spec, description.container, secrets, owner)
+            spec = await loop.run_in_executor(None, add)
+        return spec
 
     async def _connect(
         self, start: PendingLaunch, state: State, spec: ContainerSpec
@@ -314,6 +332,10 @@ class TaskStarter:
         if start.is_active:
             self._hooks.launch_failed(step)
         return LaunchFailed(start.launch.launch, reason, text)
+
+
+async def _find_nothing(start: PendingLaunch) -> Mapping[str, Path]:
+    return {}
 
 
 def network_config_of(launch: Launch, state: State) -> NetworkConfig:

@@ -8,6 +8,7 @@ IMAGE_CHARACTERS_MAX = 4096
 PATH_CHARACTERS_MAX = 256
 SECRETS_MAX = 16
 SECRETS = "secrets"  # The sandbox directory that holds a task's secrets.
+SECRET_FILES = ".secrets"  # noqa: S105 - the directory into which secret files in the sandbox link
 KERNEL_DIRECTORIES = ("proc", "sys", "dev")
 
 
@@ -27,16 +28,21 @@ def validate_container(container: Container) -> str:
             return f"secret {secret[:80]!r}: {error_text}"
     if len(dict.fromkeys(container.secrets)) < len(container.secrets):
         return "a secret is listed twice"
+    for secret in container.secrets:
+        if any(other.startswith(f"{secret}/") for other in container.secrets):
+            return f"secrets/{secret} would be both a file and a directory; give one of them a path"
     return validate_secret_variables(container) or validate_files(container)
 
 
 def validate_mount_paths(description: TaskDescription) -> str:
-    """Return an error message if a volume's mount path is invalid or in use, otherwise ""."""
+    """Return an error message if the path of a volume or a file is unusable, otherwise ""."""
     taken: list[tuple[str, ...]] = [("stdout",), ("stderr",)]
     if description.group.size:
         taken.append(("group",))
     if description.container.secrets:
         taken.append((SECRETS,))
+    if any(each.secret for each in description.container.files):
+        taken.append((SECRET_FILES,))
     # The parts of an absolute path start with "", so it never overlaps a path in the sandbox.
     taken += [("", name) for name in KERNEL_DIRECTORIES]
     for each in description.container.isolation.host_paths:
@@ -56,4 +62,10 @@ def validate_mount_paths(description: TaskDescription) -> str:
             where = f"invalid {'image' if is_in_image else 'sandbox'} path {path[:80]!r}"
             return f"volume {volume[:140]!r} has the {where}: {error_text}"
         taken.append(parts)
+    for file in description.container.files:
+        parts = tuple(file.path.split("/"))
+        for other in taken:
+            if parts[: len(other)] == other or other[: len(parts)] == parts:
+                where = "/".join(other)[:80]
+                return f"file {file.path[:80]!r}, which overlaps {where!r}; choose another path"
     return ""

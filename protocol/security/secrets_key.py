@@ -50,14 +50,15 @@ class SecretsKey:
         return padded.rpartition(PADDING)[0]
 
 
-def new_key_line() -> str:
-    """Return a random key as a line of a key file."""
-    return f"{secrets.token_hex(KEY_BYTES)}\n"
+def new_key_entry() -> str:
+    """Return a random key as a line of a key file, below a comment with its id."""
+    key = secrets.token_bytes(KEY_BYTES)
+    return f"# key {SecretsKey(key).id}\n{key.hex()}\n"
 
 
 def new_key_file() -> str:
     """Return the text of a key file with one random key."""
-    return HEADER + new_key_line()
+    return HEADER + new_key_entry()
 
 
 def parse_key_file(text: str, path: str) -> dict[str, SecretsKey]:

@@ -32,6 +32,7 @@ COMMANDS = {
     "elastic": _entry("elastic.commands:app", WORK, "Run YARN, Dask and build agents on demand."),
     "spark-submit": _entry("spark:app", WORK, "Run a Spark application and wait for it."),
     "mpirun": _entry("mpi.commands:app", WORK, "Run an MPI program in the cluster."),
+    "secret": _entry("secret.commands:app", WORK, "Set, list and remove the secrets of tasks."),
     "task": _entry("task.commands:app", WORK, "List, inspect, enter and kill tasks."),
     "framework": _entry("scheduling.framework:app", WORK, "List, inspect and remove frameworks."),
     "explain": _entry("scheduling.explain:app", WORK, "Explain why a workload is waiting."),

@@ -15,11 +15,13 @@ from protocol.messages.agent import (
     AcknowledgeStatuses,
     AgentMessage,
     AgentRegistered,
+    FetchSecret,
     Kill,
     KillTasks,
     Launch,
     LaunchTasks,
     RegisterAgent,
+    SecretFetched,
     StatusAcknowledgement,
     StatusUpdates,
 )
@@ -44,6 +46,7 @@ class ScriptedMaster:
         self.peer: Peer | None = None
         self.heard: asyncio.Queue[AgentMessage] = asyncio.Queue()
         self.statuses: list[TaskStatus] = []
+        self.secrets: dict[str, bytes] | None = None  # None: the master is of an older release.
         self._server: Server | None = None
 
     async def start(self, port: int = 0) -> None:
@@ -93,7 +96,7 @@ class ScriptedMaster:
     async def registration(self) -> RegisterAgent:
         """The next registration, after it was answered."""
         message = await self.hear(RegisterAgent)
-        self.send(AgentRegistered(message.agent_id))
+        self.send(AgentRegistered(message.agent_id, serves_secrets=self.secrets is not None))
         return message
 
     async def status(self, number: int, state: TaskState) -> TaskStatus:
@@ -127,6 +130,9 @@ class ScriptedMaster:
         message = decode_agent_message(payload)
         if isinstance(message, StatusUpdates):
             self.statuses += message.statuses
+        if isinstance(message, FetchSecret) and self.secrets is not None:
+            value = self.secrets.get(message.name)
+            self.send(SecretFetched(message.launch, message.name, value or b"", value is None))
         self.heard.put_nowait(message)
 
     def leader_changed(self, peer: Peer, leader: Leader) -> None:

@@ -16,6 +16,7 @@ from agent.containerizer.linux.mounts import (
     restrict,
 )
 from agent.containerizer.linux.passwd import Account
+from agent.containerizer.secret_storage import choose_userns
 
 DIRECTORY_FLAGS = os.O_PATH | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
 
@@ -42,12 +43,15 @@ def link_binds(sandbox: str, binds: Sequence[Bind], account: Account | None) -> 
         os.close(inside)
 
 
-def open_binds(binds: Sequence[Bind], users: int) -> list[tuple[int, str]]:
+def open_binds(
+    binds: Sequence[Bind], users: int, high_ids: tuple[int, ...] = ()
+) -> list[tuple[int, str]]:
     """Return a detached mount and the path for each volume. Raises: OSError."""
     opened = []
     for source, path, is_read_only in binds:
         tree = open_tree(source)
-        restrict(tree, NO_SETUID | NO_DEVICES | (READ_ONLY if is_read_only else 0), users)
+        mapping = choose_userns(source, users, high_ids)
+        restrict(tree, NO_SETUID | NO_DEVICES | (READ_ONLY if is_read_only else 0), mapping)
         opened.append((tree, path))
     return opened
 

@@ -11,6 +11,9 @@ from agent.containerizer.linux.namespaces import check, libc
 from agent.containerizer.runtime_dir import StepError
 
 SYS_OPEN_TREE, SYS_MOVE_MOUNT, SYS_MOUNT_SETATTR = 428, 429, 442  # on all but MIPS and Alpha
+SYS_FSOPEN, SYS_FSCONFIG, SYS_FSMOUNT = 430, 431, 432
+FS_CLOEXEC, FSCONFIG_CMD_CREATE = 1, 6
+AT_SYMLINK_NOFOLLOW, AT_NO_AUTOMOUNT = 0x100, 0x800
 OPEN_TREE_CLONE, AT_RECURSIVE, AT_EMPTY_PATH, AT_FDCWD = 1, 0x8000, 0x1000, -100
 MOVE_MOUNT_F_EMPTY_PATH, MOVE_MOUNT_T_SYMLINKS, MOVE_MOUNT_T_EMPTY_PATH = 0x4, 0x10, 0x40
 READ_ONLY, NO_SETUID, NO_DEVICES, NO_EXEC, MAPPED = 1, 2, 4, 8, 0x100000  # MOUNT_ATTR_…
@@ -54,6 +57,23 @@ def open_tree(path: str, *, is_recursive: bool = False) -> int:
     """Return a detached bind mount of a path."""
     flags = OPEN_TREE_CLONE | os.O_CLOEXEC | (AT_RECURSIVE if is_recursive else 0)
     return check(libc.syscall(SYS_OPEN_TREE, AT_FDCWD, path.encode(), flags), f"open_tree {path}")
+
+
+def open_entry(directory: int, name: str) -> int:
+    """Return a recursive detached bind mount of a directory's entry, without following a link."""
+    flags = OPEN_TREE_CLONE | os.O_CLOEXEC | AT_RECURSIVE | AT_SYMLINK_NOFOLLOW | AT_NO_AUTOMOUNT
+    result = libc.syscall(SYS_OPEN_TREE, directory, os.fsencode(name), flags)
+    return check(result, f"open_tree {name}")
+
+
+def open_tmpfs() -> int:
+    """Return a new detached tmpfs for mount points and links."""
+    context = check(libc.syscall(SYS_FSOPEN, b"tmpfs", FS_CLOEXEC), "fsopen")
+    try:
+        check(libc.syscall(SYS_FSCONFIG, context, FSCONFIG_CMD_CREATE, None, None, 0), "fsconfig")
+        return check(libc.syscall(SYS_FSMOUNT, context, FS_CLOEXEC, NOSUID_NODEV), "fsmount")
+    finally:
+        os.close(context)
 
 
 def open_device(path: str) -> int:

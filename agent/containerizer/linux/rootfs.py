@@ -34,6 +34,12 @@ from agent.containerizer.linux.mounts import (
     unmount,
 )
 from agent.containerizer.linux.namespaces import CLONE_NEWNS, join_namespaces, unshare_namespaces
+from agent.containerizer.linux.placed_files import (
+    make_targets,
+    mount_placed,
+    open_placed,
+    resolve_targets,
+)
 from agent.containerizer.linux.template_namespaces import (
     NODES,
     TemplateNamespaces,
@@ -71,6 +77,7 @@ class RootMounts(NamedTuple):
     files: list[tuple[int, str]]  # /etc/hosts and /etc/resolv.conf
     paths: list[tuple[int, str]]
     devices: dict[str, os.stat_result]
+    placed: list[tuple[int, str]]  # The task's own files.
 
 
 def enter_new_root(spec: LaunchSpec, mounts: RootMounts, template: TemplateNamespaces) -> None:
@@ -107,6 +114,10 @@ def populate_root(
     for tree, path in mounts.files:
         with contextlib.suppress(StepError):  # The host has just removed the file.
             _mount_creating_target(tree, path, owner)
+    if mounts.placed:
+        placed = resolve_placed(spec, mounts, work_dir)
+        make_targets(spec, placed, owner)
+        mount_placed(placed)
     for tree, path in mounts.paths:
         _mount_creating_target(tree, path, owner)
     if not spec.layers and os.path.isdir(work_dir):
@@ -129,6 +140,12 @@ def populate_root(
             os.close(target)
     if spec.layers and not spec.changes:
         mount("none", "/", "none", MS_BIND | MS_REMOUNT | READ_ONLY | NO_SETUID)
+
+
+def resolve_placed(spec: LaunchSpec, mounts: RootMounts, work_dir: str) -> list[tuple[int, str]]:
+    """Return the task's files with their real paths in the current root. Raises: StepError."""
+    taken = (*KERNEL_MOUNT_POINTS, SANDBOX_PATH, work_dir, *find_hidden(spec))
+    return resolve_targets(spec, mounts.placed, taken)
 
 
 def find_hidden(spec: LaunchSpec) -> list[str]:
@@ -236,9 +253,12 @@ def open_root_mounts(spec: LaunchSpec, users: int, *, has_top: bool = True) -> R
         paths.append((open_named_tree(source), path))
         restrict(paths[-1][0], NOSUID_NODEV | (READ_ONLY if is_read_only else 0), users)
     devices = {path.removeprefix("/dev/"): os.stat(path) for path in spec.devices}
-    binds = open_binds(spec.binds, users)
+    binds = open_binds(spec.binds, users, spec.high_ids)
     temporary = open_temporary_dirs(spec, find_first_id(users))
-    return RootMounts(users, tops, changes, sandbox, binds, temporary, files, paths, devices)
+    placed = open_placed(spec, users)
+    return RootMounts(
+        users, tops, changes, sandbox, binds, temporary, files, paths, devices, placed
+    )
 
 
 def open_devices(granted: dict[str, os.stat_result]) -> int:

@@ -24,6 +24,7 @@ from agent.containerizer.oci.init import start_oci_init
 from agent.containerizer.oci.rootfs import stage_container
 from agent.containerizer.oci.runtime import (
     CONFIGURATION,
+    bundle_of,
     check_command,
     explain_command,
     run_runtime,
@@ -79,7 +80,7 @@ def create_container(
 def _write_configuration(spec: LaunchSpec, directory: str, staged: StagedContainer) -> None:
     with open("/proc/self/oom_score_adj", encoding="ascii") as file:
         oom = int(file.read())
-    with open(f"{directory}/{CONFIGURATION}", "w", encoding="utf-8") as file:
+    with open(f"{bundle_of(spec, directory)}/{CONFIGURATION}", "w", encoding="utf-8") as file:
         json.dump(configure(spec, staged, cgroups_path(spec), oom), file)
 
 
@@ -101,7 +102,13 @@ def _create(
     control: socket.socket, spec: LaunchSpec, directory: str, init: int, groups: str
 ) -> None:
     """Run `create`, and send the pids and the streams of the container to the supervisor."""
-    arguments = ["create", "--bundle", directory, "--pid-file", f"{directory}/{PID}"]
+    arguments = [
+        "create",
+        "--bundle",
+        bundle_of(spec, directory),
+        "--pid-file",
+        f"{directory}/{PID}",
+    ]
     terminal, descriptors = None, []
     if spec.console == TERMINAL:
         terminal = TerminalSocket(directory)

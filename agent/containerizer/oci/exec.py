@@ -9,6 +9,7 @@ from agent.containerizer.oci.cgroups import enter_port_group, hide_unused_cgroup
 from agent.containerizer.oci.rootfs import recreate_root_path
 from agent.containerizer.oci.runtime import (
     CONFIGURATION,
+    bundle_of,
     check_command,
     explain_command,
     run_runtime,
@@ -34,7 +35,7 @@ def enter_container(
     check_command(request.argv)
     enter_port_group(spec)
     hide_unused_cgroups(spec)
-    with open(f"{directory}/{CONFIGURATION}", encoding="utf-8") as file:
+    with open(f"{bundle_of(spec, directory)}/{CONFIGURATION}", encoding="utf-8") as file:
         configuration = json.load(file)
     process = configuration["process"]
     recreate_root_path(configuration["root"]["path"])
@@ -52,7 +53,7 @@ def enter_container(
 
 
 def _begin(spec: LaunchSpec, directory: str, process: dict[str, object], options: list[str]) -> int:
-    paths = [f"{directory}/{kind}-{os.getpid()}" for kind in ("process", "pid")]
+    paths = [f"{bundle_of(spec, directory)}/{kind}-{os.getpid()}" for kind in ("process", "pid")]
     with open(paths[0], "w", encoding="utf-8") as file:
         json.dump(process, file)
     command_line = ["exec", "--detach", "--process", paths[0], "--pid-file", paths[1], *options]

@@ -27,6 +27,7 @@ from agent.containerizer.linux.mounts import (
 )
 from agent.containerizer.linux.namespaces import CLONE_NEWNS, join_namespaces, unshare_namespaces
 from agent.containerizer.linux.passwd import ROOT, Account, find_account, find_image_account
+from agent.containerizer.linux.placed_files import is_own, make_targets
 from agent.containerizer.linux.privileges import needs_root
 from agent.containerizer.linux.rootfs import (
     SANDBOX_PATH,
@@ -34,6 +35,7 @@ from agent.containerizer.linux.rootfs import (
     make_directories,
     mount_overlay,
     open_root_mounts,
+    resolve_placed,
 )
 from agent.containerizer.linux.template_namespaces import TemplateNamespaces, make_node
 from agent.containerizer.linux.temporary_dirs import (
@@ -70,7 +72,7 @@ def stage_container(
     top = mounts.tops[0]
     if spec.layers:
         top, account = _mount_image(spec, mounts, template, find_first_id(users))
-    staging = _find_staging_dir((directories, os.path.realpath(spec.runtime)))
+    staging = _find_staging_dir((directories, spec.private, os.path.realpath(spec.runtime)))
     _mount_staging_tmpfs(staging)
     move_mount(open_device(os.devnull), os.devnull)  # crun chowns stdin to the container's user.
     for number, path in enumerate(spec.devices):  # A runtime cannot always create device nodes.
@@ -88,7 +90,8 @@ def stage_container(
     if not spec.layers:
         temporary.append(StagedMount(os.path.dirname(directories)))  # Hide the work directory.
     trees = [(each.tree, each.path) for each in groups]
-    trees += [*mounts.files, *mounts.paths, (mounts.sandbox, spec.sandbox)]
+    placed = _prepare_placed(spec, mounts, root, os.path.dirname(directories))
+    trees += [*mounts.files, *placed, *mounts.paths, (mounts.sandbox, spec.sandbox)]
     trees += [(tree, os.path.join(spec.sandbox, path)) for tree, path in mounts.binds]
     staged_mounts = [
         _describe_mount(_mount_on_new_path(tree, f"{staging}/{n}"), path)
@@ -98,6 +101,28 @@ def stage_container(
     if account is not None:
         account = account._replace(groups=(*account.groups, *spec.groups))
     return StagedContainer(root, (*system, *temporary, *staged_mounts), {}, account or ROOT, users)
+
+
+def _prepare_placed(
+    spec: LaunchSpec, mounts: RootMounts, root: str, work_dir: str
+) -> list[tuple[int, str]]:
+    """Return the task's files with their real paths, and add mount points to the host's view.
+
+    The runtime creates the mount points that are in the container's own file systems.
+    """
+    if not mounts.placed:
+        return []
+    home = os.open("/", os.O_PATH | os.O_CLOEXEC)
+    os.chroot(root)
+    try:
+        placed = resolve_placed(spec, mounts, work_dir)
+        in_view = [each for each in placed if not is_own(spec, each[1])]
+        make_targets(spec, in_view, find_first_id(mounts.users))
+    finally:
+        os.fchdir(home)
+        os.chroot(".")
+        os.close(home)
+    return placed
 
 
 def _repeat_sandbox(spec: LaunchSpec, staged: list[StagedMount]) -> list[StagedMount]:

@@ -33,10 +33,16 @@ UNRUNNABLE = {
 }
 
 
+def bundle_of(spec: LaunchSpec, directory: str) -> str:
+    """Return the directory for config.json and the runtime's state, which hold the environment."""
+    return spec.private or directory
+
+
 def run_runtime(spec: LaunchSpec, directory: str, *arguments: str) -> None:
     """Run a runtime command with the caller's streams. Raises: StepError with its error text."""
-    log = f"{directory}/{LOG}-{os.getpid()}"
-    options = ("--root", f"{directory}/{STATE}", "--log", log, "--log-format", "json")
+    bundle = bundle_of(spec, directory)
+    log = f"{bundle}/{LOG}-{os.getpid()}"
+    options = ("--root", f"{bundle}/{STATE}", "--log", log, "--log-format", "json")
     argv = (spec.runtime, *options, *arguments)
     pid = os.fork()  # posix_spawn would leave a signal ignored, and the task would inherit that.
     if pid == 0:

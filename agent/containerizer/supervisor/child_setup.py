@@ -55,6 +55,7 @@ from agent.containerizer.runtime_dir import (
     read_spec,
     write_pid,
 )
+from agent.containerizer.secret_storage import add_variables
 from agent.containerizer.supervisor.child_exec import (
     EXEC,
     confine,
@@ -112,7 +113,7 @@ class _ChildSetup:
     def run(self) -> NoReturn:
         prebuilt = self._prepare()
         directory, network = self._receive_directory()
-        spec = read_spec(directory)
+        spec = add_variables(read_spec(directory))
         spec = spec._replace(console=spec.console or OUTPUT)
         prebuilt = prebuilt and prebuilt.take_if_suitable(spec)
         self.step = "hostname"

@@ -24,6 +24,7 @@ from protocol.messages.values import Quantity, TaskReason, TaskState
 from protocol.model.http_endpoint import GATEWAY
 from protocol.model.metrics_endpoint import METRICS
 from protocol.model.task import HEALTH, READINESS, TERMINAL
+from protocol.model.task_files import TASK_FILES
 from protocol.resources import Resources, format_amount, format_resources
 from protocol.support.tables import Column, print_table
 from quorate.cli.output.json_views import BYTES, PLAIN, is_exited
@@ -191,7 +192,9 @@ def state_of(view: AgentView) -> str:
 
 def isolation_of(view: AgentView) -> str:
     """Return the names of an agent's isolation features, without their details."""
-    features = (part for part in view.isolation if not part.startswith((METRICS, GATEWAY)))
+    features = (
+        part for part in view.isolation if not part.startswith((METRICS, GATEWAY, TASK_FILES))
+    )
     parts = [part.partition(":")[0] for part in features]
     return " ".join(dict.fromkeys(parts)) or "none"
 

@@ -74,7 +74,7 @@ def test_secrets_are_those_of_the_role_and_on_no_disk(place: Path, user: str) ->
         assert printed.read_text() == "value of eng/web/key\nvalue of eng/token\n"
         assert os.listdir(printed.parent / "secrets") == []
         ended = await tasks.run("true", user, container=Container(secrets=("plan",)))
-        assert ended.message.endswith("no secret plan for role eng/web")
+        assert "no secret plan for role eng/web; set it with `quorate secret set" in ended.message
         (memory,) = Path(find_tmpfs()).glob(f"quorate-0/{name_tree(str(place / 'work'))}")
         await until(lambda: os.listdir(memory) == ["work_dir"])
         assert stat.S_IMODE(memory.stat().st_mode) == 0o700  # root inside may write there, too

@@ -23,6 +23,7 @@ from protocol.messages.link import LinkRole
 from protocol.messages.operator import DiagnosticCheck
 from protocol.parsing.text_files import FileError, read_toml
 from protocol.security.bootstrap import load_bootstrap
+from protocol.security.secrets_key import SecretsKeyError, load_key_file
 from protocol.support.library_logging import silence_logging
 from protocol.support.settings import ConfigError
 from quorate.cli.commands.deploy.report import Report
@@ -122,3 +123,8 @@ def _check_member_files(config: MemberConfig) -> Iterator[DiagnosticCheck]:
             yield from check_master_credentials(credentials)
     if isinstance(config, MasterConfig) and config.bootstrap:
         load_bootstrap(config.bootstrap)
+    if isinstance(config, MasterConfig) and config.secrets_key:
+        try:
+            load_key_file(config.secrets_key)
+        except SecretsKeyError as problem:
+            raise ConfigError(f"secrets_key: {problem}") from None

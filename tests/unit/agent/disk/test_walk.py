@@ -14,7 +14,7 @@ from agent.disk.volumes import make_volume, wipe_volume
 from agent.disk.walk import HELD_MAX, remove_tree, walk
 from agent.paths import Paths
 from agent.tasks.group_barrier import clear_directories
-from agent.tasks.mounts import find_tmpfs
+from agent.tasks.secret_copies import find_tmpfs
 from protocol.messages.values import Volume
 
 NOBODY = 65534

@@ -17,7 +17,7 @@ from protocol.messages import operator as wire
 from protocol.messages.agent import FetchSecret, SecretFetched
 from protocol.messages.framework import LaunchTask
 from protocol.messages.values import Container, SecretVariable, TaskFile
-from protocol.security.secrets_key import SecretsKey, SecretsKeyError, new_key_line, parse_key_file
+from protocol.security.secrets_key import SecretsKey, SecretsKeyError, new_key_entry, parse_key_file
 from quorate.testing.cluster import SECRETS_KEY
 from rlog.core.versions import needed_by
 from schedulers.secret_versions import secret_versions
@@ -115,7 +115,7 @@ async def test_rotation_keeps_values_and_versions_across_a_failover(cluster):
     admin, hosts = await cluster.connect("admin"), list(cluster._daemons)
     await admin.do(*(wire.SetSecret(0, "web", f"large-{n}", bytes(60_000)) for n in range(7)))
     await admin.do(wire.SetSecret(0, "web", "db", VALUE))
-    versions, line = await secret_versions(admin, "web"), new_key_line()
+    versions, line = await secret_versions(admin, "web"), new_key_entry()
     [new] = parse_key_file(line, "")
     assert (await admin.ask(wire.RotateSecretsKey(0, new))).reason == "NO_SECRETS_KEY"
     for host in hosts:
@@ -136,7 +136,7 @@ async def test_master_with_a_wrong_key_says_so_and_recovers_without_a_restart(cl
     admin, host = await cluster.connect("admin"), await cluster.leading_master()
     await admin.do(wire.SetSecret(0, "web", "db", VALUE))
     fetch, master = await start_task(cluster), cluster._daemons[host]
-    cluster.key_file(host).write_text(new_key_line())
+    cluster.key_file(host).write_text(new_key_entry())
     [check] = master.diagnose()
     assert check.status == "error" and "1 secret cannot be decrypted" in check.text
     assert "copy the cluster's key file" in (await fetch()).error

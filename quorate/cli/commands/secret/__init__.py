@@ -1,0 +1,1 @@
+"""`quorate secret`: the secrets of tasks, and the key that encrypts them."""
