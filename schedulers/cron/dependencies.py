@@ -7,17 +7,26 @@ from collections.abc import Mapping
 from msgspec.structs import replace
 
 from schedulers.cron.job import Job
-from schedulers.cron.validation import InvalidJob
+from schedulers.field_error import FieldError
+
+
+class ParentsError(FieldError):
+    """The parents of the job `job` do not exist or form a cycle."""
+
+    def __init__(self, problem: str, job: str) -> None:
+        super().__init__("parents", problem)
+        self.job = job
+
 
 NEVER = "R0//"
 
 
 def check_graph(changed: dict[str, Job], existing: Mapping[str, Job]) -> None:
-    """Check that all parents of the changed jobs exist and form no cycle. Raises: InvalidJob."""
+    """Check that all parents of the changed jobs exist and form no cycle. Raises: ParentsError."""
     jobs: Mapping[str, Job] = ChainMap(changed, existing)  # type: ignore[arg-type]
     for job in changed.values():
         if missing := [each for each in job.parents if each not in jobs]:
-            raise InvalidJob("parents", f"there is no job {', '.join(missing)}", job.name)
+            raise ParentsError(f"there is no job {', '.join(missing)}", job.name)
     ancestors: dict[str, tuple[str, ...]] = {}
     waiting = list(changed)
     while waiting:
@@ -30,7 +39,7 @@ def check_graph(changed: dict[str, Job], existing: Mapping[str, Job]) -> None:
         cycle = error.args[1]
         culprit = next(each for each in cycle if each in changed)
         message = f"the dependencies form a cycle: {' -> '.join(cycle)}"
-        raise InvalidJob("parents", message, culprit) from None
+        raise ParentsError(message, culprit) from None
 
 
 def without_parent(child: Job, parent: Job) -> Job:

@@ -9,13 +9,17 @@ import msgspec
 from msgspec import Meta
 
 from schedulers.cron.schedules import seconds_of
+from schedulers.sdk.task_fields import SecretValue, TaskFields
 
 MEGABYTES_MAX = 1 << 30
 PARENTS_MAX = 1000
+CONSTRAINTS_MAX = 15
 
 Name = Annotated[str, Meta(max_length=128)]
 Short = Annotated[str, Meta(max_length=256)]
 Count = Annotated[int, Meta(ge=0, le=1_000_000)]
+# The text has no `Meta`, because msgspec 0.22 crashes on one in a union with a fixed-length tuple.
+Condition = tuple[Short, Short, Short] | str
 Overlap = Literal["skip", "queue", "replace", "allow"]
 MissedRuns = Literal["skip", "last", "all"]
 
@@ -61,7 +65,7 @@ class JobContainer(Definition, frozen=True):
     force_pull_image: bool = False
 
 
-class Job(Definition, frozen=True):
+class Job(TaskFields, frozen=True):
     """A command with either a schedule or parents. docs/guide/cron.md describes the fields."""
 
     name: Name
@@ -97,8 +101,12 @@ class Job(Definition, frozen=True):
     uris: Annotated[tuple[str, ...], Meta(max_length=32)] = ()
     fetch: Annotated[tuple[Fetch, ...], Meta(max_length=32)] = ()
     container: JobContainer | None = None
-    constraints: Annotated[tuple[tuple[Short, Short, Short], ...], Meta(max_length=15)] = ()
+    constraints: Annotated[tuple[Condition, ...], Meta(max_length=CONSTRAINTS_MAX)] = ()
     data_processing_job_type: bool = False
+    gpus: Annotated[int, Meta(ge=0, le=1_000_000)] = 0
+    env: Annotated[dict[str, str | SecretValue], Meta(max_length=1000)] = msgspec.field(
+        default_factory=dict
+    )
 
     @property
     def window_s(self) -> float:

@@ -96,7 +96,7 @@ class CronScheduler(DeclarativeScheduler):
         return {*super().roles_in_use(), *+self.usage.jobs}
 
     def apply(self, jobs: Iterable[Job], now: float) -> dict[str, Change]:
-        """Create or replace valid jobs that have their roles, all or none. Raises: InvalidJob.
+        """Create or replace valid jobs that have their roles, all or none. Raises: ParentsError.
 
         `now` is the time of their validation, for which their due times are cached.
         """

@@ -4,28 +4,36 @@ import dataclasses
 
 from protocol.messages.values import (
     Constraint,
-    Container,
     HostPath,
-    Image,
-    Isolation,
     Network,
     TaskDescription,
     Uri,
     Variable,
 )
 from protocol.model.start_deadline import start_by_label
-from protocol.resources import Resources
-from schedulers.cron.job import Job
+from protocol.parsing.constraints import parse_constraints
+from schedulers.cron.job import Job, JobContainer
 from schedulers.cron.records import Run
 from schedulers.cron.schedules import format_time, seconds_of
 from schedulers.sdk import InstanceSpec
+from schedulers.sdk.template import TaskTemplate, resources_of
 
 OPERATORS = ("EQUALS", "LIKE", "UNLIKE")
-MEGABYTE = 1 << 20
 
 
 def make_spec(job: Job, arguments: tuple[str, ...] | None) -> InstanceSpec:
     """Return the part of an attempt that is the same for all runs. The job must be valid."""
+    return InstanceSpec(
+        (template_of(job, arguments).describe(),),
+        constraints=tuple(each for given in job.constraints for each in read_constraint(given)),
+        role=job.role,
+        restarts=False,
+        unreachable_s=seconds_of(job.lost_after),
+    )
+
+
+def template_of(job: Job, arguments: tuple[str, ...] | None = None) -> TaskTemplate:
+    """Return the template of a job's tasks. `arguments` replace the job's own."""
     arguments = job.arguments if arguments is None else arguments
     if not job.command.strip():
         command = arguments
@@ -33,7 +41,6 @@ def make_spec(job: Job, arguments: tuple[str, ...] | None) -> InstanceSpec:
         command = ("/bin/sh", "-c", job.command, *((job.name, *arguments) if arguments else ()))
     else:
         command = (job.command, *arguments)
-    amounts = {"cpus": job.cpus * 1000, "mem": job.mem * MEGABYTE, "disk": job.disk * MEGABYTE}
     variables = {
         "CHRONOS_JOB_NAME": job.name,
         "CHRONOS_JOB_OWNER": job.owner,
@@ -43,38 +50,23 @@ def make_spec(job: Job, arguments: tuple[str, ...] | None) -> InstanceSpec:
     } | {each.name: each.value for each in job.environment_variables}
     uris = [Uri(each, extract=True) for each in job.uris]
     uris += [Uri(each.uri, each.extract, each.executable, each.dest_path) for each in job.fetch]
-    task = TaskDescription(
+    container = job.container or JobContainer()
+    return TaskTemplate(
         name=job.name,
         command=command,
-        resources=Resources({name: round(each) for name, each in amounts.items() if round(each)}),
-        environment=tuple(Variable(name, value) for name, value in variables.items()),
-        uris=tuple(uris),
+        image=container.image,
+        ignores_entrypoint=job.shell and bool(job.command.strip()),
+        env=variables | job.env,
         user=job.run_as_user,
-        completion_ns=round(job.max_completion_time * 1e9),
-        container=make_container(job),
-    )
-    return InstanceSpec(
-        (task,),
-        constraints=tuple(_make_constraint(*each) for each in job.constraints),
-        role=job.role,
-        restarts=False,
-        unreachable_s=seconds_of(job.lost_after),
-    )
-
-
-def make_container(job: Job) -> Container:
-    """Return the container options of the job's tasks."""
-    if (container := job.container) is None:
-        return Container()
-    paths = tuple(
-        HostPath(_trim(each.host_path), _trim(each.container_path), each.mode == "RO")
-        for each in container.volumes
-    )
-    is_shell_command = bool(container.image and job.shell and job.command.strip())
-    return Container(
+        resources=resources_of(job.cpus, job.mem, job.disk, job.gpus),
+        uris=uris,
         network=Network(is_own=container.network == "BRIDGE"),
-        image=Image(container.image, ignores_entrypoint=is_shell_command),
-        isolation=Isolation(host_paths=paths),
+        host_paths=[
+            HostPath(_trim(each.host_path), _trim(each.container_path), each.mode == "RO")
+            for each in container.volumes
+        ],
+        time_limit_s=job.max_completion_time,
+        fields=job,
     )
 
 
@@ -96,7 +88,11 @@ def _trim(path: str) -> str:
     return path.rstrip("/") or path
 
 
-def _make_constraint(attribute: str, operator: str, value: str) -> Constraint:
+def read_constraint(given: tuple[str, str, str] | str) -> tuple[Constraint, ...]:
+    """Translate Chronos' list, or parse a text such as `rack=r1`. Raises: ValueError."""
+    if isinstance(given, str):
+        return parse_constraints(given)
+    attribute, operator, value = given
     if operator.upper() == "EQUALS":
-        return Constraint(attribute, (value,))
-    return Constraint(attribute, pattern=value, is_negated=operator.upper() == "UNLIKE")
+        return (Constraint(attribute, (value,)),)
+    return (Constraint(attribute, pattern=value, is_negated=operator.upper() == "UNLIKE"),)

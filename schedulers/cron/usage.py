@@ -8,15 +8,17 @@ from schedulers.sdk import Term, stored_size
 
 # The constant parts of a spec, an instance with its launch, a job's state and three runs.
 RUN_BYTES = 3000
-ITEM_BYTES = 70  # A spec's variable, URI or constraint is at most this much larger than a job's.
+ITEM_BYTES = 70  # A spec's variable, file or constraint is at most this much larger than a job's.
 JOIN_BYTES = 200  # the lineage of one parent's unmatched success
 
 
 def reserved_bytes_of(job: Job) -> int:
     """Return the room that a job needs for one run at a time, beyond its definition."""
     items = (job.environment_variables, job.uris, job.fetch, job.constraints)
+    added = (job.env, job.secrets, job.files, job.host_paths, job.devices)
+    items_bytes = ITEM_BYTES * sum(map(len, (*items, *added)))
     joined = len(job.parents) if len(job.parents) > 1 else 0
-    return RUN_BYTES + stored_size(job) + ITEM_BYTES * sum(map(len, items)) + JOIN_BYTES * joined
+    return RUN_BYTES + stored_size(job) + items_bytes + JOIN_BYTES * joined
 
 
 class Usage:

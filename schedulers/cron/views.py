@@ -10,13 +10,15 @@ import msgspec
 from schedulers.cron.job import Job
 from schedulers.cron.records import JobState, Run
 from schedulers.cron.schedules import format_time
+from schedulers.sdk.task_fields import TaskFields
 
 PERCENTILES = {"median": 50, **{f"{each}thPercentile": each for each in (75, 95, 98, 99)}}
 STATISTICS = ("mean", *PERCENTILES)
+_SHOWN_IF_SET = ("gpus", "env", *TaskFields.__struct_fields__)
 _DEFAULTS = {
     field.encode_name: field.default
     for field in msgspec.structs.fields(Job)
-    if field.default is not None
+    if field.default is not None and field.name not in _SHOWN_IF_SET
 }
 
 Json = dict[str, Any]

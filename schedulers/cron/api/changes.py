@@ -14,8 +14,8 @@ from schedulers.cron.api.queries import find_job
 from schedulers.cron.job import PARENTS_MAX, Definition, Job
 from schedulers.cron.runner import ACTIVE_MAX
 from schedulers.cron.scheduler import Change, CronScheduler
-from schedulers.cron.validation import InvalidJob
-from schedulers.sdk.http import HttpError, Request, Response, convert, json_response, read_json
+from schedulers.field_error import PROBLEMS_MAX, FieldError, details_of
+from schedulers.sdk.http import HttpError, Request, Response, json_response, read_json
 
 BATCH_MAX = 1000  # jobs in one request; they are stored without a pause for the lease's renewal
 CHILDREN_NAMED_MAX = 10
@@ -66,7 +66,12 @@ async def apply_jobs(scheduler: CronScheduler, request: Request) -> dict[str, Ch
     jobs, paths, parents, now = [], {}, 0, scheduler.now()
     for index, value in enumerate(body if is_list else [body]):
         path = f"jobs[{index}]." if is_list else ""
-        job = _parse(scheduler, value, path, now)
+        try:
+            job = _parse(scheduler, value, path, now)
+        except HttpError as error:
+            if is_list and error.field:
+                await _add_later_problems(error, body, index + 1, now)
+            raise
         if job.name in paths:
             raise HttpError(400, f"the job {job.name} is defined twice", field=f"{path}name")
         jobs.append(job)
@@ -175,16 +180,32 @@ def _remove_with_descendants(scheduler: CronScheduler, access: Access, names: li
 
 def _parse(scheduler: CronScheduler, value: Any, path: str, now: float) -> Job:
     try:
-        job: Job = convert(validation.normalize(value), Job, field=path.removesuffix("."))
-        # A job may keep a role that the scheduler no longer has.
-        old = scheduler.jobs.get(job.name)
-        keeps_role = old is not None and job.role == scheduler.role_of(old)
-        if not keeps_role:
-            scheduler.term.roles.require(job.role)
-        validation.validate(job, (job.role,) if keeps_role else scheduler.term.framework.roles, now)
-    except InvalidJob as error:
-        raise HttpError(400, error.message, field=path + error.field) from None
+        job = validation.read_job(value, now)
+    except FieldError as error:
+        details = details_of(validation.problems_of(value, now), path)
+        field, extra = (path + error.field).removesuffix("."), {"details": details}
+        raise HttpError(400, error.problem, field=field, extra=extra if details else {}) from None
+    # A job may keep a role that the scheduler no longer has.
+    old = scheduler.jobs.get(job.name)
+    if old is None or job.role != scheduler.role_of(old):
+        scheduler.term.roles.require(job.role)
+        if job.role and job.role not in (roles := scheduler.term.framework.roles):
+            problem = f"the scheduler has only the roles {', '.join(roles)}"
+            raise HttpError(400, problem, field=f"{path}role")
     return job
+
+
+async def _add_later_problems(error: HttpError, values: list[Any], start: int, now: float) -> None:
+    """Add the problems of the jobs from the index `start` on to an error's details."""
+    details = list(
+        error.extra.get("details") or details_of([FieldError(error.field, error.message)])
+    )
+    for index in range(start, len(values)):
+        if len(details) >= PROBLEMS_MAX:
+            break
+        details += details_of(validation.problems_of(values[index], now), f"jobs[{index}].")
+        await asyncio.sleep(0)
+    error.extra = {"details": details[:PROBLEMS_MAX]}
 
 
 def _store(
@@ -196,8 +217,8 @@ def _store(
     limits.require_room(scheduler, jobs)
     try:
         changes = scheduler.apply(jobs, now)
-    except InvalidJob as error:
-        raise HttpError(400, error.message, field=paths[error.job] + error.field) from None
+    except dependencies.ParentsError as error:
+        raise HttpError(400, error.problem, field=paths[error.job] + error.field) from None
     for change, verb in (("created", "create"), ("updated", "update")):
         access.audit("run", verb, [job for job in jobs if changes[job.name] == change])
     return changes

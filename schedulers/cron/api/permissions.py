@@ -7,7 +7,7 @@ from protocol.messages.operator import Permission
 from protocol.model.access import os_user_of
 from schedulers.cron.job import Job
 from schedulers.cron.scheduler import CronScheduler
-from schedulers.cron.tasks import make_container
+from schedulers.cron.tasks import template_of
 from schedulers.sdk.http import Caller, Request
 
 
@@ -51,4 +51,4 @@ class Access:
 
 
 def _os_user(job: Job) -> str:
-    return job.run_as_user and os_user_of(make_container(job), job.run_as_user)
+    return job.run_as_user and os_user_of(template_of(job).describe().container, job.run_as_user)

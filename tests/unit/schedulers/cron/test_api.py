@@ -6,7 +6,7 @@ from tests.unit.schedulers.sdk.harness import scenario
 GOOD = {"name": "a", "command": "true", "schedule": NEVER}
 BAD_VALUES = {
     "name": ["", "a b", "..", "a/b", "a\n", "é", "x" * 129, 1],
-    "command": ["", " ", "a\0", "x" * 70_000, ["a"]],
+    "command": ["", " ", "a\0", "x" * 70_000, [1], []],
     "schedule": [
         *("", "daily", "R/x/P1D", "R//", "R//P", "R//PT", "R//PT0S", "R//-P1D", "R//P0.5M"),
         *("R-1//P1D", "R//P1D/x", "R/0001-01-01T00:00Z/P1D", f"R//P{'9' * 40}D", "R//P1.2.3D"),
@@ -14,7 +14,7 @@ BAD_VALUES = {
         *("- - - - -", "² * * * *", "0 0 * * 1#9", "0 0 1W,L * 1-", f"R//P{'9' * 40}Y"),
     ],
     "scheduleTimeZone": ["Mars/Base", "../etc/passwd", "Europe", "/UTC", "a\0"],
-    "epsilon": ["60", "PT0S", "P11Y"],
+    "epsilon": ["60x", "0s", "PT0S", "P11Y"],
     "retryDelay": ["soon"],
     "lostAfter": [""],
     "retries": [-1, 1.5, 101, True],
@@ -24,13 +24,26 @@ BAD_VALUES = {
     "missedRuns": ["never"],
     "role": ["other"],
     "runAsUser": ["a\n"],
+    "user": ["a\n"],
+    "image": [" x"],
+    "env": [{"A=": ""}, {"A": {"secret": ".."}}, {"A": 1}],
+    "files": [[{"path": "../x"}]],
+    "hostPaths": [["x"], ["a:b:c:d"]],
+    "limits": [{"mem": 1}],
     "executor": ["custom"],
     "comand": ["true"],
     "arguments": [["\0"], "a"],
     "uris": [[""]],
     "fetch": [[{"uri": "x", "destPath": "../y"}], [{}]],
     "environmentVariables": [[{"name": "A=", "value": ""}], [{"name": "A"}], {"A": "b"}],
-    "constraints": [[["a", "NEAR", "b"]], [["a", "LIKE", "("]], [["a"]], [["", "EQUALS", "b"]]],
+    "constraints": [
+        ["a"],
+        ["a=" + "b" * 300],
+        [["a", "NEAR", "b"]],
+        [["a", "LIKE", "("]],
+        [["a"]],
+        [["", "EQUALS", "b"]],
+    ],
     "container": [
         {"image": " x"},
         {"parameters": [{"key": "a"}]},
@@ -132,3 +145,30 @@ async def test_volume_paths_may_end_with_a_slash(cluster):
     container = {"volumes": [{"containerPath": "/var/log/", "hostPath": "/logs/"}]}
     response = await cron.http.post("/iso8601", json=GOOD | {"container": container})
     assert response.status_code == 204, response.text
+
+
+@scenario(agents=0)
+async def test_short_names_and_durations_are_stored_in_the_form_of_chronos(cluster):
+    cron = await Cron.start(cluster)
+    short = {"command": ["a", "b"], "image": "i", "user": "u", "retryDelay": "1.5m"}
+    await cron.apply(GOOD | short | {"maxCompletionTime": "2h"})
+    chronos = GOOD | {"command": "a", "arguments": ["b"], "shell": False, "runAsUser": "u"}
+    chronos |= {"container": {"image": "i"}, "retryDelay": "PT90S", "maxCompletionTime": 7200}
+    assert await cron.apply(chronos) == {"a": "unchanged"}
+    [listed] = await cron.get("/jobs")
+    assert listed.keys().isdisjoint(("env", "files", "gpus", "secrets", "hostPaths", "limits"))
+    variables = {"env": {"A": "1"}, "environmentVariables": [{"name": "A", "value": "2"}]}
+    for conflict in ({"user": "other"}, {"image": "other"}, variables):
+        response = await cron.http.post("/jobs", json=chronos | conflict)
+        assert response.status_code == 400 and "different value" in response.text
+
+
+@scenario(agents=0)
+async def test_all_problems_of_all_jobs_are_reported_at_once(cluster):
+    cron = await Cron.start(cluster)
+    first = GOOD | {"schedule": "daily", "image": " x", "overlap": "never", "hostPaths": ["x"]}
+    response = await cron.http.post("/jobs", json=[first, GOOD | {"name": "b", "cpu": 1}])
+    assert {each["path"] for each in response.json()["details"]} == {
+        *(f"/jobs(0)/{name}" for name in ("schedule", "image", "overlap", "hostPaths")),
+        "/jobs(1)/cpu",
+    }
