@@ -1,4 +1,4 @@
-"""The definition of an elastic cluster, and its validation.
+"""The definition of an elastic cluster.
 
 Definitions are stored, so a field is never renamed and a new field has a default.
 """
@@ -9,24 +9,23 @@ from operator import or_
 from typing import Annotated, Any
 
 import msgspec
+from msgspec import UNSET, UnsetType
 
 from protocol.messages.values import Constraint
 from protocol.parsing.constraints import parse_constraints
-from protocol.parsing.durations import parse_seconds
+from protocol.resources import Resources
 from schedulers.elastic.sizes import Size
-from schedulers.sdk.http import HttpError, convert
+from schedulers.sdk.http import HttpError
+from schedulers.sdk.task_fields import Limits, OptionalTaskFields, SecretValue, Texts
+from schedulers.sdk.template import resources_of
 
 NODES_MAX = 1000  # in one cluster; each is polled every second
-NAME = re.compile(r"[a-z0-9][a-z0-9_-]{0,39}")
-DURATIONS = ("starve_s", "idle_s", "drain_s", "yield_s", "join_s")
 MYRIAD_PROFILES = {
     "zero": Size(),
     "small": Size(2, 2048),
     "medium": Size(4, 4096),
     "large": Size(10, 12288),
 }
-YIELD_CHARACTERS_MAX = 250  # the names are stored in one label
-_YIELD_NAME = re.compile(r"[^,\x00-\x1f]+")
 _LIKE = re.compile(r"\s*(\S+)\s+(UNLIKE|LIKE)\s+(.+)", re.DOTALL | re.IGNORECASE)
 
 Count = Annotated[int, msgspec.Meta(ge=0, le=NODES_MAX)]
@@ -60,7 +59,7 @@ class Scaling(Section, frozen=True):
     yield_to: tuple[str, ...] = ("services",)
 
 
-class Definition(Section, frozen=True):
+class Definition(OptionalTaskFields, frozen=True):
     """One cluster. `settings` belongs to the adapter that `kind` names."""
 
     name: str
@@ -70,12 +69,21 @@ class Definition(Section, frozen=True):
     image: str = ""
     user: str = ""
     role: str = ""
-    environment: dict[str, str] = {}
+    environment: dict[str, str | SecretValue] = msgspec.field(default_factory=dict)
     constraints: tuple[str, ...] = ()
     one_per_agent: bool | None = None
-    profiles: dict[str, Profile] = {}
+    profiles: dict[str, Profile] = msgspec.field(default_factory=dict)
     scaling: Scaling = Scaling()
-    settings: dict[str, Any] = {}
+    settings: dict[str, Any] = msgspec.field(default_factory=dict)
+    secrets: Texts | UnsetType = UNSET
+    limits: Limits | UnsetType = UNSET
+    disk: Annotated[float, msgspec.Meta(ge=0, le=1 << 30)] | UnsetType = UNSET  # MiB of each node
+    gpus: Count | UnsetType = UNSET  # of each node
+
+    @property
+    def node_resources(self) -> Resources:
+        """The resources that every node has beside the CPUs and the memory of its profile."""
+        return resources_of(disk=self.disk or 0, gpus=self.gpus or 0)
 
     @property
     def sizes(self) -> dict[str, Size]:
@@ -103,30 +111,6 @@ class Definition(Section, frozen=True):
         return reduce(or_, self.sizes.values())
 
 
-def read_definition(value: Any) -> Definition:
-    """Return the definition in decoded JSON. Raises: HttpError, which names the field."""
-    definition: Definition = convert(_normalized(value), Definition)
-    scaling = definition.scaling
-    if not NAME.fullmatch(definition.name):
-        text = "use up to 40 lower-case letters, digits, - and _, starting with a letter or a digit"
-        raise HttpError(400, text, field="name")
-    for field in ("profile", "max_profile"):
-        if name := getattr(scaling, field):
-            require_profile(definition, name, f"scaling.{field}")
-    if scaling.min_nodes > scaling.max_nodes:
-        text = f"it exceeds max_nodes, which is {scaling.max_nodes}; raise that too"
-        raise HttpError(400, text, field="scaling.min_nodes")
-    names = scaling.yield_to
-    if len(",".join(names)) > YIELD_CHARACTERS_MAX or not all(map(_YIELD_NAME.fullmatch, names)):
-        text = f"list names of frameworks or roles, of {YIELD_CHARACTERS_MAX} characters in all"
-        raise HttpError(400, text, field="scaling.yield_to")
-    for name, text in definition.environment.items():
-        if not name or "=" in name or "\0" in name + text:
-            raise HttpError(400, f"{name!r} is not a valid variable", field="environment")
-    read_constraints(definition.constraints)
-    return definition
-
-
 def require_profile(definition: Definition, name: str, field: str = "profile") -> Size:
     """Return the capacity of a profile. Raises: HttpError."""
     if name not in (sizes := definition.sizes):
@@ -148,35 +132,3 @@ def read_constraints(texts: tuple[str, ...]) -> tuple[Constraint, ...]:
         except ValueError as error:
             raise HttpError(400, str(error), field=f"constraints[{index}]") from None
     return tuple(constraints)
-
-
-def _normalized(value: Any) -> Any:
-    """Accept any case in `kind`, units in durations, a text for a list, and numeric variables."""
-    if not isinstance(value, dict):
-        return value
-    value = _with_lists(value, "uris", "constraints")
-    if isinstance(value.get("kind"), str):
-        value["kind"] = value["kind"].lower()
-    if isinstance(variables := value.get("environment"), dict):
-        value["environment"] = {
-            name: str(each).lower() if isinstance(each, bool | int | float) else each
-            for name, each in variables.items()
-        }
-    if isinstance(value.get("scaling"), dict):
-        scaling = value["scaling"] = _with_lists(value["scaling"], "yield_to")
-        for name in DURATIONS:
-            try:
-                if isinstance(scaling.get(name), str):
-                    scaling[name] = parse_seconds(scaling[name])
-            except ValueError as error:
-                raise HttpError(400, str(error), field=f"scaling.{name}") from None
-    return value
-
-
-def _with_lists(section: dict[str, Any], *names: str) -> dict[str, Any]:
-    """Return a copy without empty keys, and with the named texts as lists of one item."""
-    return {
-        name: [each] if name in names and isinstance(each, str) else each
-        for name, each in section.items()
-        if each is not None
-    }

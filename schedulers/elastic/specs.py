@@ -6,31 +6,48 @@ from protocol.messages.values import (
     Check,
     CheckKind,
     Constraint,
-    Container,
-    Image,
     Label,
-    TaskDescription,
     Uri,
-    Variable,
 )
-from protocol.resources import Resources
+from protocol.resources import EMPTY
 from schedulers.elastic.adapters.adapter import Program
-from schedulers.elastic.definition import read_constraints
+from schedulers.elastic.definition import Definition, read_constraints
 from schedulers.elastic.records import ClusterRecord
 from schedulers.elastic.sizes import Size
 from schedulers.sdk import InstanceSpec, PortSpec
+from schedulers.sdk.task_fields import Limits
+from schedulers.sdk.template import TaskTemplate
 from schedulers.sdk.yielding import YIELDS_TO
 
 # A program starts slowly within a small CPU allocation, so it may also use the idle CPUs.
-CPU_LIMIT = Resources({"cpus": 4096 * 1000})  # more than any agent has
+CPUS_MAX = 4096  # more than any agent has
 CHECK_INTERVAL_NS = 500_000_000
-KILL_GRACE_NS = 15 * 10**9
+KILL_GRACE_S = 15
 VERSION = "1"  # A changed spec never restarts a running task.
 
 
-def make_container(record: ClusterRecord) -> Container:
-    """Return the container options of a cluster's tasks."""
-    return Container(image=Image(record.definition.image, ignores_entrypoint=True))
+def template_of(
+    definition: Definition, name: str, program: Program, capacity: Size | None = None
+) -> TaskTemplate:
+    """Return the template of a task. With a `capacity` it is a node."""
+    size = program.size + (capacity or Size())
+    given = definition.limits or Limits()
+    # One limit serves tasks of all sizes, and a limit cannot be below the request.
+    cpus = max(given.cpus, size.cpus) if given.cpus else CPUS_MAX
+    limits = Limits(cpus, given.mem and max(given.mem, size.mem_mib))
+    return TaskTemplate(
+        name=name,
+        command=program.command,
+        image=definition.image,
+        ignores_entrypoint=True,
+        env={**definition.environment, **program.environment},
+        user=definition.user,
+        resources=size.resources + (EMPTY if capacity is None else definition.node_resources),
+        uris=[Uri(each, extract=True) for each in definition.uris],
+        kill_grace_s=KILL_GRACE_S,
+        fields=definition.to_task_fields(definition.secrets, limits),
+        field_names={"env": "environment"},
+    )
 
 
 def make_spec(
@@ -42,18 +59,7 @@ def make_spec(
 ) -> InstanceSpec:
     """Return a spec whose task has this name. With a `capacity` it is a node, which runs once."""
     definition = record.definition
-    variables = {**definition.environment, **program.environment}
-    task = TaskDescription(
-        name=name,
-        command=program.command,
-        resources=(program.size + (capacity or Size())).resources,
-        limits=CPU_LIMIT,
-        environment=tuple(Variable(*each) for each in variables.items()),
-        uris=tuple(Uri(each, extract=True) for each in definition.uris),
-        user=definition.user,
-        kill_grace_ns=KILL_GRACE_NS,
-        container=make_container(record) if definition.image else Container(),
-    )
+    task = template_of(definition, name, program, capacity).describe()
     if capacity is not None and (names := definition.scaling.yield_to):
         task = dataclasses.replace(task, labels=(Label(YIELDS_TO, ",".join(names)),))
     if program.ready_port:

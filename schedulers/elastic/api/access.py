@@ -2,10 +2,12 @@
 
 from protocol.messages.operator import Permission
 from protocol.model.access import os_user_of
+from schedulers.elastic.adapters.adapter import Program
 from schedulers.elastic.cluster import Cluster
 from schedulers.elastic.records import ClusterRecord
 from schedulers.elastic.scheduler import ElasticScheduler
-from schedulers.elastic.specs import make_container
+from schedulers.elastic.sizes import Size
+from schedulers.elastic.specs import template_of
 from schedulers.sdk.http import Caller, HttpError, Request
 
 
@@ -39,7 +41,8 @@ def find_cluster(scheduler: ElasticScheduler, request: Request) -> Cluster:
 
 def require(request: Request, action: str, record: ClusterRecord) -> None:
     """Raises: HttpError unless the caller may perform the action on the cluster."""
-    user = os_user_of(make_container(record), record.definition.user) if action == "run" else ""
+    task = template_of(record.definition, "", Program((), Size())).describe()
+    user = os_user_of(task.container, task.user) if action == "run" else ""
     request.state.caller.require([Permission(action, record.role, user)], record.definition.name)
 
 

@@ -4,6 +4,8 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from typing import Any
 
+import msgspec
+
 from protocol.messages.values import Constraint
 from protocol.model.ranges import merge_ranges
 from protocol.resources import Resources, format_resources
@@ -39,7 +41,8 @@ def check_cluster(
         checked_spec(make_spec(record, definition.name, head), roles)
     except (AdapterError, ValueError) as error:
         raise HttpError(400, str(error)) from None
-    state = ClusterState(definition, constraints=read_constraints(definition.constraints))
+    of_head = msgspec.structs.replace(definition, disk=0, gpus=0)
+    state = ClusterState(of_head, constraints=read_constraints(definition.constraints))
     if not hosts:
         return
     if not (suitable := state.suitable(hosts, head.size)):

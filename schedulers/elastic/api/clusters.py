@@ -7,9 +7,10 @@ from schedulers.elastic.api import access
 from schedulers.elastic.api.checks import check_cluster, check_node, check_server
 from schedulers.elastic.api.views import Json, view_cluster, view_definition
 from schedulers.elastic.cluster import member_bytes_of
-from schedulers.elastic.definition import Definition, Section, read_definition, require_profile
+from schedulers.elastic.definition import Definition, Section, require_profile
 from schedulers.elastic.records import ClusterRecord
 from schedulers.elastic.scheduler import ElasticScheduler
+from schedulers.elastic.validation import read_definition
 from schedulers.sdk import stored_size
 from schedulers.sdk.http import HttpError, Request, Response, json_response, read_json
 from schedulers.sdk.room import INSTANCE_BYTES

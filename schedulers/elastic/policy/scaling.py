@@ -3,6 +3,7 @@
 from collections import Counter
 from collections.abc import Sequence, Set
 
+from protocol.resources import format_resources
 from schedulers.elastic.adapters.adapter import Pending
 from schedulers.elastic.policy.state import ClusterState, NodeState, Plan, removal_order
 from schedulers.elastic.sizes import Size
@@ -56,6 +57,9 @@ def explain_no_agent(cluster: ClusterState, size: Size, hosts: Sequence[Host] | 
     """Return why no agent can hold a node of this capacity even when it is empty, or ""."""
     if not hosts or cluster.suitable(hosts, size):
         return ""
+    extra = cluster.definition.node_resources
+    if not any(host.total.contains(extra) for host in hosts):
+        return f"no agent has {format_resources(extra)}; lower disk and gpus, or add an agent"
     if not cluster.suitable(hosts, Size()) and cluster.constraints:
         return "no agent meets the constraints; change them, or add a suitable agent"
     return (

@@ -58,6 +58,7 @@ class ClusterState:
             host
             for host in hosts
             if Size.of(host.total).contains(capacity + self.overhead)
+            and host.total.contains(self.definition.node_resources)
             and is_admitted(self.constraints, host.agent_id, host)
         ]
 

@@ -25,6 +25,13 @@ REFUSED = [
     ({"scaling": {"idle_s": "soon"}}, "scaling.idle_s: "),
     ({"scaling": {"min_nodes": 11}}, "scaling.min_nodes: it exceeds max_nodes"),
     ({"scaling": {"max_nodes": 10**9}}, "scaling.max_nodes: expected `int` <= 1000"),
+    ({"command": "dask"}, "command: `kind` determines the programs"),
+    ({"cpus": 1}, "cpus: cpus and mem define the default profile together"),
+    ({"env": {"A": "1"}, "environment": {"A": "2"}}, "env: environment is set to a different"),
+    ({"env": {"A=": "1"}}, "env: the task has an invalid variable"),
+    ({"uris": [""]}, "uris: the task has an invalid URI"),
+    ({"hostPaths": ["data"]}, "hostPaths: 'data': the path must be absolute"),
+    ({"gpus": 8}, "no agent has gpus:8"),
     ({"constraints": "rack=r9"}, "no agent meets the constraints"),
     ({"constraints": ["rack LIKE ("]}, "constraints[0]: "),
     ({"settings": {"scheduler": {"mem": 10**6}}}, "settings: the head needs"),
@@ -43,6 +50,9 @@ def test_definitions_that_cannot_run_are_refused_and_change_nothing():
             response = await elastic.http.post("/v1/clusters", json=body)
             assert response.status_code == 400, fields
             assert expected in response.json()["message"]
+        body = {"name": "Pool", "kind": "dask", "hom": "", "files": [{"path": "/proc/x"}]}
+        details = (await elastic.http.post("/v1/clusters", json=body)).json()["details"]
+        assert {each["path"] for each in details} == {"/name", "/hom", "/files"}
         assert await elastic.call("GET", "/v1/clusters") == []
 
     simulate(scenario, agents=1)

@@ -13,8 +13,8 @@ from quorate.cli.commands.frameworks import definitions
 from quorate.testing import simulate
 from schedulers.elastic.adapters.adapter import Node
 from schedulers.elastic.adapters.registry import find_adapter, make_adapter
-from schedulers.elastic.definition import read_definition
 from schedulers.elastic.sizes import Size
+from schedulers.elastic.validation import read_definition
 from tests.support.ci_servers import TOKEN, GitLab, Jenkins
 from tests.unit.schedulers.elastic.harness import Elastic, count_tasks, start_service
 

@@ -4,11 +4,11 @@ from dataclasses import replace
 
 from protocol.messages.values import Constraint
 from schedulers.elastic.adapters.adapter import NodeReport, Pending
-from schedulers.elastic.definition import read_definition
 from schedulers.elastic.policy.room import Claim, Room, make_room
 from schedulers.elastic.policy.scaling import plan_scaling
 from schedulers.elastic.policy.state import ClusterState, NodeState, Plan, removal_order
 from schedulers.elastic.sizes import Size
+from schedulers.elastic.validation import read_definition
 from schedulers.sdk.placement import Host
 
 
