@@ -4,7 +4,8 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 
 from protocol.messages.values import Constraint
-from schedulers.aurora.definition import FieldError, Job
+from schedulers.aurora.definition import Job
+from schedulers.field_error import FieldError
 from schedulers.sdk import Launch
 
 DEDICATED, LIMIT = "dedicated", "limit:"

@@ -1,29 +1,47 @@
-"""Translate the `container` field of a job."""
+"""Translate the container, the secrets and the host paths of a job."""
 
 from dataclasses import replace
 from posixpath import normpath
 
-from protocol.messages.values import Container, HostPath, Image, Isolation, Label, Variable
-from protocol.model.task_permissions import validate_isolation
-from schedulers.aurora.definition import Docker, FieldError, Job, Mesos
+from protocol.messages.values import HostPath, Label, Variable
+from schedulers.aurora.definition import Docker, Job, Mesos
+from schedulers.field_error import FieldError
+from schedulers.sdk.task_fields import File, SecretValue, TaskFields
+from schedulers.sdk.template import TaskTemplate
 
 PARAMETERS = ("env", "label", "volume")
+FIELD_NAMES = {
+    "image": "container",
+    "env": "secret_env",
+    "user": "task.user",
+    "files": "secret_files",
+    "hostPaths": "host_paths",
+}
 
 
-def make_container(job: Job) -> Container:
-    """Return the container options. A job without processes runs its image's entry point."""
-    source, has_executor = job.container, bool(job.task.processes)
-    name = source.image if isinstance(source, Docker) else ""
+def template_of(job: Job) -> TaskTemplate:
+    """Return the template of a job's tasks, without the executor and the resources.
+
+    A job without processes runs its image's entry point.
+    """
+    source = job.container
+    image = source.image if isinstance(source, Docker) else ""
     if isinstance(source, Mesos) and source.image:
-        name = f"{source.image.name}:{source.image.tag}"
+        image = f"{source.image.name}:{source.image.tag}"
     # A relative path is a link in the sandbox, which points to a mount at the host's path.
     paths = (
         each if each.path[0] == "/" else replace(each, path=each.source) for each in _mounts(job)
     )
-    return Container(
-        image=Image(name, ignores_entrypoint=has_executor and bool(name)),
-        isolation=Isolation(host_paths=tuple(dict.fromkeys(paths))),
-        has_runtime=has_executor,
+    files = tuple(File(path, secret=name) for path, name in sorted(job.secret_files.items()))
+    return TaskTemplate(
+        name=f"{job.role}.{job.environment}.{job.name}",
+        image=image,
+        ignores_entrypoint=bool(job.task.processes),
+        env={name: SecretValue(secret) for name, secret in sorted(job.secret_env.items())},
+        user=job.task.user,
+        host_paths=tuple(dict.fromkeys(paths)),
+        fields=TaskFields(secrets=job.secrets, files=files, host_paths=job.host_paths),
+        field_names=FIELD_NAMES,
     )
 
 
@@ -53,14 +71,18 @@ def check_container(job: Job) -> None:
             raise FieldError(f"{field}.name", problem)
         if not each.value.partition("=")[0]:
             raise FieldError(f"{field}.value", "the value must not be empty or start with `=`")
-    container = make_container(job)
-    if error := validate_isolation(container.isolation):
-        raise FieldError("container", error)
+        if "\0" in each.value:
+            raise FieldError(f"{field}.value", "it contains a NUL character")
+    template = replace(template_of(job), command=("any",))
+    # The container's mounts are checked alone first, so that an error names the right field.
+    names = FIELD_NAMES | {"hostPaths": "container"}
+    replace(template, fields=TaskFields(), field_names=names).build()
+    template.build()
     for path in sandbox_links(job):
         if path.partition("/")[0] in (".", "..") or not job.task.processes:
             problem = f"the relative path {path!r} needs a process, and must be inside the sandbox"
             raise FieldError("container", problem)
-    if not job.task.processes and not container.image.name:
+    if not job.task.processes and not template.image:
         raise FieldError("task.processes", "a task needs a process, unless it has an image")
 
 

@@ -19,6 +19,7 @@ from schedulers.aurora.executor.plan import (
     Task,
 )
 from schedulers.aurora.keys import INSTANCES_MAX
+from schedulers.sdk.task_fields import Texts
 
 Tier = Literal["preferred", "preemptible", "revocable"]
 Text = Annotated[str, Meta(min_length=1, max_length=256)]
@@ -184,6 +185,11 @@ class Job(Section, frozen=True):
     partition_policy: PartitionPolicy = PartitionPolicy()
     sla_policy: CountSlaPolicy | PercentageSlaPolicy | CoordinatorSlaPolicy | None = None
     container: Docker | Mesos | None = None
+    # Aurora's schema lacks the next four fields. The two maps have secrets' names as values.
+    secrets: Texts = ()
+    secret_env: dict[str, Text] = msgspec.field(default_factory=dict)
+    secret_files: dict[Text, Text] = msgspec.field(default_factory=dict)
+    host_paths: Texts = ()
 
     @property
     def key(self) -> str:
@@ -209,11 +215,3 @@ class Job(Section, frozen=True):
         """Return a short hash of `task_config`."""
         content = msgspec.json.encode(self.task_config(), order="sorted")
         return hashlib.sha256(content).hexdigest()[:12]
-
-
-class FieldError(ValueError):
-    """A field of a job is not valid. `field` is its path, such as `task.processes[0].name`."""
-
-    def __init__(self, field: str, problem: str) -> None:
-        super().__init__(f"{field}: {problem}")
-        self.field, self.problem = field, problem

@@ -64,15 +64,15 @@ def make_spec(job: Job, roles: Sequence[str]) -> InstanceSpec:
     if lifecycle is not None:
         grace_s += lifecycle.graceful_shutdown_wait_secs + lifecycle.shutdown_wait_secs
     labels = (values.Label(each.key, each.value) for each in job.metadata)
-    task = values.TaskDescription(
-        name=f"{job.role}.{job.environment}.{job.name}",
+    task = containers.template_of(job).describe()
+    task = dataclasses.replace(
+        task,
         resources=_resources(job, has_ports=bool(allocated)),
         environment=containers.docker_variables(job),
-        user=job.task.user,
         labels=(*labels, *containers.docker_labels(job)),
         priority=job.priority + REVOCABLE_PRIORITY * (tier == "revocable"),
         is_preemptible=tier != PREFERRED,
-        container=containers.make_container(job),
+        container=dataclasses.replace(task.container, has_runtime=bool(job.task.processes)),
     )
     if job.task.processes:
         task = dataclasses.replace(

@@ -6,7 +6,8 @@ from typing import Any
 
 import msgspec
 
-from schedulers.aurora.definition import FieldError, Job
+from schedulers.aurora.definition import Job
+from schedulers.field_error import FieldError
 
 DIGITS_MAX = 20  # of a port number with leading zeros; `int` fails on thousands of digits
 PORT_NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,62}")

@@ -11,9 +11,10 @@ import msgspec
 from schedulers.aurora import definition, keys, sla
 from schedulers.aurora.constraints import check_constraints
 from schedulers.aurora.containers import check_container
-from schedulers.aurora.definition import FieldError, Job
+from schedulers.aurora.definition import Job
 from schedulers.aurora.executor.plan import Task
 from schedulers.aurora.templates import PORT_NAME, resolve_ports
+from schedulers.field_error import FieldError
 from schedulers.sdk.crontab import parse_crontab
 from schedulers.sdk.http import HttpError, convert
 

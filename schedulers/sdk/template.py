@@ -95,7 +95,7 @@ class TaskTemplate:
         try:
             task = self.describe()
         except FieldError as error:
-            yield error
+            yield FieldError(self.field_names.get(error.field, error.field), error.problem)
         else:
             yield from find_problems(task, self.field_names)
 

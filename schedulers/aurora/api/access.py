@@ -8,13 +8,14 @@ from protocol.messages.operator import Permission, QuotaView
 from protocol.model.access import os_user_of
 from protocol.model.quantities import amounts_of
 from protocol.resources import format_amount
-from schedulers.aurora.definition import CoordinatorSlaPolicy, FieldError, Job
+from schedulers.aurora.definition import CoordinatorSlaPolicy, Job
 from schedulers.aurora.executor.plan import Section
 from schedulers.aurora.keys import INSTANCES_MAX
 from schedulers.aurora.preemption import is_within
 from schedulers.aurora.scheduler import AuroraScheduler
 from schedulers.aurora.sla import origin_of
 from schedulers.aurora.validation import read_job
+from schedulers.field_error import FieldError
 from schedulers.sdk import InstanceSpec, stored_size
 from schedulers.sdk.http import Caller, HttpError, Request, read_json
 from schedulers.sdk.room import INSTANCE_BYTES

@@ -11,12 +11,13 @@ from pystachio.choice import ChoiceContainer
 from pystachio.composite import Structural
 from pystachio.container import ListContainer, MapContainer
 
-from schedulers.aurora.definition import FieldError, Job
+from schedulers.aurora.definition import Job
 from schedulers.aurora.dsl import schema
 from schedulers.aurora.dsl.evaluation import ConfigError, Evaluation, Origin
 from schedulers.aurora.dsl.normalization import normalize
 from schedulers.aurora.templates import LATE_REFERENCE
 from schedulers.aurora.validation import read_job
+from schedulers.field_error import FieldError
 
 KEY_FIELDS = ("cluster", "role", "environment", "name")
 ALIASES = {"mesos.role": "{{role}}", "mesos.cluster": "{{cluster}}", "thermos.user": "{{role}}"}

@@ -2,8 +2,8 @@
 
 from typing import Any
 
-from schedulers.aurora.definition import FieldError
 from schedulers.aurora.dsl.schema import AURORA_EXECUTOR_NAME, MB
+from schedulers.field_error import FieldError
 
 HTTP_FIELDS = ("endpoint", "expected_response", "expected_response_code")
 

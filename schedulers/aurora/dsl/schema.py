@@ -174,6 +174,10 @@ MesosJob = _struct(
     partition_policy=PartitionPolicy,
     executor_config=ExecutorConfig(),
     enable_hooks=False,
+    secrets=List(String),
+    secret_env=Map(String, String),
+    secret_files=Map(String, String),
+    host_paths=List(String),
     task_links=Map(String, String),
     daemon=Boolean,  # the earliest name of `service`
 )

@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from protocol.messages.values import HostPath
-from schedulers.aurora.containers import make_container, sandbox_links
+from protocol.messages.values import HostPath, SecretVariable, TaskFile
+from schedulers.aurora.containers import sandbox_links, template_of
 from schedulers.aurora.definition import CountSlaPolicy, Docker, Job, VariableBatchUpdateStrategy
 from schedulers.aurora.dsl.evaluation import ConfigError
 from schedulers.aurora.dsl.loading import load_job
@@ -121,7 +121,17 @@ def test_a_relative_volume_becomes_a_link_in_the_sandbox(load):
     volume = "Volume(container_path='etc/app/', host_path='/etc/app', mode=Mode('RO'))"
     job = load("instances = 2", f"container = Mesos(volumes=[{volume}])").job
     assert sandbox_links(job) == {"etc/app": "/etc/app"}
-    assert make_container(job).isolation.host_paths == (HostPath("/etc/app", "/etc/app", True),)
+    assert template_of(job).host_paths == (HostPath("/etc/app", "/etc/app", True),)
+
+
+def test_a_file_can_name_secrets_and_host_paths(load):
+    added = "secrets=['ca'], secret_env={'KEY': '{{role}}/db'}, secret_files={'/etc/key': 'key'}"
+    job = load("instances = 2", f"{added}, host_paths=['/data:ro']").job
+    container = make_spec(job, ["default/preferred"]).tasks[0].container
+    assert (container.secrets, container.files) == (("ca",), (TaskFile("/etc/key", secret="key"),))
+    assert container.secret_variables == (SecretVariable("KEY", "web-team/db"),)
+    assert container.isolation.host_paths == (HostPath("/data", "/data", True),)
+    assert job.version() != load().job.version()
 
 
 FIELD = "instances = 2"
@@ -131,6 +141,8 @@ OTHER = "[main, main(name='b'{})], constraints=order({})"
 @pytest.mark.parametrize(
     ("old", "new", "expected"),
     [
+        (FIELD, "host_paths = ['data']", "13: host_paths: 'data': the path must be absolute"),
+        (FIELD, "secret_env = {'A': '..'}", "13: secret_env: secret '..'"),
         ("cmdline", "command", "3: command: Process has no such field; its fields are cmdline,"),
         ("  cmdline = 'serve',\n", "", "1: task.processes[0].cmdline: this field is required"),
         ("'serve'", "'{{flag}}'", "3: task.processes[0].cmdline: {{flag}} has no value"),
