@@ -4,6 +4,7 @@ from dataclasses import dataclass
 
 from master.core.agents.digest_check import match_digest
 from master.core.agents.duplicate_id import check_duplicate
+from master.core.agents.outdated import describe_outdated, is_outdated_for
 from master.core.agents.reregistration_check import check_fit, used_of
 from master.core.decision_builder import DecisionBuilder, Outcome, ToBeContinued
 from master.core.effects import ConfirmRegistration
@@ -366,6 +367,9 @@ def _reconcile_tasks(
         elif task.kill:
             # A launch sent on an older connection can no longer arrive, so the task never ran.
             recorder.infer(task, TaskState.KILLED, task.kill.reason, "it was never launched")
+        elif is_outdated_for(state, register.isolation, task.role, task.description.container):
+            text = describe_outdated(task.task_id, agent_id, register.version)
+            recorder.infer(task, TaskState.DROPPED, TaskReason.LAUNCH_FAILED, text)
         else:
             _restore(recorder, task)
             send_launch(builder, state, task)

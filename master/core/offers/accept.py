@@ -5,6 +5,7 @@ from dataclasses import replace
 from typing import TypeAlias
 
 from master.allocator.role_tree import is_within
+from master.core.agents.outdated import describe_outdated, is_outdated_for
 from master.core.decision_builder import DecisionBuilder, put
 from master.core.events import (
     KillRequested,
@@ -72,7 +73,6 @@ from protocol.model.description import check_description
 from protocol.model.description_size import estimate_description_bytes
 from protocol.model.ids import TaskKey, task_key
 from protocol.model.reasons import Reason
-from protocol.model.task_files import TASK_FILES
 from protocol.model.task_permissions import find_forbidden, permissions_of, validate_isolation
 from protocol.resources import Resources
 from protocol.support.decision import Refused
@@ -92,23 +92,6 @@ def check_isolation(description: TaskDescription, agent: Agent, user: str) -> Re
         text = f"task {description.task_id} requests {forbidden}, which agent {agent.id} does not"
         return Refused(Reason.NOT_PERMITTED, f"{text} allow (see the agent setting `allow`)")
     return None
-
-
-def check_release(
-    state: State, description: TaskDescription, agent: Agent, role: str
-) -> Refused | None:
-    """Refuse a task with files or secrets that an agent of an older release would not provide."""
-    if TASK_FILES in agent.isolation:
-        return None
-    container = description.container
-    is_stored = any("/" in name or state.secrets.find(role, name) for name in container.secrets)
-    if not (is_stored or container.secret_variables or container.files):
-        return None
-    text = (
-        f"task {description.task_id} has secrets or files that agent {agent.id} of version "
-        f"{agent.version} cannot provide; upgrade the agent"
-    )
-    return Refused(Reason.NOT_PERMITTED, text)
 
 
 # An operation that produces one of these events stays pending until the agent confirms it.
@@ -207,11 +190,12 @@ class Acceptance:
                 return Refused(Reason.UNKNOWN_RESERVATION, text)
         user = description.user or self._framework.user
         if self._agent and self._allowed != (description.container, user):
-            refused = check_isolation(description, self._agent, user)
-            if refused := refused or check_release(
-                self._state, description, self._agent, offer.role
-            ):
+            if refused := check_isolation(description, self._agent, user):
                 return refused
+            agent = self._agent
+            if is_outdated_for(self._state, agent.isolation, offer.role, description.container):
+                text = describe_outdated(description.task_id, agent.id, agent.version)
+                return Refused(Reason.NOT_PERMITTED, text)
             self._allowed = description.container, user
         if description.volumes and (error := self.left.mount(description)):
             text = f"task {description.task_id} cannot mount its volumes: {error}"

@@ -3,6 +3,8 @@
 import json
 import re
 
+import pytest
+
 from protocol.security.secrets_key import new_key_file
 from protocol.support.private_files import replace_private
 from tests.support.secure_cluster import add_user, quorate_as, secure_cluster
@@ -10,11 +12,12 @@ from tests.support.secure_cluster import add_user, quorate_as, secure_cluster
 VALUE = "correct horse battery staple"
 
 
+@pytest.mark.long
 def test_value_reaches_only_the_task_and_survives_a_rotation_of_the_key(tmp_path):
     key_file, source, backup = tmp_path / "keys", tmp_path / "value", tmp_path / "cluster/backup"
     replace_private(key_file, first := new_key_file())
     source.write_text(VALUE)
-    settings = [f"masters.secrets_key={key_file}"]
+    settings = [f"secrets_key={key_file}"]
     with secure_cluster(tmp_path / "cluster", settings=settings) as cluster:
         team = add_user(cluster, "web-team", "developer", "web", os_users=("*",))
 
@@ -31,7 +34,7 @@ def test_value_reaches_only_the_task_and_survives_a_rotation_of_the_key(tmp_path
         assert (view["name"], view["version"], view["key_id"]) == ("db/main", 1, key_id)
         script = f'test "$(wc -c < secrets/db/main)" = {len(VALUE)}'
         succeed("run", "--role=web/shop", "--secret=db/main", "--shell", "--", script, user=team)
-        succeed("log", "backup", str(backup))
+        succeed("log", "backup", "-o", str(backup))
         replace_private(key_file, first)
         report = cluster.quorate("doctor", "--only", "cluster")
         assert report.returncode and f"without key {key_id}" in " ".join(report.stdout.split())

@@ -32,6 +32,11 @@ SECRETS = {"db": f"{VALUE}\n".encode(), "tls/key": b"key material\n", "binary": 
 PASSWORD = (SecretVariable("PASSWORD", "db"),)
 
 
+def backends(usual, long):
+    others = [pytest.param(each, marks=pytest.mark.long) for each in long]
+    return pytest.mark.parametrize("backend", [usual, *others])
+
+
 def options_for(backend):
     allow = ("--set", "allow=user:*,path:/*")
     if backend in ("native", "process"):
@@ -55,9 +60,7 @@ async def output_of(tasks, top, script, user, container):
     return (sandbox / "stdout").read_text().splitlines()
 
 
-@pytest.mark.parametrize(
-    "backend", ["native", "runc", pytest.param("crun", marks=pytest.mark.long)]
-)
+@backends("native", long=("runc", "crun"))
 def test_files_appear_at_any_path_of_the_host_and_of_an_image(place, backend):  # noqa: F811
     root, name = make_root(place / "root"), f"quorate-test-{os.getpid()}"
     (root / "link").symlink_to("/etc")
@@ -84,6 +87,8 @@ def test_files_appear_at_any_path_of_the_host_and_of_an_image(place, backend):  
             assert (*lines[9:], last) == (f"400:{uid}", f"400:{uid}", f"644:{uid}", "/etc/passwd")
         linked = Container(image=Image(f"dir:{root}"), files=(TaskFile("/link/new", b"linked\n"),))
         assert await output_of(tasks, place, "cat /etc/new", "", linked) == ["linked"]
+        variable = Container(image=linked.image, secret_variables=PASSWORD)
+        assert await output_of(tasks, place, 'echo "$PASSWORD."', "", variable) == [f"{VALUE}."]
         covered = Container(files=files[:2])
         script_ro = f"! touch /etc/other && ! touch /other && ! touch /etc/{name}/other"
         assert await output_of(tasks, place, script_ro, "root", covered) == []
@@ -92,10 +97,7 @@ def test_files_appear_at_any_path_of_the_host_and_of_an_image(place, backend):  
     assert not any(map(os.path.exists, (f"/etc/{name}", f"/{name}", "/etc/new", root / "etc/new")))
 
 
-@pytest.mark.parametrize(
-    "backend",
-    ["native", "crun", *(pytest.param(b, marks=pytest.mark.long) for b in ("process", "runc"))],
-)
+@backends("crun", long=("native", "process", "runc"))
 def test_variable_reaches_the_task_and_its_checks_across_a_restart(place, backend):  # noqa: F811
     image = Image("" if backend == "process" else f"dir:{make_root(place / 'root')}")
     test = '[ "${#PASSWORD}" = 28 ] && [ -e restarted ]'

@@ -14,9 +14,9 @@ from master.core.secrets import changes
 from master.core.settings import Settings
 from master.core.state import State
 from protocol.messages import operator as wire
-from protocol.messages.agent import FetchSecret, SecretFetched
-from protocol.messages.framework import LaunchTask
-from protocol.messages.values import Container, SecretVariable, TaskFile
+from protocol.messages.agent import FetchSecret, LaunchTasks, SecretFetched
+from protocol.messages.framework import LaunchTask, Updates
+from protocol.messages.values import Container, SecretVariable, TaskFile, TaskState
 from protocol.security.secrets_key import SecretsKey, SecretsKeyError, new_key_entry, parse_key_file
 from quorate.testing.cluster import SECRETS_KEY
 from rlog.core.versions import needed_by
@@ -163,6 +163,21 @@ async def test_agent_of_an_older_release_gets_no_task_that_it_would_run_incomple
         assert answer.refused == "NOT_PERMITTED" and "upgrade the agent" in answer.text
     from_directory = Container(secrets=("key",))
     assert not (await scheduler.accept(LaunchTask(task("t", container=from_directory)))).refused
+
+
+@secured()
+async def test_pending_launch_is_dropped_if_its_agent_returns_with_an_older_release(cluster):
+    await cluster.join("a1")
+    agent, _ = await cluster.register("a1")
+    scheduler, _ = await cluster.subscribe("admin", "web")
+    assert not (await scheduler.accept(LaunchTask(task("t", container=USES_DB)))).refused
+    agent.peer.close()
+    await asyncio.sleep(0.1)
+    agent, _ = await cluster.register("a1", isolation=())
+    [status] = (await scheduler.take(lambda each: isinstance(each, Updates))).statuses
+    assert status.state is TaskState.DROPPED and "upgrade the agent" in status.message
+    await asyncio.sleep(20)
+    assert not any(isinstance(each, LaunchTasks) for each in agent.inbox)
 
 
 def test_new_fields_and_the_new_action_need_log_version_3():
