@@ -89,11 +89,11 @@ def _validate_task(job: Job) -> None:
         if job.env.get(each.name, each.value) != each.value:
             problem = "environmentVariables gives it a different value; remove one of the two"
             raise FieldError(f"env.{each.name}", problem)
-    for problem in replace(template_of(job), field_names=ADDED_FIELDS).problems():
+    for error in replace(template_of(job), field_names=ADDED_FIELDS).problems():
         # Two fields can fill one part of the template, so find out which one is at fault.
         basic = msgspec.structs.replace(job, arguments=(), fetch=(), env={}, host_paths=())
         replace(template_of(basic), field_names=CHRONOS_FIELDS).build()
-        raise problem
+        raise error
 
 
 def _validate_placement(job: Job) -> None:

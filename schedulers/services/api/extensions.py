@@ -6,7 +6,7 @@ from schedulers.sdk.http import HttpError, Request, Response
 from schedulers.services.api import status_json
 from schedulers.services.api.app_json import complete_json
 from schedulers.services.api.permissions import Access
-from schedulers.services.api.problems import listing_problems, validate_service
+from schedulers.services.api.problems import listing_problems, read_service
 from schedulers.services.api.requests import (
     body,
     deploy_plan,
@@ -37,7 +37,7 @@ class Scale(Part, frozen=True):
 async def apply(scheduler: ServicesScheduler, request: Request) -> Response | Json:
     """Deploy whole definitions, or with `dryRun` only report the steps and the obstacles."""
     document, is_dry = body(request), flag(request, "dryRun")
-    with listing_problems(document, validate_service):
+    with listing_problems(document, read_service):
         tree = read_documents(document)
         await scheduler.refresh_agents()
         keep_service_counts(tree, document, scheduler.catalog.services)

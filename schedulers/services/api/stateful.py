@@ -12,7 +12,7 @@ from protocol.support.text import count_of
 from schedulers.sdk.http import Caller, Request
 from schedulers.services.api.extensions import Scale
 from schedulers.services.api.permissions import STORAGE_ACTIONS
-from schedulers.services.api.problems import listing_problems, validate_set
+from schedulers.services.api.problems import listing_problems, read_set
 from schedulers.services.api.requests import body, flag, path_id
 from schedulers.services.definitions.common import Count, Part
 from schedulers.services.definitions.decoding import Json, convert_part
@@ -59,7 +59,7 @@ def get_set(scheduler: ServicesScheduler, request: Request) -> Json:
 async def apply(scheduler: ServicesScheduler, request: Request) -> Json:
     """Create or update the sets of a document, all of them or none. `dryRun` only validates."""
     document = with_member_counts(body(request), scheduler.stateful.records)
-    with listing_problems(document, validate_set):
+    with listing_problems(document, read_set):
         definitions = read_sets(document)
         await scheduler.refresh_agents()
         _define(scheduler, request, definitions)
