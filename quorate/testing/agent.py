@@ -26,6 +26,7 @@ from protocol.messages.values import (
 from protocol.model.start_deadline import explain_late_start
 from protocol.model.task import is_ended
 from protocol.model.task_files import TASK_FILES
+from protocol.model.task_permissions import ALLOWS
 from protocol.resources import Resources
 from protocol.security.handshake import LinkIdentity
 from protocol.transport.reconnecting_client import ConnectionTimeouts
@@ -146,7 +147,9 @@ class SimulatedAgent:
         on_kill: Callable[[SimulatedTask], None] = lambda task: None,
         now: Callable[[], float],
         rng: random.Random,
+        permissions: tuple[str, ...] = (),
     ) -> None:
+        self._isolation = (TASK_FILES, *(ALLOWS + each for each in permissions))
         self.name, self.now = name, now
         self.volumes: dict[str, Volume] = {}
         self._resources, self._attributes, self._on_launch = resources, attributes, on_launch
@@ -204,7 +207,7 @@ class SimulatedAgent:
             attributes=self._attributes,
             tasks=tuple(task.status for task in self._tasks.values()),
             volumes=tuple(self.volumes.values()),
-            isolation=(TASK_FILES,),
+            isolation=self._isolation,
             keeps_volumes=True,
             can_resize=True,
         )

@@ -86,9 +86,12 @@ class SimulatedCluster:
         return Framework(name, masters=",".join(self._addresses), **options)
 
     def add_agent(
-        self, resources: str = RESOURCES, attributes: Mapping[str, str] | None = None
+        self,
+        resources: str = RESOURCES,
+        attributes: Mapping[str, str] | None = None,
+        permissions: tuple[str, ...] = (),
     ) -> SimulatedAgent:
-        """Start another agent."""
+        """Start another agent. It grants tasks the `permissions`, such as `path:/data`."""
         host = f"a{len(self.agents) + 1}"
         listed = tuple(Attribute(name, value) for name, value in (attributes or {}).items())
         arguments = (host, self._addresses, parse_resources(resources), listed)
@@ -100,6 +103,7 @@ class SimulatedCluster:
                 on_kill=self._killed,
                 now=self.now,
                 rng=self.rng,
+                permissions=permissions,
             )
 
         agent = self._new_process(host).enter().run(start)
