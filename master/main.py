@@ -37,6 +37,7 @@ def build(config: MasterConfig, registry: CollectorRegistry) -> Master:
         history=HistoryRecorder(config, time.time_ns) if config.history_days else None,
     )
     if hooks is not None:
+        hooks.file_principals = master.settings.file_principals
         master.http_routes = {**master.http_routes, **hooks.routes}
     return master
 

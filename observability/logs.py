@@ -61,10 +61,10 @@ class RateLimiter:
 FORMATS = ("console", "json")
 
 
-def configure(log_format: str, level: str = "info") -> None:
+def configure(log_format: str, level: str = "info", **fields: str) -> None:
     """Send all log lines, including the warnings of libraries, to stderr as `console` or `json`.
 
-    Raises: ValueError if the format or the level is unknown.
+    Each line also gets `fields`. Raises: ValueError if the format or the level is unknown.
     """
     if log_format not in FORMATS:
         raise ValueError(f"log format {log_format!r} is not one of {', '.join(FORMATS)}")
@@ -87,6 +87,8 @@ def configure(log_format: str, level: str = "info") -> None:
         structlog.processors.StackInfoRenderer(),
         *([structlog.processors.format_exc_info] if log_format == "json" else []),
     ]
+    if fields:
+        shared.append(lambda logger, method, line: {**line, **fields})
     limiter = RateLimiter()
     structlog.configure(
         processors=[limiter.process, *shared, renderer],

@@ -10,6 +10,7 @@ import structlog
 from prometheus_client import CollectorRegistry
 
 from master.config import MasterConfig
+from master.core.acl.records import FilePrincipals
 from master.core.settings import SECOND_NS
 from master.core.state import State, log_time_of
 from master.metrics import discovery
@@ -62,7 +63,11 @@ class MasterMonitor(MasterMetrics, TableCollector):
         super().__init__(registry, self._totals, self._name_of, monotonic_ns)
         self._file = AccountFile(Path(config.data_dir, COUNTERS_FILE), self.accounts)
         self._saving = asyncio.Lock()
-        self.routes = {discovery.PATH: self._discover}
+        self.routes = {
+            discovery.PATH: self._discover,
+            discovery.SCHEDULERS_PATH: self._discover_schedulers,
+        }
+        self.file_principals: FilePrincipals | None = None  # It is None without authentication.
 
     def serving(self, term: int) -> None:
         super().serving(term)
@@ -138,6 +143,14 @@ class MasterMonitor(MasterMetrics, TableCollector):
     def _name_of(self, framework_id: str) -> str:
         framework = self._read_state().frameworks.get(FrameworkId(framework_id))
         return framework.name if framework else framework_id
+
+    async def _discover_schedulers(self, query: Mapping[str, str]) -> "Response":
+        from observability.metrics.exporter import Response
+
+        body = discovery.list_scheduler_targets(
+            self._read_state(), self._config.cluster, self.file_principals, self._wall_ns() / 1e9
+        )
+        return Response(200, body, "application/json")
 
     async def _discover(self, query: Mapping[str, str]) -> "Response":
         from observability.metrics.exporter import Response  # Slow to import, and loaded by now.

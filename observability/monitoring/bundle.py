@@ -16,6 +16,7 @@ from observability.dashboards.grafana import to_json
 RULE_FILES = ("recording.yml", "quorate.yml", "capacity.yml", "workloads.yml")
 RUNBOOK_URL = "{{ $externalURL }}/user/runbooks.html"  # Prometheus serves it as a user asset.
 DISCOVERY_PATH = "/discovery/agents"
+SCHEDULERS_PATH = "/discovery/schedulers"
 TIMEOUT_S = 10  # The daemons close a scrape's connection after this time.
 PAGE = """<!doctype html>
 <html lang="en">
@@ -73,15 +74,11 @@ def _prometheus(options: Options) -> dict[str, Any]:
         common = {"job_name": f"quorate-{name}", "scheme": scheme}
         return common | security | targets | {"relabel_configs": [label]}
 
-    # Every master lists all agents, and Prometheus merges equal targets.
-    sources = [
-        {
-            "url": f"{scheme}://{each}{DISCOVERY_PATH}",
-            "refresh_interval": f"{2 * options.interval_s}s",
-        }
-        | security
-        for each in options.masters
-    ]
+    def sources(path: str) -> list[dict[str, Any]]:
+        # Every master lists all targets, and Prometheus merges equal ones.
+        common = {"refresh_interval": f"{2 * options.interval_s}s"} | security
+        return [{"url": f"{scheme}://{each}{path}"} | common for each in options.masters]
+
     return {
         "global": {
             "scrape_interval": f"{options.interval_s}s",
@@ -91,8 +88,12 @@ def _prometheus(options: Options) -> dict[str, Any]:
         "rule_files": [f"rules/{name}" for name in RULE_FILES],
         "scrape_configs": [
             job("master", static_configs=[{"targets": list(options.masters)}]),
-            job("agent", http_sd_configs=sources),
-            job("scheduler", static_configs=[{"targets": list(options.schedulers)}]),
+            job("agent", http_sd_configs=sources(DISCOVERY_PATH)),
+            job(
+                "scheduler",
+                static_configs=[{"targets": list(options.schedulers)}],
+                http_sd_configs=sources(SCHEDULERS_PATH),
+            ),
         ],
     }
 

@@ -48,6 +48,8 @@ SETS = {
     "developer": ("view", "logs", "run", "kill", "resize", "exec", "secret", STATE),
     ADMIN: tuple(ACTIONS),
 }
+# The actions of a scheduler that serves other principals.
+SCHEDULER_ACTIONS = ("developer", "reserve", "volume", "check")
 # `admin` in a role grants these only in the role's descendants, so that a team cannot raise its
 # own share.
 SHARE_ACTIONS = ("quota", "weight")

@@ -25,12 +25,20 @@ class BootstrapToken(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     uses_max: int = 0  # 0 allows any number of agents.
 
 
-class Bootstrap(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class BootstrapScheduler(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """The principal of the built-in schedulers, which gets `SCHEDULER_ACTIONS` in all roles."""
+
+    name: str
+    verifier: SecretVerifier
+
+
+class Bootstrap(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
     """The first administrator, which gets the set `admin` in the whole cluster."""
 
     admin: str
     verifier: SecretVerifier
     join_token: BootstrapToken | None = None
+    scheduler: BootstrapScheduler | None = None
 
 
 def validate_verifier(verifier: SecretVerifier) -> str:

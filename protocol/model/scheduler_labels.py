@@ -7,6 +7,9 @@ ADDRESS_LABEL = "quorate.http"  # The leader's `host:port`.
 CERTIFICATE_LABEL = "quorate.https"
 SIGNED_BY_CA = "ca"
 STORAGE_PATH = "/quorate/storage"  # The route at which a scheduler reports the use of its store.
+# Each replica stores a key of this prefix and the URL of its metrics in the scheduler's space,
+# because only the leader has labels. The value is the key's expiry, in seconds since the epoch.
+METRICS_KEY_PREFIX = "metrics:"
 ROLE_HEADER = "quorate-role"  # The role of the new workloads of a request that name none.
 TOKEN_SCHEME = "Bearer"  # noqa: S105 - The `Authorization` scheme of a `SchedulerToken`.
 
@@ -14,6 +17,11 @@ TOKEN_SCHEME = "Bearer"  # noqa: S105 - The `Authorization` scheme of a `Schedul
 def pinned_pem(certificate: str) -> str:
     """Return the certificate that a client must insist on, or "" if it verifies through a CA."""
     return "" if certificate == SIGNED_BY_CA else certificate
+
+
+def has_expired(value: bytes, now_s: float) -> bool:
+    """Return whether a key with `METRICS_KEY_PREFIX` and this value is no longer valid."""
+    return not value.isdigit() or float(value) < now_s
 
 
 def is_loopback(address: str) -> bool:

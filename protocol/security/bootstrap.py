@@ -1,4 +1,4 @@
-"""The bootstrap file, which gives a cluster its first administrator and join token.
+"""The bootstrap file, which gives a cluster its first principals and join token.
 
 The file is JSON and holds verifiers, not secrets. The masters apply it once, to a cluster that has
 never had access control, and enforce the rules from then on.
@@ -49,6 +49,10 @@ def load_bootstrap(path: str) -> Bootstrap:
 
 def _validate(bootstrap: Bootstrap) -> str:
     problem = validate_name(bootstrap.admin) or validate_verifier(bootstrap.verifier)
+    if (scheduler := bootstrap.scheduler) and not problem:
+        problem = validate_name(scheduler.name) or validate_verifier(scheduler.verifier)
+        if scheduler.name == bootstrap.admin:
+            problem = "the administrator and the scheduler need different names"
     token = bootstrap.join_token
     if problem or token is None:
         return problem

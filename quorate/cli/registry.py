@@ -38,6 +38,7 @@ COMMANDS = {
     "explain": _entry("scheduling.explain:app", WORK, "Explain why a workload is waiting."),
     "agent": _entry("agent.commands:app", CLUSTER, "Start an agent, or list and drain agents."),
     "master": _entry("masters:app", CLUSTER, "Start a master, or list and replace masters."),
+    "scheduler": _entry("scheduler.commands:app", CLUSTER, "Run the built-in schedulers."),
     "maintenance": _entry("agent.maintenance:app", CLUSTER, "Schedule maintenance windows."),
     "event": _entry("log.commands:event_app", CLUSTER, "List or follow the cluster's events."),
     "init": _entry("deploy.commands:init_app", CLUSTER, "Write the files of a secure cluster."),

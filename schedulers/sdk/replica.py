@@ -33,6 +33,7 @@ ADDRESS_LABEL = scheduler_labels.ADDRESS_LABEL
 ADDRESS_KEY = "leader-address"
 CERTIFICATE_KEY = "leader-certificate"
 FAILOVER_TIMEOUT_S = 7 * 86_400.0  # tasks outlive a week without any replica
+DISCOVERABLE_S = 86_400  # Prometheus shows a replica as down for this long, and then forgets it
 DEPOSED = ("FENCED", "REPLACED")  # another replica has taken over
 
 S = TypeVar("S", bound=DeclarativeScheduler)
@@ -121,6 +122,21 @@ class Replica(Generic[S]):
                         raise
                     reason = str(error)
                 log.warning("stepping down", framework=self.framework.name, reason=reason)
+
+    async def publish_metrics(self, url: str) -> None:
+        """Internal: list this replica in the masters' discovery, and delete the expired entries.
+
+        Raises: Refusal, TimedOut.
+        """
+        prefix, now = scheduler_labels.METRICS_KEY_PREFIX, int(self._now())
+        listed = (await self._client.read(prefix)).items
+        changes = [
+            Change(key, is_expunged=True)
+            for key, each in listed.items()
+            if key != prefix + url and scheduler_labels.has_expired(each.value, now)
+        ]
+        changes.append(Change(prefix + url, b"%d" % (now + DISCOVERABLE_S)))
+        await self._client.with_reserve().transact(changes)
 
     async def leader_address(self) -> str:
         """Return the HTTP address of the latest leader, or "". Raises: TimedOut."""

@@ -8,6 +8,7 @@ from tests.hosts.host import wait_until
 from tests.hosts.software import ROOT
 
 PAGE = ROOT / "docs/operations/deploy.md"
+HERE = ROOT / "tests/hosts"
 MASTERS_MAX = 3
 POLL = "curl -fs --retry 120 --retry-delay 1 --retry-all-errors"
 SCHEDULERS = ("service", "cron", "batch")
@@ -27,18 +28,24 @@ def page_variables(hosts):
 
 
 def deploy(bed):
-    """Start an agent on every server and a master on the first three, after `bed.install()`.
+    """Start an agent on every server, and a master and the schedulers on the first three.
 
+    Call `bed.install()` first. A release up to 0.2.0 needs `start_separate_schedulers` afterwards.
     The client is then logged in as the administrator, and has the generated files in ~/cluster.
     """
     masters = page_variables(bed.servers[:MASTERS_MAX])
-    bed.client.run(masters + page_commands("2.") + page_commands("3."))
-    for host in bed.servers[MASTERS_MAX:]:
-        host.run("mkdir -p /etc/quorate")
-        bed.client.run(f"scp -rp cluster/agent root@{host.dns_name}:/etc/quorate/agent")
-        host.run("cp /etc/quorate/agent/*.service /etc/systemd/system/")
-        host.run("systemctl enable --now quorate-agent")
-        wait_for_agent(host)
+    bed.client.run(masters + page_commands("2."))
+    if bed.client.path("/root/cluster/install.sh").exists():
+        hosts = " ".join(host.dns_name for host in bed.servers)
+        bed.client.run(f'hosts="{hosts}"\n{page_commands("3.")}', timeout_s=600)
+    else:
+        bed.client.run(masters + (HERE / "manual_daemons.sh").read_text())
+        for host in bed.servers[MASTERS_MAX:]:
+            host.run("mkdir -p /etc/quorate")
+            bed.client.run(f"scp -rp cluster/agent root@{host.dns_name}:/etc/quorate/agent")
+            host.run("cp /etc/quorate/agent/*.service /etc/systemd/system/")
+            host.run("systemctl enable --now quorate-agent")
+            wait_for_agent(host)
     bed.client.run(
         f"{masters}quorate login --masters $masters --credentials cluster/admin.credentials"
     )
@@ -54,9 +61,10 @@ def wait_for_master(host):
     host.run(f"{POLL} http://127.0.0.1:9700/ready")
 
 
-def start_schedulers(bed):
+def start_separate_schedulers(bed):
     """Run the services, cron and batch schedulers as units beside the masters, after `deploy`."""
-    bed.client.run(page_variables(bed.servers[:MASTERS_MAX]) + page_commands("Run the schedulers"))
+    script = (HERE / "manual_schedulers.sh").read_text()
+    bed.client.run(page_variables(bed.servers[:MASTERS_MAX]) + script)
     wait_for_schedulers(bed)
 
 

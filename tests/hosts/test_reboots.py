@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.hosts.deployment import deploy, start_schedulers, wait_for_agent, wait_for_master
+from tests.hosts.deployment import deploy, wait_for_agent, wait_for_master, wait_for_schedulers
 from tests.hosts.workloads import finish_jobs, start_workloads, wait_for_workloads
 
 pytestmark = pytest.mark.long
@@ -11,7 +11,7 @@ pytestmark = pytest.mark.long
 def test_rolling_reboot_loses_no_job(bed):
     bed.install()
     deploy(bed)
-    start_schedulers(bed)
+    wait_for_schedulers(bed)
     before = start_workloads(bed)
     for host in bed.servers:
         host.reboot()

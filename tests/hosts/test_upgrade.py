@@ -6,7 +6,7 @@ from tests.hosts.deployment import (
     SCHEDULERS,
     deploy,
     query,
-    start_schedulers,
+    start_separate_schedulers,
     wait_for_agent,
     wait_for_master,
     wait_for_schedulers,
@@ -29,7 +29,7 @@ def read_start_times(bed, tasks):
 def test_upgrade_keeps_every_pid_and_the_old_tasks_shut_down_gracefully(bed):
     bed.install(RELEASE)
     deploy(bed)
-    start_schedulers(bed)
+    start_separate_schedulers(bed)
     for host in bed.servers:
         # On cgroup v1, systemd has removed an empty cgroup that this release creates only at start.
         host.run("systemctl restart quorate-agent")

@@ -1,4 +1,4 @@
-"""A stand-in for `systemctl enable --now UNIT...` on a machine of `tests.support.machines`.
+"""A stand-in for systemctl's `enable`, `start` and `show` on a machine of `machines.py`.
 
 It applies ExecStart=, User= and StateDirectory=, and waits for READY=1 as Type=notify does.
 The first argument is the directory for the units' output.
@@ -15,7 +15,22 @@ from pathlib import Path
 START_S_MAX = 120
 
 
+def record_statuses(notifications, unit, message):
+    """Keep the unit's latest status text in a file, in a process that ends with the machine."""
+    if os.fork():
+        return
+    os.closerange(0, 3)  # ssh would wait for these.
+    notifications.settimeout(None)
+    while True:
+        for line in message.splitlines():
+            if line.startswith(b"STATUS="):
+                Path(f"/run/{unit}.status").write_bytes(line.removeprefix(b"STATUS="))
+        message = notifications.recv(4096)
+
+
 def start(unit, journals):
+    if os.path.exists(f"/run/{unit}.notify"):
+        return
     lines = Path(f"/etc/systemd/system/{unit}.service").read_text().splitlines()
     options = dict(line.split("=", 1) for line in lines if "=" in line and line[0] != "#")
     assert options["Type"] == "notify"
@@ -49,7 +64,8 @@ def start(unit, journals):
         notifications.settimeout(1)
         for _ in range(START_S_MAX):
             try:
-                if b"READY=1" in notifications.recv(4096).splitlines():
+                if b"READY=1" in (message := notifications.recv(4096)).splitlines():
+                    record_statuses(notifications, unit, message)
                     return
             except TimeoutError:
                 if process.poll() is not None:
@@ -58,6 +74,12 @@ def start(unit, journals):
 
 
 if __name__ == "__main__":
-    assert sys.argv[2:4] == ["enable", "--now"]
-    for each in sys.argv[4:]:
-        start(each, sys.argv[1])
+    verb, name = sys.argv[2], sys.argv[-1].removesuffix(".service")
+    assert Path(f"/etc/systemd/system/{name}.service").exists()
+    if verb == "start":
+        start(name, sys.argv[1])
+    elif verb == "show":
+        status = Path(f"/run/{name}.status")
+        print(status.read_text() if status.exists() else "")
+    else:
+        assert verb == "enable"

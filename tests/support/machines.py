@@ -1,4 +1,4 @@
-"""Simulated machines on a private network, with stand-ins for ssh, scp and systemctl.
+"""Simulated machines on a private network, with stand-ins for ssh and systemctl.
 
 Each machine has its own network, mount, UTS and PID namespaces. It writes to /etc, /opt and /var
 through overlays, and has no cgroups, because the machines would share the host's.
@@ -42,10 +42,6 @@ PROGRAMS = {
 pid=$(cat {directory}/"${{1#root@}}".pid) && shift
 exec nsenter -t "$pid" -m -n -u env -i PATH="$PATH" HOME=/run PYTHONPATH={root} \\
     nsenter --pid=/proc/1/ns/pid sh -c "$*"
-""",
-    "scp": """
-[ "$1" = -rp ] || exit 2
-exec ssh "${{3%%:*}}" "cp -rp $(realpath "$2") ${{3#*:}}"
 """,
 }
 

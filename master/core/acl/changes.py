@@ -17,7 +17,7 @@ from master.core.settings import SECOND_NS, Settings
 from master.core.state import State, wall_time_of
 from protocol.messages import operator as wire
 from protocol.messages.values import AccessRule
-from protocol.model.access import ADMIN
+from protocol.model.access import ADMIN, ANY_OS_USER, SCHEDULER_ACTIONS
 from protocol.model.identities import Bootstrap
 from protocol.model.operator_calls import AccessChange
 from protocol.model.reasons import Reason
@@ -124,6 +124,10 @@ def _bootstrap_events(bootstrap: Bootstrap, wall_ns: int) -> Iterator[of.Event]:
     yield of.RulesEnforced(True)
     text = f"added the administrator {bootstrap.admin} and enforced the rules"
     yield of.AuditRecorded(BOOTSTRAP, "acl", "", text)
+    if scheduler := bootstrap.scheduler:
+        yield of.UserAdded(scheduler.name, scheduler.verifier)
+        yield of.RuleSet(AccessRule(scheduler.name, SCHEDULER_ACTIONS, os_users=(ANY_OS_USER,)))
+        yield of.AuditRecorded(BOOTSTRAP, "acl", "", f"added the scheduler {scheduler.name}")
     if token := bootstrap.join_token:
         end_ns = wall_ns + token.ttl_s * SECOND_NS
         yield of.JoinTokenCreated(token.token_id, token.verifier, BOOTSTRAP, end_ns, token.uses_max)

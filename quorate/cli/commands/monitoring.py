@@ -54,7 +54,9 @@ def export(
     ] = None,
     scheduler_metrics: Annotated[
         list[str] | None,
-        _option("HOST:PORT,...", "The --metrics addresses of the service and cron schedulers."),
+        _option(
+            "HOST:PORT,...", "The --metrics addresses of schedulers that the masters do not list."
+        ),
     ] = None,
     cluster: Annotated[str, _option("NAME", "The value of the label `cluster`.")] = "quorate",
     interval: Annotated[
@@ -91,7 +93,8 @@ def export(
 ) -> None:
     """Write a scrape configuration, rules, alerts with runbooks, and Grafana dashboards.
 
-    The command needs no running cluster. Prometheus finds the agents through the masters.
+    The command needs no running cluster. Prometheus finds the agents and the schedulers through
+    the masters.
     """
     from observability.monitoring.bundle import Options, build_files
 
@@ -127,8 +130,6 @@ def export(
         "--storage.tsdb.retention.time=90d\n"
         f"  GF_PATHS_PROVISIONING={provisioning} grafana server\n"
     )
-    if not options.schedulers:
-        sys.stderr.write("quorate: the alerts about services and jobs need --scheduler-metrics\n")
 
 
 def _default_addresses(masters: str) -> list[str]:

@@ -5,7 +5,7 @@ import contextlib
 import os
 import shutil
 import time
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 
 from protocol.errors import QuorateError
@@ -17,8 +17,16 @@ from protocol.messages.operator import (
     RemoveFramework,
     TaskView,
 )
-from protocol.parsing.addresses import parse_address
+from protocol.security.secrets_key import new_key_file
+from protocol.support.private_files import replace_private
 from quorate.cli.client import ask, fetch_list, query_all_masters
+from quorate.cli.commands.deploy.plan import (
+    AGENT_METRICS_PORT,
+    CONSOLE_PORT,
+    MASTER_METRICS_PORT,
+    SCHEDULER,
+)
+from quorate.cli.commands.deploy.templates import SCHEDULER_CONFIG, SECRETS_KEY
 from quorate.cli.dev.processes import (
     Child,
     free_ports,
@@ -27,8 +35,10 @@ from quorate.cli.dev.processes import (
     remove_network,
     stop_all,
 )
+from quorate.cli.dev.schedulers import Addresses, format_config
 from quorate.cli.dev.security import EnforcedRules, SharedCredentials
 from quorate.cli.target import CommandError, Target
+from quorate.schedulers.kinds import KINDS
 
 POLL_S = 0.03
 START_S_MAX = 60.0  # A cluster that is not ready after this time has failed to start.
@@ -36,8 +46,6 @@ DRAIN_S_MAX = 4.0  # Tasks that still run after this time are killed directly.
 SWEEPS_MAX = 5
 FOR_AGENTS = "agents."  # The prefix of a setting that applies to agents.
 TASK_PORTS_FROM, TASK_PORTS = 31_000, 200  # Agents on one host must offer disjoint port ranges.
-SCHEDULERS = {"service": ("services", 8080), "cron": ("cron", 4400)}  # framework name, usual port
-CONSOLE_PORT = 5050
 AGENT_HTTP_PORT = 5051
 
 
@@ -56,23 +64,32 @@ class EmbeddedCluster:
         *,
         is_secure: bool = False,
         has_console: bool = False,
+        has_metrics: bool = False,
     ) -> None:
         """`resources` gives each agent's resources, without ports. The default divides the host.
 
         `settings` are `--set` values for the masters, or for the agents if prefixed with `agents.`.
         With `is_secure`, the cluster requires TLS and enforces access rules. With `has_console`,
         the first master serves the web console at the address `console`, and the agents serve the
-        Mesos agent API at `agent_gateways`.
+        Mesos agent API at `agent_gateways`. With `has_metrics`, every daemon serves metrics.
         """
         self.directory = directory
-        self.schedulers: dict[str, Child] = {}  # By HTTP address.
+        self.schedulers: dict[str, Child] = {}  # The processes that run schedulers, by name.
+        self.scheduler_addresses: dict[str, Addresses] = {}  # By kind.
+        self._has_metrics = has_metrics
         self._task_ports_from, self._has_usual_ports = task_ports_from, bool(port)
         ports = free_ports(masters, port)
+        self._chosen_ports = set(ports)
         self.addresses = tuple(f"127.0.0.1:{each}" for each in ports)
         self._security = (EnforcedRules if is_secure else SharedCredentials)(directory)
         self.target = Target(self.addresses, str(self._security.path))
         self.console = self._choose_address(CONSOLE_PORT) if has_console else ""
-        self.agent_gateways = self._choose_agent_gateways(agents) if has_console else []
+        self.agent_gateways = [
+            self._choose_address(AGENT_HTTP_PORT) for _ in range(agents * has_console)
+        ]
+        self.master_metrics = [
+            self._choose_address(MASTER_METRICS_PORT) for _ in range(masters * has_metrics)
+        ]
         # True selects the agents' settings.
         self._settings: dict[bool, list[str]] = {True: [], False: []}
         for each in settings:
@@ -95,22 +112,27 @@ class EmbeddedCluster:
         """
         self.directory.mkdir(parents=True, exist_ok=True)
         self._security.write_files()
+        if not (self.directory / SECRETS_KEY).exists():  # The log of an earlier run needs its key.
+            replace_private(self.directory / SECRETS_KEY, new_key_file())
         for child in self.children:
             child.start()
         await self.settle()
         await self._security.grant_rules(self.target)
 
-    async def start_schedulers(self) -> None:
-        """Start the services and cron schedulers, and wait for them. Raises: CommandError."""
-        for group, (name, usual_port) in SCHEDULERS.items():
-            address = self._choose_address(usual_port)
-            arguments = [
-                *(group, "serve", "--listen", address, "--principal", "scheduler"),
-                *("--masters", ",".join(self.addresses), "--credentials", self.target.credentials),
-            ]
-            child = Child(name, "quorate.cli", arguments, self.directory / f"{name}.log")
-            self.schedulers[address] = child
-            child.start()
+    async def start_schedulers(self, kinds: Iterable[str] = KINDS) -> None:
+        """Start `quorate scheduler`, and wait until each kind has subscribed.
+
+        Raises: CommandError.
+        """
+        for kind in map(KINDS.__getitem__, kinds):
+            http = self._choose_address(kind.port) if self._has_usual_ports else "127.0.0.1:0"
+            metrics = self._choose_address(kind.metrics_port) if self._has_metrics else ""
+            self.scheduler_addresses[kind.name] = Addresses(http, metrics)
+        path, log = self.directory / SCHEDULER_CONFIG, self.directory / f"{SCHEDULER}.log"
+        path.write_text(format_config(self.target, self.scheduler_addresses), encoding="utf-8")
+        child = Child(SCHEDULER, "quorate.cli", [SCHEDULER, "--config", str(path)], log)
+        self.schedulers[SCHEDULER] = child
+        child.start()
         await self.settle()
 
     async def settle(self) -> None:
@@ -141,9 +163,10 @@ class EmbeddedCluster:
         wanted = sum(child.is_running or child.has_failed for child in self.agents)
         if connected < wanted:
             return f"{connected} of {wanted} agents are connected"
-        if waiting := {child.name for child in self.schedulers.values() if child.is_running}:
+        if any(child.is_running for child in self.schedulers.values()):
             frameworks = await fetch_list(self.target, ListFrameworks())
-            if waiting := waiting - {each.name for each in frameworks if each.state == "connected"}:
+            subscribed = {each.name for each in frameworks if each.state == "connected"}
+            if waiting := self.scheduler_addresses.keys() - subscribed:
                 return f"the scheduler {min(waiting)} has not subscribed"
         masters = await query_all_masters(self.target)
         reachable = sum(master.is_reachable for master in masters)
@@ -190,12 +213,11 @@ class EmbeddedCluster:
             await asyncio.sleep(POLL_S)
 
     def _choose_address(self, usual_port: int) -> str:
-        return f"127.0.0.1:{free_ports(1, usual_port if self._has_usual_ports else 0)[0]}"
-
-    def _choose_agent_gateways(self, agents: int) -> list[str]:
-        taken = parse_address(self.console)[1]
-        ports = free_ports(agents + 1, AGENT_HTTP_PORT if self._has_usual_ports else 0)
-        return [f"127.0.0.1:{each}" for each in ports if each != taken][:agents]
+        """Return an address that is free and that no daemon of this cluster is about to bind."""
+        ports = free_ports(len(self._chosen_ports) + 1, usual_port if self._has_usual_ports else 0)
+        port = next(each for each in ports if each not in self._chosen_ports)
+        self._chosen_ports.add(port)
+        return f"127.0.0.1:{port}"
 
     def _master(self, index: int) -> Child:
         name = f"m{index + 1}"
@@ -205,6 +227,8 @@ class EmbeddedCluster:
             *("--data-dir", str(self.directory / name)),
             *self._security.master_flags,
             *(("--http", self.console) if self.console and not index else ()),
+            *(("--metrics", self.master_metrics[index]) if self.master_metrics else ()),
+            *("--set", f"secrets_key={self.directory / SECRETS_KEY}"),
             *self._settings[False],
         ]
         return Child(name, "master", arguments, self.directory / f"{name}.log")
@@ -218,6 +242,7 @@ class EmbeddedCluster:
             *self._security.agent_flags,
             *("--hostname", name),
             *(("--http", self.agent_gateways[index]) if self.agent_gateways else ()),
+            *(("--metrics", self._choose_address(AGENT_METRICS_PORT)) if self._has_metrics else ()),
             # Allow tasks to fetch from local addresses in a development cluster.
             *("--set", "fetch_blocked="),
             *("--set", "allow=user:*"),  # Allow tasks to run as any user.

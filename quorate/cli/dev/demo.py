@@ -276,7 +276,7 @@ class Demo:
             if not master.is_running:
                 self._say(f"{master.name} is started again.")
                 master.start()
-        await self._cluster.start_schedulers()
+        await self._cluster.start_schedulers(["services", "cron"])
         self._write("hello.json", demo_definitions.web_service("version 1"))
         await self._quorate("service", "apply", "hello.json")
         await self._check_service("version 1")

@@ -29,7 +29,9 @@ def run_dev(masters: int, agents: int, directory: str) -> None:
         raise CommandError(f"a dev cluster is already running at {','.join(running.masters)}")
     path = Path(directory or tempfile.mkdtemp(prefix="quorate-dev-")).absolute()
     silence_logging()
-    cluster = EmbeddedCluster(masters, agents, path, PORT_FIRST, is_secure=True, has_console=True)
+    cluster = EmbeddedCluster(
+        masters, agents, path, PORT_FIRST, is_secure=True, has_console=True, has_metrics=True
+    )
     uvloop.run(_run(cluster))
 
 
@@ -70,7 +72,7 @@ async def _start(cluster: EmbeddedCluster) -> None:
 
 
 async def _watch(cluster: EmbeddedCluster, stopped: asyncio.Event) -> None:
-    """Report each daemon that exits. Daemons are not restarted, so users can test failures."""
+    """Report each daemon that exits. Only schedulers are restarted, so users can test failures."""
     running = [child for child in cluster.children if child.is_running]
     while not stopped.is_set():
         for child in [child for child in running if not child.is_running]:
@@ -86,21 +88,25 @@ async def _watch(cluster: EmbeddedCluster, stopped: asyncio.Event) -> None:
 def _print_usage(cluster: EmbeddedCluster) -> None:
     target = cluster.target
     pids = "  ".join(f"{child.name} {child.pid}" for child in cluster.children)
-    services, cron = cluster.schedulers
+    api = {name: each.http for name, each in cluster.scheduler_addresses.items()}
+    others = "  ".join(f"{name} {api[name]}" for name in api if name not in ("services", "cron"))
     _say(
         f"""running; files and logs in {cluster.directory}
 pids: {pids}
 console:                 http://{cluster.console}/
 masters (Mesos API):     http://{cluster.console}/state
 agents (Mesos API):      {"  ".join(f"http://{each}/state" for each in cluster.agent_gateways)}
-services (Marathon API): http://{services}/v2/apps
-cron (Chronos API):      http://{cron}/v1/scheduler/jobs
+services (Marathon API): http://{api["services"]}/v2/apps
+cron (Chronos API):      http://{api["cron"]}/v1/scheduler/jobs
+other schedulers:        {others}
+metrics of the masters:  {",".join(cluster.master_metrics)}
 
 In your other terminals, `quorate` finds this cluster automatically:
   quorate run -- echo hello
   quorate task list -a
   quorate service apply FILE
   quorate cron apply FILE
+  quorate batch submit --wait -- echo hello
 For other programs:
   export QUORATE_MASTERS={",".join(target.masters)}
   export QUORATE_CREDENTIALS={target.credentials}

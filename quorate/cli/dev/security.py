@@ -6,7 +6,7 @@ from pathlib import Path
 from protocol.credentials import CredentialsError, load_credentials
 from protocol.messages.operator import AddUser, Done, GrantAccess, ListUsers, Users
 from protocol.messages.values import AccessRule
-from protocol.model.access import ANY_OS_USER
+from protocol.model.access import ANY_OS_USER, SCHEDULER_ACTIONS
 from protocol.parsing.text_files import FileError, read_text
 from protocol.security.directory import make_secret_verifier
 from protocol.security.tokens import TTL_NS_MAX, TokenError, new_token, parse_token
@@ -29,7 +29,7 @@ PRINCIPALS = {
 DAEMONS = ("master", "agent")  # In a secured cluster, the other principals are in the log.
 ACTIONS = {
     "framework": ("developer", "reserve", "volume"),
-    "scheduler": ("developer", "reserve", "volume", "check"),
+    "scheduler": SCHEDULER_ACTIONS,
 }
 REQUIRE_TLS = ("--set", "require_tls=true")
 

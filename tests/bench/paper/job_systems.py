@@ -83,7 +83,7 @@ async def quorate_system(directory: Path) -> AsyncIterator[System]:
     scheduler = Child("services", "quorate.cli", arguments, directory / "services.log")
     try:
         await cluster.start()
-        cluster.schedulers[address] = scheduler
+        cluster.schedulers["services"] = scheduler
         scheduler.start()
         async with _client(f"http://{address}") as http:
             yield await _when_ready(QuorateSystem(cluster, http))

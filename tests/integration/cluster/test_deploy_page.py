@@ -19,7 +19,7 @@ def machines(tmp_path_factory):
     tools = ("curl", "useradd", "nsenter", "unshare", "ip")
     if missing := [name for name in tools if not shutil.which(name, path="/usr/sbin:/usr/bin")]:
         pytest.skip(f"needs {', '.join(missing)}")
-    installation = PAGE.read_text().partition("## Run the schedulers")[0]
+    installation = PAGE.read_text().partition("## Ports")[0]
     blocks = re.findall(r"```sh\n(.*?)```", installation, re.DOTALL)
     # The machines have no network to install from, so /opt/quorate runs this source tree.
     offline = [block for block in blocks if "pip install" not in block]
@@ -27,7 +27,7 @@ def machines(tmp_path_factory):
     with running_machines(HOSTS, tmp_path_factory.mktemp("deploy")) as machines:
         done = machines.run("".join(offline))
         assert done.returncode == 0, f"{done.stdout}{done.stderr}{machines.journals()}"
-        assert done.stdout.splitlines()[-1] == "hello"
+        assert "job 1 succeeded" in done.stderr
         yield machines
 
 
@@ -39,6 +39,7 @@ def test_doctor_finds_a_secure_cluster_with_backups(machines):
     assert checks["cluster", "quorum"]["text"].startswith("the log has 3 active voters of 3")
     assert checks["cluster", "agents"]["text"] == "3 agents connected"
     assert checks["cluster", "access"]["text"] == "the access rules are enforced"
+    assert checks["cluster", "schedulers"]["text"].count(",") == 4
     for daemons in ("masters", "agents"):
         assert checks[daemons, "security"]["text"] == "authentication and TLS are required"
     # The machines have no cgroups, and their disk is shared with other tests.
@@ -47,6 +48,11 @@ def test_doctor_finds_a_secure_cluster_with_backups(machines):
     for host in HOSTS:
         [backup] = (machines.directory / f"{host}.state/backups").iterdir()
         assert backup.stat().st_uid != 0
+
+
+def test_page_has_at_most_twelve_commands():
+    script = "".join(re.findall(r"```sh\n(.*?)```", PAGE.read_text(), re.DOTALL))
+    assert len(re.findall(r"^(?:\w+=|for |quorate |cluster/)", script, re.MULTILINE)) <= 12
 
 
 def test_team_is_confined_to_its_role_and_anonymous_clients_are_refused(machines):

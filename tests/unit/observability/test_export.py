@@ -15,14 +15,15 @@ def jobs_of(directory):
     return {job["job_name"]: job for job in config["scrape_configs"]}
 
 
-def test_the_masters_hosts_are_scraped_and_list_the_agents(tmp_path):
-    output = export(tmp_path, "--masters", "m1:7000,[::1]:7000")
+def test_the_masters_hosts_are_scraped_and_list_the_agents_and_schedulers(tmp_path):
+    export(tmp_path, "--masters", "m1:7000,[::1]:7000")
     promtool("check", "config", tmp_path / "prometheus/prometheus.yml")
     jobs = jobs_of(tmp_path)
     assert jobs["quorate-master"]["static_configs"] == [{"targets": ["m1:9700", "[::1]:9700"]}]
     sources = [each["url"] for each in jobs["quorate-agent"]["http_sd_configs"]]
     assert sources == ["http://m1:9700/discovery/agents", "http://[::1]:9700/discovery/agents"]
-    assert "need --scheduler-metrics" in output
+    source = jobs["quorate-scheduler"]["http_sd_configs"][0]
+    assert source["url"] == "http://m1:9700/discovery/schedulers"
     provider = yaml.safe_load(
         (tmp_path / "grafana/provisioning/dashboards/quorate.yml").read_text()
     )

@@ -55,7 +55,8 @@ def init(
 ) -> None:
     """Write the configuration, credentials, join token and systemd units of a secure cluster.
 
-    The command contacts no host and never overwrites a file.
+    They cover the masters with the console, the schedulers and the agents, and come with a script
+    that installs them. The command contacts no host and never overwrites a file.
     """
     from quorate.cli.commands.deploy.init import initialize, make_plan
 
@@ -64,7 +65,7 @@ def init(
 
 @config_app.callback()
 def config() -> None:
-    """Validate the configuration files of masters, agents and standalone logs."""
+    """Validate the configuration files of masters, agents, schedulers and standalone logs."""
 
 
 @config_app.command("check")
@@ -73,7 +74,7 @@ def check_config(
         list[str], typer.Argument(metavar="FILE...", help="TOML files of daemon settings.")
     ],
     daemon: Annotated[
-        Literal["master", "agent", "rlog"] | None,
+        Literal["master", "agent", "scheduler", "rlog"] | None,
         typer.Option(
             help="The daemon that reads the files.",
             show_default="inferred from each file's keys and name",
@@ -135,7 +136,8 @@ def doctor(
     """Check this host and the cluster, and print a remedy for each problem.
 
     The checks cover kernel features, fsync latency, disk space, clock skew, versions, certificate
-    expiry, backups and insecure settings. The exit status is 1 if a check finds an error.
+    expiry, backups, schedulers and insecure settings. The exit status is 1 if a check finds an
+    error.
     """
     from quorate.cli.commands.deploy.doctor import examine
     from quorate.cli.commands.deploy.report import print_report

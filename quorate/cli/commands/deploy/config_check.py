@@ -26,7 +26,10 @@ from protocol.security.bootstrap import load_bootstrap
 from protocol.security.secrets_key import SecretsKeyError, load_key_file
 from protocol.support.library_logging import silence_logging
 from protocol.support.settings import ConfigError
+from quorate.cli.commands.deploy.plan import SCHEDULER
 from quorate.cli.commands.deploy.report import Report
+from quorate.cli.target import MisuseError
+from quorate.schedulers.config import is_scheduler_config
 from rlog.server.config import MemberConfig
 from rlog.standalone import config as standalone_config
 
@@ -43,9 +46,17 @@ FILES_REMEDY = "correct the file or its path; if it is on another host, pass --s
 
 
 def check_file(
-    path: str, daemon: str = "", settings: Sequence[str] = (), *, reads_files: bool = True
+    path: str,
+    daemon: str = "",
+    settings: Sequence[str] = (),
+    *,
+    reads_files: bool = True,
+    probes: bool = False,
 ) -> tuple[Config | None, Report]:
-    """Return a file's settings, or None if they are not valid, and the results of the checks."""
+    """Return a file's settings, or None if they are not valid, and the results of the checks.
+
+    The schedulers' file yields no settings. With `probes`, its replicas must also be running.
+    """
     silence_logging()
     try:
         keys = read_toml(path)
@@ -54,6 +65,14 @@ def check_file(
         return None, Report(path, [error("settings", str(problem), remedy)])
     daemon = daemon or infer_daemon(path, list(keys))
     subject = f"{path} (quorate {daemon})"
+    if daemon == SCHEDULER:
+        # The import loads all schedulers, which other files do not need.
+        from quorate.cli.commands.deploy.scheduler_file import check_scheduler_file
+
+        if settings:
+            raise MisuseError(f"--set does not apply to {path}; `quorate scheduler` has no --set")
+        found = check_scheduler_file(path, FILES_REMEDY, reads_files=reads_files, probes=probes)
+        return None, Report(subject, list(found))
     try:
         config = DAEMONS[daemon](path, {}, settings)
     except ConfigError as problem:
@@ -74,6 +93,8 @@ def check_file(
 
 def infer_daemon(path: str, keys: Sequence[str]) -> str:
     """Return the daemon that knows the most of a file's keys. The file's name breaks a tie."""
+    if is_scheduler_config(keys) or os.path.basename(path).startswith(SCHEDULER):
+        return SCHEDULER
     kinds = {
         "master": MasterConfig,
         "agent": AgentConfig,

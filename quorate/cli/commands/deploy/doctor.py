@@ -16,7 +16,7 @@ from quorate.cli.commands.deploy import host_checks
 from quorate.cli.commands.deploy.cluster_checks import check_cluster
 from quorate.cli.commands.deploy.config_check import DAEMONS, Config, check_file
 from quorate.cli.commands.deploy.kernel_checks import check_kernel
-from quorate.cli.commands.deploy.plan import CONFIG_ROOT
+from quorate.cli.commands.deploy.plan import CONFIG_ROOT, SCHEDULER
 from quorate.cli.commands.deploy.report import Report
 from quorate.cli.options import FindTarget
 from quorate.cli.target import MisuseError
@@ -40,12 +40,14 @@ def examine(find_target: FindTarget, files: Sequence[str], only: str) -> list[Re
 
 def find_config_files(root: Path) -> list[str]:
     """Return the daemons' files in the usual places, as far as this user can see them."""
-    paths = [place / f"{name}.toml" for name in DAEMONS for place in (root, root / name)]
+    paths = [
+        place / f"{name}.toml" for name in (*DAEMONS, SCHEDULER) for place in (root, root / name)
+    ]
     return [str(path) for path in paths if os.path.isfile(path)]
 
 
 def _examine_host(files: Sequence[str]) -> list[Report]:
-    checked = [check_file(path) for path in files]
+    checked = [check_file(path, probes=True) for path in files]
     configs: list[Config] = [config for config, _ in checked if config is not None]
     if not configs:  # The host may be meant for either daemon.
         configs = [MasterConfig(), AgentConfig()]

@@ -12,17 +12,20 @@ from pathlib import Path
 
 from observability.diagnosis.settings import is_loopback
 from protocol.model.access import validate_name
+from protocol.model.identities import BootstrapScheduler
 from protocol.parsing.addresses import is_host, parse_address, split_addresses
 from protocol.parsing.durations import parse_seconds
 from protocol.parsing.text_files import expand_home
 from protocol.security.bootstrap import Bootstrap, BootstrapToken, format_bootstrap
 from protocol.security.directory import make_secret_verifier
+from protocol.security.secrets_key import new_key_file
 from protocol.security.tokens import TTL_NS_MAX, JoinToken, new_token
 from protocol.support.private_files import open_private
 from protocol.support.text import count_of
 from protocol.transport.sockets import format_address
 from quorate.cli.commands.deploy import templates
-from quorate.cli.commands.deploy.plan import AGENT, MASTER_PORT, Plan
+from quorate.cli.commands.deploy.installer import INSTALLER, installer_script
+from quorate.cli.commands.deploy.plan import AGENT, CONSOLE_PORT, MASTER_PORT, SCHEDULER, Plan
 from quorate.cli.target import CommandError, MisuseError
 
 ADMIN_CREDENTIALS = "admin.credentials"
@@ -54,6 +57,8 @@ def make_plan(
         raise MisuseError(f"--admin: {problem}")
     if admin == MASTER_PRINCIPAL:
         raise MisuseError(f"--admin: {admin} is the masters' own principal; choose another name")
+    if admin == SCHEDULER:
+        raise MisuseError(f"--admin: {admin} is the schedulers' own principal; choose another name")
     if not re.fullmatch(r"\w[\w.-]{0,62}", cluster):
         raise MisuseError("--cluster: use 1 to 63 letters, digits and _ . -")
     try:
@@ -107,10 +112,17 @@ def new_secret() -> str:
     return secrets.token_hex(SECRET_BYTES)
 
 
-def make_bootstrap(admin: str, secret: str, token: JoinToken, token_ttl_s: int) -> str:
-    """Return the text of the bootstrap file for an administrator and a join token."""
+def make_bootstrap(
+    admin: str, secret: str, token: JoinToken, token_ttl_s: int, scheduler_secret: str = ""
+) -> str:
+    """Return the text of the bootstrap file for an administrator, a token and the schedulers."""
     first_token = BootstrapToken(token.token_id, make_secret_verifier(token.secret), token_ttl_s)
-    return format_bootstrap(Bootstrap(admin, make_secret_verifier(secret), first_token))
+    scheduler = (
+        BootstrapScheduler(SCHEDULER, make_secret_verifier(scheduler_secret))
+        if scheduler_secret
+        else None
+    )
+    return format_bootstrap(Bootstrap(admin, make_secret_verifier(secret), first_token, scheduler))
 
 
 def write_files(plan: Plan) -> None:
@@ -131,6 +143,8 @@ def write_files(plan: Plan) -> None:
                 file.write(text)
             if path.suffix == ".service":
                 path.chmod(0o644)  # systemd warns about a unit that others cannot read.
+            elif path.name == INSTALLER:
+                path.chmod(0o700)
         if plan.is_in_place:  # Tasks of other users must reach their sandboxes.
             plan.config_dir().chmod(0o711)
     except FileExistsError:
@@ -145,7 +159,8 @@ def write_files(plan: Plan) -> None:
 
 def _generate(plan: Plan) -> dict[Path, str]:
     admin_secret, master_secret, token = new_secret(), new_secret(), new_token()
-    bootstrap = make_bootstrap(plan.admin, admin_secret, token, plan.token_ttl_s)
+    scheduler_secret, secrets_key = new_secret(), new_key_file()
+    bootstrap = make_bootstrap(plan.admin, admin_secret, token, plan.token_ttl_s, scheduler_secret)
     files = {Path(ADMIN_CREDENTIALS): f"{plan.admin} {admin_secret}\nrequire_tls = true\n"}
     for address in plan.masters:
         directory = Path(plan.directory_of(address))
@@ -153,10 +168,21 @@ def _generate(plan: Plan) -> dict[Path, str]:
             directory / templates.MASTER_CONFIG: templates.master_config(plan, address),
             directory / templates.MASTER_UNIT: templates.master_unit(plan, address),
             directory / templates.BOOTSTRAP: bootstrap,
+            directory / templates.SECRETS_KEY: secrets_key,
             directory / templates.MASTER_CREDENTIALS: (
                 f"{MASTER_PRINCIPAL} {master_secret} replica,operator\n"
             ),
         }
+    for name, master in plan.scheduler_directories.items():
+        files |= {
+            Path(name, templates.SCHEDULER_CONFIG): templates.scheduler_config(plan, master),
+            Path(name, templates.SCHEDULER_UNIT): templates.scheduler_unit(plan),
+            Path(name, templates.SCHEDULER_CREDENTIALS): (
+                f"{SCHEDULER} {scheduler_secret}\nrequire_tls = true\n"
+            ),
+        }
+    if not plan.is_in_place:
+        files[Path(INSTALLER)] = installer_script(plan)
     return files | {
         Path(AGENT, templates.AGENT_CONFIG): templates.agent_config(plan),
         Path(AGENT, templates.AGENT_UNIT): templates.agent_unit(plan),
@@ -168,6 +194,8 @@ def _describe(plan: Plan) -> str:
     rows = {ADMIN_CREDENTIALS: f"the secret of {plan.admin}; keep it off the cluster's hosts"}
     for address in plan.masters:
         rows[f"{plan.directory_of(address)}/"] = f"the files of the master {address}"
+    for name, master in plan.scheduler_directories.items():
+        rows[f"{name}/"] = f"the files of the schedulers on {parse_address(master)[0]}"
     rows[f"{AGENT}/"] = "the files of every agent, with the join token"
     width = max(map(len, rows))
     lines = [
@@ -177,17 +205,18 @@ def _describe(plan: Plan) -> str:
     ]
     if plan.is_in_place:
         daemons = [("master", plan.config_dir(address)) for address in plan.masters]
+        daemons += [("agent", plan.config_dir()), (SCHEDULER, plan.scheduler_dir)]
         lines.append("Start the daemons on this host:")
         lines += [
             f"  quorate {daemon} --config {shlex.quote(f'{directory}/{daemon}.toml')} &"
-            for daemon, directory in (*daemons, ("agent", plan.config_dir()))
+            for daemon, directory in daemons
         ]
     else:
+        hosts = [parse_address(address)[0] for address in plan.masters]
         lines += [
-            f"Copy each master's directory to {plan.config_dir(plan.masters[0])} on its host, and "
-            "give it to the user quorate.",
-            f"Copy {AGENT}/ to {plan.config_dir()} on every agent's host.",
-            "Copy the units to /etc/systemd/system and enable them; see docs/operations/deploy.md.",
+            f"Install Quorate as {plan.program} on the hosts; see docs/operations/deploy.md.",
+            "Copy the files and start the daemons, naming any further agents' hosts too:",
+            f"  {shlex.join([str(plan.out / INSTALLER), *hosts])}",
         ]
     credentials = shlex.quote(str(plan.out / ADMIN_CREDENTIALS))
     masters = shlex.quote(",".join(plan.masters))
@@ -196,4 +225,9 @@ def _describe(plan: Plan) -> str:
         f"  quorate login --masters {masters} --credentials {credentials}",
         "  quorate doctor",
     ]
+    if not plan.is_in_place:
+        console = format_address(parse_address(plan.masters[0])[0], CONSOLE_PORT)
+        lines.append(f"Every master serves the console, for example at https://{console}/")
+    elif console := plan.console_of(plan.masters[0]):
+        lines.append(f"The console is at http://{console}/")
     return "\n".join(lines) + "\n"

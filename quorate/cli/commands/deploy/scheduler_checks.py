@@ -1,15 +1,15 @@
-"""Check how full the store of each running scheduler is."""
+"""Check that each registered scheduler runs, and how full its store is."""
 
 import asyncio
 import http.client
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import closing
 from dataclasses import replace
 from urllib.parse import urlsplit
 
 import msgspec
 
-from observability.diagnosis.results import ok, summarize, warning
+from observability.diagnosis.results import error, ok, summarize, warning
 from protocol.credentials import Credentials, load_credentials
 from protocol.errors import QuorateError
 from protocol.messages.operator import DiagnosticCheck, FrameworkView, ListFrameworks
@@ -46,12 +46,13 @@ class StorageUse(msgspec.Struct):
 
 
 async def check_schedulers(client: OperatorClient, target: Target) -> list[DiagnosticCheck]:
-    """Ask each connected scheduler that has an HTTP API for the use of its store."""
-    views = [
+    """Check the schedulers that have an HTTP API, and ask the connected ones about their stores."""
+    registered = [
         view
         for view in await list_all(client, ListFrameworks())
-        if view.state == "connected" and any(each.name == ADDRESS_LABEL for each in view.labels)
+        if any(each.name == ADDRESS_LABEL for each in view.labels)
     ]
+    views = [view for view in registered if view.state == "connected"]
     credentials = (
         Credentials.insecure() if target.is_insecure else load_credentials(target.credentials)
     )
@@ -68,13 +69,25 @@ async def check_schedulers(client: OperatorClient, target: Target) -> list[Diagn
             OSError,
             ValueError,
             http.client.HTTPException,
-        ) as error:
+        ) as problem:
             remedy = "upgrade it if it is old, and check that this host can reach its address"
-            return [warning("storage", f"{view.name} was not checked: {error}", remedy)]
+            return [warning("storage", f"{view.name} was not checked: {problem}", remedy)]
         return list(check_storage(view.name, use))
 
     results = await asyncio.gather(*map(check, views[:SCHEDULERS_ASKED_MAX]))
-    return [each for checks in results for each in checks]
+    return [*check_leaders(registered), *(each for checks in results for each in checks)]
+
+
+def check_leaders(views: Sequence[FrameworkView]) -> Iterator[DiagnosticCheck]:
+    """Report the schedulers of which no replica is connected to the masters."""
+    if down := [view.name for view in views if view.state != "connected"]:
+        remedy = (
+            "start a replica, or read its log with `journalctl -u quorate-scheduler`; to retire a "
+            "scheduler and kill its tasks, run `quorate framework teardown NAME`"
+        )
+        yield error("schedulers", f"no replica is running: {summarize(down)}", remedy)
+    elif views:
+        yield ok("schedulers", f"running: {', '.join(sorted(view.name for view in views))}")
 
 
 def check_storage(name: str, use: StorageUse) -> Iterator[DiagnosticCheck]:

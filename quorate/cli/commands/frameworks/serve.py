@@ -3,8 +3,9 @@
 import asyncio
 import contextlib
 import re
-from collections.abc import Callable, Coroutine, Iterable, Sequence
-from dataclasses import replace
+from collections.abc import Callable, Coroutine, Iterable, Iterator, Sequence
+from contextvars import ContextVar
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, TypeVar
 
@@ -32,9 +33,43 @@ from schedulers.identity import Framework, load_secrets
 from schedulers.sdk import DeclarativeScheduler, Replica, Term
 from schedulers.sdk.http import LocalRoute, Route, listen, serve_replica
 from schedulers.sdk.http.server import listener_settings
-from schedulers.sdk.metrics import serve_metrics
+from schedulers.sdk.metrics import metrics_security, serve_metrics
 
 S = TypeVar("S", bound=DeclarativeScheduler)
+
+
+@dataclass(frozen=True, slots=True)
+class PreparedReplica:
+    """A replica whose flags have been validated. `serve` runs it."""
+
+    options: ServeOptions
+    serve: Callable[[], None]
+
+    def tls(self) -> TlsSettings:
+        """Return the settings of its listeners. Raises: ValueError."""
+        return _listener_settings(self.options.tls, _framework_of(self.options).credentials)
+
+    def file_problems(self) -> list[str]:
+        """Return the faults of its credentials and certificates."""
+        try:
+            _framework_of(self.options).identify()
+            return metrics_security(self.tls()).tls_file_problems()
+        except ValueError as error:
+            return [str(error)]
+
+
+_prepared: ContextVar[list[PreparedReplica] | None] = ContextVar("prepared", default=None)
+
+
+@contextlib.contextmanager
+def preparing_only() -> Iterator[list[PreparedReplica]]:
+    """Make the `serve` command of a built-in kind add its replica to the list, and return."""
+    prepared: list[PreparedReplica] = []
+    token = _prepared.set(prepared)
+    try:
+        yield prepared
+    finally:
+        _prepared.reset(token)
 
 
 def run_kind(
@@ -45,7 +80,19 @@ def run_kind(
 ) -> None:
     """Serve a built-in scheduler, as `run_scheduler` does."""
     routes, samples = kind.routes(), kind.samples()
-    run_scheduler(options, make_scheduler, routes, kind=kind.name, samples=samples, labels=labels)
+    serve = partial(
+        run_scheduler,
+        options,
+        make_scheduler,
+        routes,
+        kind=kind.name,
+        samples=samples,
+        labels=labels,
+    )
+    if (prepared := _prepared.get()) is None:
+        serve()
+    else:
+        prepared.append(PreparedReplica(options, serve))
 
 
 def run_scheduler(
@@ -65,7 +112,7 @@ def run_scheduler(
     Raises: CommandError, OSError.
     """
     ignore_hangup_during_startup()
-    logs.configure(options.log_format)
+    logs.configure(options.log_format, scheduler=options.name)
     labels = [*labels, *([Label(delegation.KIND_LABEL, kind)] if kind else [])]
     try:
         uvloop.run(_serve(options, make_scheduler, routes, companions, labels, samples))
@@ -88,16 +135,8 @@ async def _serve(
     labels: Sequence[Label],
     samples: Callable[[S], Iterable[Sample]],
 ) -> None:
-    target = options.target
     try:
-        framework = Framework(
-            options.name,
-            ",".join(target.masters),
-            options.roles,
-            principal=options.principal,
-            revocable=Revocable.TAKEN if options.takes_revocable else Revocable.REFUSED,
-            credentials=load_secrets(target.credentials, is_insecure=target.is_insecure),
-        )
+        framework = _framework_of(options)
         listener = listen(options.listen, options.advertise)
         replica = Replica(
             framework,
@@ -131,6 +170,19 @@ async def _serve(
     for task in tasks:
         with contextlib.suppress(asyncio.CancelledError):
             task.result()
+
+
+def _framework_of(options: ServeOptions) -> Framework:
+    """Raises: ValueError."""
+    target = options.target
+    return Framework(
+        options.name,
+        ",".join(target.masters),
+        options.roles,
+        principal=options.principal,
+        revocable=Revocable.TAKEN if options.takes_revocable else Revocable.REFUSED,
+        credentials=load_secrets(target.credentials, is_insecure=target.is_insecure),
+    )
 
 
 def _listener_settings(flags: TlsSettings, credentials: Credentials) -> TlsSettings:

@@ -39,6 +39,12 @@ def test_settings_are_secure_and_the_bootstrap_file_matches_the_secrets(quorate,
         assert (
             sum(secret in path.read_text() for path in tmp_path.rglob("*") if path.is_file()) == 1
         )
+    [key] = {path.read_text() for path in tmp_path.glob("master-*/secrets.key")}
+    [text] = {path.read_text() for path in tmp_path.glob("scheduler-*/scheduler.credentials")}
+    verifier = bootstrap.scheduler.verifier
+    assert make_secret_verifier(text.split()[1], verifier.salt) == verifier
+    assert key
+    assert (master.http, master.secrets_key) == ("0.0.0.0:5050", "/etc/quorate/master/secrets.key")
     public = [path for path in tmp_path.rglob("*") if path.stat().st_mode & 0o077]
     assert {path.suffix for path in public} == {".service"}
 
@@ -48,8 +54,8 @@ def test_files_for_loopback_addresses_pass_the_check_where_they_are(quorate, tmp
     quorate("init", "--masters", "127.0.0.1:7001,127.0.0.1:7002,localhost", "--out", out)
     files = sorted(out.glob("*/*.toml"))
     checked = quorate("config", "check", "--strict", *files)
-    assert (checked.exit_code, len(files)) == (0, 4), checked.output
-    assert len({load_master(str(path)).data_dir for path in files[1:]}) == 3
+    assert (checked.exit_code, len(files)) == (0, 5), checked.output
+    assert len({load_master(str(path)).data_dir for path in files[1:4]}) == 3
 
 
 @pytest.mark.parametrize("masters", ["a,b,c", "127.0.0.1"])
@@ -59,7 +65,8 @@ def test_systemd_accepts_the_units(quorate, tmp_path, masters):
     program = tmp_path / "my 100% $path"
     program.touch(0o755)
     quorate("init", "--masters", masters, "--out", tmp_path / "a b", "--program", program)
-    units = sorted(tmp_path.glob("a b/*/*.service"))[:2]
+    units = sorted(tmp_path.glob("a b/*/*.service"))
+    units = list({unit.name: unit for unit in units}.values())
     done = subprocess.run(["systemd-analyze", "verify", *units], capture_output=True, text=True)
     # systemd before version 254 ignores DelegateSubgroup=, as the unit says.
     ours = [line for line in done.stderr.splitlines() if "quorate-" in line]
@@ -99,6 +106,7 @@ def test_even_number_of_masters_is_warned_about(quorate, tmp_path):
         (("--masters", "http://a:7000"), "without a scheme"),
         (("--masters", "../a"), "is not an address"),
         (("--admin", "master"), "the masters' own principal"),
+        (("--admin", "scheduler"), "the schedulers' own principal"),
         (("--admin", "two words"), "--admin: principal"),
         (("--cluster", 'a"\nb'), "--cluster"),
         (("--token-ttl", "2 years"), "--token-ttl"),

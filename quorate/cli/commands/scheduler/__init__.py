@@ -1,0 +1,1 @@
+"""`quorate scheduler`: run all built-in schedulers from one configuration file."""
