@@ -402,6 +402,7 @@ class Agent:
         session.on_accepted = self._identity.note_accepted
         session.on_revoked = self._identity.note_revoked
         self._starter.secret_sources.ask_masters = session.secrets.fetch
+        self._starter.uploads.ask_masters = session.contents.fetch
         self._session = self._effects.session = session
         return session
 

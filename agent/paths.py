@@ -8,6 +8,7 @@
   usage                             counted usage of each container, for the next start
   cache/                            the fetcher cache
   archives/                         archives that are unpacked once and shared by tasks
+  uploads/                          the cache of content that users uploaded to the masters
   runtime/                          the Python environment that tasks may ask for
   images/                           the image store
   roots/<launch>/                   writable layer of an image, or a container's /tmp and /var/tmp
@@ -59,6 +60,7 @@ class Paths:
         self.sandboxes = self.work_dir / "sandboxes"
         self.cache = self.work_dir / "cache"
         self.archives = self.work_dir / "archives"
+        self.uploads = self.work_dir / "uploads"
         self.runtime = self.work_dir / "runtime"
         self.images = self.work_dir / "images"
         self.roots = self.work_dir / "roots"

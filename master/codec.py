@@ -19,6 +19,9 @@ from master.core.events import (
     BookingSet,
     ChangeAnswered,
     ClusterFounded,
+    ContentRemoved,
+    ContentStored,
+    ContentUsed,
     DrainBegun,
     EncryptedSecret,
     Event,
@@ -1912,6 +1915,85 @@ def write_secrets_reencrypted(message: SecretsReencrypted, builder: Any) -> None
         )
 
 
+_CONTENT_STORED = _EVENTS.ContentStored.schema.fields
+_CONTENT_STORED__ROLE = _CONTENT_STORED["role"]
+_CONTENT_STORED__DIGEST = _CONTENT_STORED["digest"]
+_CONTENT_STORED__SIZE_BYTES = _CONTENT_STORED["sizeBytes"]
+_CONTENT_STORED__OFFSET = _CONTENT_STORED["offset"]
+_CONTENT_STORED__DATA = _CONTENT_STORED["data"]
+
+
+def read_content_stored(reader: Any) -> ContentStored:
+    get = reader._get_by_field
+    return ContentStored(
+        get(_CONTENT_STORED__ROLE),
+        get(_CONTENT_STORED__DIGEST),
+        get(_CONTENT_STORED__SIZE_BYTES),
+        get(_CONTENT_STORED__OFFSET),
+        get(_CONTENT_STORED__DATA),
+    )
+
+
+def write_content_stored(message: ContentStored, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.role:
+        put(_CONTENT_STORED__ROLE, message.role)
+    if message.digest:
+        put(_CONTENT_STORED__DIGEST, message.digest)
+    if message.size_bytes:
+        put(_CONTENT_STORED__SIZE_BYTES, message.size_bytes)
+    if message.offset:
+        put(_CONTENT_STORED__OFFSET, message.offset)
+    if message.data:
+        put(_CONTENT_STORED__DATA, message.data)
+
+
+_CONTENT_USED = _EVENTS.ContentUsed.schema.fields
+_CONTENT_USED__ROLE = _CONTENT_USED["role"]
+_CONTENT_USED__DIGEST = _CONTENT_USED["digest"]
+_CONTENT_USED__IS_IN_USE = _CONTENT_USED["isInUse"]
+
+
+def read_content_used(reader: Any) -> ContentUsed:
+    get = reader._get_by_field
+    return ContentUsed(
+        get(_CONTENT_USED__ROLE),
+        get(_CONTENT_USED__DIGEST),
+        get(_CONTENT_USED__IS_IN_USE),
+    )
+
+
+def write_content_used(message: ContentUsed, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.role:
+        put(_CONTENT_USED__ROLE, message.role)
+    if message.digest:
+        put(_CONTENT_USED__DIGEST, message.digest)
+    if message.is_in_use:
+        put(_CONTENT_USED__IS_IN_USE, message.is_in_use)
+
+
+_CONTENT_REMOVED = _EVENTS.ContentRemoved.schema.fields
+_CONTENT_REMOVED__ROLE = _CONTENT_REMOVED["role"]
+_CONTENT_REMOVED__DIGEST = _CONTENT_REMOVED["digest"]
+
+
+def read_content_removed(reader: Any) -> ContentRemoved:
+    get = reader._get_by_field
+    return ContentRemoved(
+        get(_CONTENT_REMOVED__ROLE),
+        get(_CONTENT_REMOVED__DIGEST),
+    )
+
+
+def write_content_removed(message: ContentRemoved, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.role:
+        put(_CONTENT_REMOVED__ROLE, message.role)
+    if message.digest:
+        put(_CONTENT_REMOVED__DIGEST, message.digest)
+
+
 _EVENT = _EVENTS.Event.schema.fields
 _EVENT__LEADERSHIP_TAKEN = _EVENT["leadershipTaken"]
 _EVENT__FRAMEWORK_SUBSCRIBED = _EVENT["frameworkSubscribed"]
@@ -1979,6 +2061,9 @@ _EVENT__AUDIT_RECORDED = _EVENT["auditRecorded"]
 _EVENT__SECRET_SET = _EVENT["secretSet"]
 _EVENT__SECRET_REMOVED = _EVENT["secretRemoved"]
 _EVENT__SECRETS_REENCRYPTED = _EVENT["secretsReencrypted"]
+_EVENT__CONTENT_STORED = _EVENT["contentStored"]
+_EVENT__CONTENT_USED = _EVENT["contentUsed"]
+_EVENT__CONTENT_REMOVED = _EVENT["contentRemoved"]
 
 _EVENT_READERS: dict[str, loader.Arm[Event]] = {
     "leadershipTaken": (_EVENT__LEADERSHIP_TAKEN, read_leadership_taken, 2),
@@ -2047,6 +2132,9 @@ _EVENT_READERS: dict[str, loader.Arm[Event]] = {
     "secretSet": (_EVENT__SECRET_SET, read_secret_set, 7),
     "secretRemoved": (_EVENT__SECRET_REMOVED, read_secret_removed, 2),
     "secretsReencrypted": (_EVENT__SECRETS_REENCRYPTED, read_secrets_reencrypted, 2),
+    "contentStored": (_EVENT__CONTENT_STORED, read_content_stored, 5),
+    "contentUsed": (_EVENT__CONTENT_USED, read_content_used, 3),
+    "contentRemoved": (_EVENT__CONTENT_REMOVED, read_content_removed, 2),
 }
 _EVENT_WRITERS: dict[type, tuple[Any, Callable[[Any, Any], None]]] = {
     LeadershipTaken: (_EVENT__LEADERSHIP_TAKEN, write_leadership_taken),
@@ -2115,6 +2203,9 @@ _EVENT_WRITERS: dict[type, tuple[Any, Callable[[Any, Any], None]]] = {
     SecretSet: (_EVENT__SECRET_SET, write_secret_set),
     SecretRemoved: (_EVENT__SECRET_REMOVED, write_secret_removed),
     SecretsReencrypted: (_EVENT__SECRETS_REENCRYPTED, write_secrets_reencrypted),
+    ContentStored: (_EVENT__CONTENT_STORED, write_content_stored),
+    ContentUsed: (_EVENT__CONTENT_USED, write_content_used),
+    ContentRemoved: (_EVENT__CONTENT_REMOVED, write_content_removed),
 }
 
 

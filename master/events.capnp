@@ -109,6 +109,11 @@ struct SecretSet { secret @0 :EncryptedSecret; keyId @1 :Text; by @2 :Text; }
 struct SecretRemoved { role @0 :Text; name @1 :Text; }
 # The key encrypts these secrets, whose values are unchanged, and all that are set later.
 struct SecretsReencrypted { keyId @0 :Text; secrets @1 :List(EncryptedSecret); }
+# A chunk of uploaded content. Offset 0 creates the content, or replaces an unfinished upload.
+struct ContentStored { role @0 :Text; digest @1 :Text; sizeBytes @2 :UInt64; offset @3 :UInt64; data @4 :Data; }
+# The content was uploaded again, or it has gained its first or lost its last task or hold.
+struct ContentUsed { role @0 :Text; digest @1 :Text; isInUse @2 :Bool; }
+struct ContentRemoved { role @0 :Text; digest @1 :Text; }
 
 struct Event { union {
   unset @0 :Void;
@@ -141,5 +146,6 @@ struct Event { union {
   joinTokenCreated @60 :JoinTokenCreated; joinTokenRemoved @61 :JoinTokenRemoved; agentJoined @62 :AgentJoined;
   auditRecorded @63 :AuditRecorded;
   secretSet @64 :SecretSet; secretRemoved @65 :SecretRemoved; secretsReencrypted @66 :SecretsReencrypted;
+  contentStored @67 :ContentStored; contentUsed @68 :ContentUsed; contentRemoved @69 :ContentRemoved;
 } }
 struct Batch { stampNs @0 :Int64; events @1 :List(Event); }

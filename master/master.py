@@ -28,11 +28,12 @@ from master.rpc.operator_handlers import AsOf, OperatorReceiver, QueryHandlers
 from master.rpc.operator_log import FilteredCopier, GuardedLogRequests
 from master.rpc.secrets import SecretService
 from master.rpc.sessions import Sessions
+from master.rpc.uploads import UploadService
 from master.state_machine import MasterStateMachine
 from protocol.credentials import Credentials, load_credentials
 from protocol.errors import QuorateError
 from protocol.messages.link import Leader, LinkRole
-from protocol.messages.operator import DiagnosticCheck, ReplayState, ShowSecretsKeys
+from protocol.messages.operator import DiagnosticCheck, ReplayState, ShowSecretsKeys, UploadContent
 from protocol.security.bootstrap import load_bootstrap
 from protocol.security.handshake import LinkIdentity
 from protocol.support.version import program_version
@@ -142,6 +143,9 @@ class Master(ServedMember[State]):
         operators.route((ReplayState,), self._replay.answer)
         agents = AgentReceiver(submit, self._sessions, self._sender, hooks, self._signer)
         agents.on_fetch_secret = lambda *request: self._secrets.fetch(*request, self._loop.epoch)
+        uploads = UploadService(submit, lambda: self.state)
+        operators.route((UploadContent,), uploads.store)
+        agents.on_fetch_content = lambda *request: uploads.fetch(*request, self._loop.epoch)
         self._server = Server(
             config.server(credentials),
             {

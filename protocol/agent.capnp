@@ -85,6 +85,10 @@ struct FetchSecret { launch @0 :UInt64; name @1 :Text; frameworkId @2 :Text; tas
 # The response to `FetchSecret`. `isMissing`: the masters store no such secret for the task's role.
 # A value is sent only over TLS.
 struct SecretFetched { launch @0 :UInt64; name @1 :Text; value @2 :Data; isMissing @3 :Bool; error @4 :Text; }
+# Request a chunk of the stored content that a launch on this agent names. The agent repeats the request.
+struct FetchContent { launch @0 :UInt64; digest @1 :Text; offset @2 :UInt64; frameworkId @3 :Text; taskId @4 :Text; }
+# The response to `FetchContent`. `sizeBytes` is the size of the whole content.
+struct ContentFetched { launch @0 :UInt64; digest @1 :Text; offset @2 :UInt64; data @3 :Data; sizeBytes @4 :UInt64; error @5 :Text; }
 
 struct AgentMessage { union {
   unset @0 :Void;
@@ -97,4 +101,5 @@ struct AgentMessage { union {
   usageCounted @15 :UsageCounted;
   revokeGrants @14 :RevokeGrants;
   fetchSecret @16 :FetchSecret; secretFetched @17 :SecretFetched;
+  fetchContent @18 :FetchContent; contentFetched @19 :ContentFetched;
 } }

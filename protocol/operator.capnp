@@ -362,6 +362,12 @@ struct KeyUse { keyId @0 :Text; secrets @1 :UInt32; }
 # `keyIds` are the master's keys, oldest first. `problem` is set if it could not read its file.
 struct SecretsKeys { call @0 :UInt64; keyIds @1 :List(Text); problem @2 :Text; uses @3 :List(KeyUse); }
 
+# Store a chunk of a file or archive for the tasks of a role and its descendants. The chunk is ignored
+# unless it continues the stored bytes, so a request can be repeated, and one without data asks for them.
+struct UploadContent { call @0 :UInt64; role @1 :Text; digest @2 :Text; sizeBytes @3 :UInt64; offset @4 :UInt64; data @5 :Data; }
+# The number of bytes that the masters have. The content is complete when it equals the size.
+struct UploadProgress { call @0 :UInt64; storedBytes @1 :UInt64; }
+
 struct OperatorMessage { union {
   unset @0 :Void;
   listMasters @1 :ListMasters; listAgents @2 :ListAgents; listFrameworks @3 :ListFrameworks; listTasks @4 :ListTasks;
@@ -404,4 +410,5 @@ struct OperatorMessage { union {
   diagnose @102 :Diagnose; diagnosis @103 :Diagnosis; replayState @107 :ReplayState;
   setSecret @110 :SetSecret; removeSecret @111 :RemoveSecret; listSecrets @112 :ListSecrets; secrets @113 :Secrets;
   rotateSecretsKey @114 :RotateSecretsKey; showSecretsKeys @115 :ShowSecretsKeys; secretsKeys @116 :SecretsKeys;
+  uploadContent @117 :UploadContent; uploadProgress @118 :UploadProgress;
 } }

@@ -9,6 +9,7 @@ from functools import partial
 import structlog
 
 from agent.metrics_hooks import AgentHooks
+from agent.rpc.content_client import ContentClient
 from agent.rpc.grant_verifier import GrantVerifier
 from agent.rpc.secret_client import SecretClient
 from protocol.codecs.agent import decode_agent_message, encode_agent_message
@@ -17,7 +18,7 @@ from protocol.messages.agent import (
     AgentRefused,
     AgentRegistered,
     AgentUsage,
-    FetchSecret,
+    ContentFetched,
     PassedNote,
     RegisterAgent,
     RevokeGrants,
@@ -89,7 +90,8 @@ class Session:
         self.on_accepted: Callable[[], None] = lambda: None
         self.on_revoked: Callable[[], None] = lambda: None
         self.grants = GrantVerifier(identity.name)
-        self.secrets = SecretClient(self._request_secret)
+        self.secrets = SecretClient(self._request)
+        self.contents = ContentClient(self._request)
         self._joining: asyncio.Task[None] | None = None
         self._is_stopped = False
         self._agent_id = identity.name
@@ -218,7 +220,7 @@ class Session:
         self.is_host_stopping = True
         self.send_usage(replace(self._usage, is_repeat=True))
 
-    def _request_secret(self, request: FetchSecret) -> bool:
+    def _request(self, request: AgentMessage) -> bool:
         if not self.is_registered or self._peer is None or not self._peer.is_writable:
             return False
         self._peer.send(encode_agent_message(request), self._epoch)
@@ -260,6 +262,9 @@ class Session:
             self._on_registered(message)
         elif isinstance(message, SecretFetched):
             self.secrets.received(message)
+            return
+        elif isinstance(message, ContentFetched):
+            self.contents.received(message)
             return
         elif isinstance(message, RevokeGrants):
             self.grants.revoke(message.principal)

@@ -3,10 +3,9 @@
 import asyncio
 import errno
 import os
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
-from pathlib import Path
 from typing import TypeAlias
 
 import structlog
@@ -50,6 +49,7 @@ from agent.tasks.sandbox import (
 )
 from agent.tasks.secret_copies import SecretCopies
 from agent.tasks.secret_sources import SecretSources
+from agent.tasks.uploads import UploadCache
 from protocol.errors import Unavailable
 from protocol.messages.agent import Launch
 from protocol.messages.values import TaskDescription, TaskReason, TaskTotals
@@ -80,8 +80,6 @@ class TaskStarter:
         hooks: AgentHooks,
     ) -> None:
         self.find_host: Callable[[], str] = lambda: config.advertise  # The advertised host.
-        # Returns the local copy of each of a launch's files that has a digest, by the file's path.
-        self.find_stored: Callable[[PendingLaunch], Awaitable[Mapping[str, Path]]] = _find_nothing
         self.busy_ports = BusyPorts()
         self._config = config
         self._allowed = list_permissions(config.allow, config.user)
@@ -96,6 +94,7 @@ class TaskStarter:
         self.mounts = Mounts(paths, self.disk)
         self.secret_sources = SecretSources(config)
         self.secret_copies = SecretCopies(paths)
+        self.uploads = UploadCache(paths.uploads)
         self.provisioner = Provisioner(config, paths, self.disk, hooks)
 
     async def run(self, start: PendingLaunch, state: State) -> Outcome:
@@ -122,6 +121,7 @@ class TaskStarter:
         Raises: OSError.
         """
         self.provisioner.open()
+        self.uploads.open()
         self.disk.open()
         self.secret_copies.sweep()
 
@@ -215,8 +215,8 @@ class TaskStarter:
             spec = replace(spec, environment=(*spec.environment, (TOKEN, token)))
         spec = replace(spec, volumes=mounted.volumes, groups=mounted.groups)
         if files := description.container.files:
-            stored = await self.find_stored(start)
-            spec = await loop.run_in_executor(None, place_files, spec, files, stored, owner)
+            async with self.uploads.use(start) as stored:
+                spec = await loop.run_in_executor(None, place_files, spec, files, stored, owner)
         if secrets:
             add = partial(self.secret_copies.add_to, spec, description.container, secrets, owner)
             spec = await loop.run_in_executor(None, add)
@@ -332,10 +332,6 @@ class TaskStarter:
         if start.is_active:
             self._hooks.launch_failed(step)
         return LaunchFailed(start.launch.launch, reason, text)
-
-
-async def _find_nothing(start: PendingLaunch) -> Mapping[str, Path]:
-    return {}
 
 
 def network_config_of(launch: Launch, state: State) -> NetworkConfig:

@@ -33,6 +33,7 @@ from master.core.settings import Settings
 from master.core.timers import TimerKind
 from protocol.messages.agent import Kill, Launch, Resize, StatusAcknowledgement
 from protocol.messages.framework import InverseOffer, Offer, Recall, Subscribed, Transacted
+from protocol.messages.operator import UploadProgress
 from protocol.messages.values import OperationStatus, TaskStatus, Volume
 from protocol.model.description_size import estimate_description_bytes
 from protocol.model.ids import AgentId, FrameworkId, OfferId
@@ -55,7 +56,9 @@ class OperatorReply:
     text: str
 
 
-Reply: TypeAlias = Subscribed | Transacted | ToBeContinued | SpaceReply | OperatorReply
+Reply: TypeAlias = (
+    Subscribed | Transacted | ToBeContinued | SpaceReply | OperatorReply | UploadProgress
+)
 Outcome: TypeAlias = Decision[Event, Effect, Reply] | Refused
 K = TypeVar("K")
 T = TypeVar("T")

@@ -451,6 +451,28 @@ class SecretsReencrypted:
     secrets: tuple[EncryptedSecret, ...] = ()
 
 
+@record
+class ContentStored:
+    role: str = ""
+    digest: str = ""
+    size_bytes: int = 0
+    offset: int = 0
+    data: bytes = b""
+
+
+@record
+class ContentUsed:
+    role: str = ""
+    digest: str = ""
+    is_in_use: bool = False
+
+
+@record
+class ContentRemoved:
+    role: str = ""
+    digest: str = ""
+
+
 Event: TypeAlias = (
     LeadershipTaken
     | FrameworkSubscribed
@@ -518,6 +540,9 @@ Event: TypeAlias = (
     | SecretSet
     | SecretRemoved
     | SecretsReencrypted
+    | ContentStored
+    | ContentUsed
+    | ContentRemoved
 )
 
 

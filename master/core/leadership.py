@@ -26,6 +26,7 @@ from master.core.tasks import retry_batches
 from master.core.tasks.agent_commands import send_kill, send_launch, send_resize, send_updates
 from master.core.tasks.lifecycle import reconcile_page
 from master.core.timers import TimerKind
+from master.core.uploads import expiry
 from protocol.messages.values import TaskState
 from protocol.model.bounds import format_duration
 from protocol.model.ids import AgentId, FrameworkId, TaskKey
@@ -82,6 +83,8 @@ def decide_take_over(state: State, command: TakeOver, now_ns: int, settings: Set
     builder.soft.extend(restart_lease_timers(state.spaces, now_ns))
     reserve.schedule_expiries(builder, state)
     bookings.schedule_bookings(builder, state)
+    if state.uploads:
+        expiry.schedule_sweep(builder)
     for framework in state.frameworks.values():
         if not framework.is_removed:
             away_ns = now_ns if framework.is_connected else framework.disconnected_ns
@@ -263,5 +266,6 @@ _TIMER_HANDLERS: dict[TimerKind, Callable[[DecisionBuilder, State, tuple[str, ..
     TimerKind.BOOKING_PHASE: bookings.on_booking_phase_timer,
     TimerKind.BOOKINGS_DUE: bookings.on_booking_update_timer,
     TimerKind.VOLUME_RETRY: volumes.on_volume_retry,
+    TimerKind.UPLOAD_SWEEP: expiry.on_sweep_timer,
     TimerKind.OPERATION_RETRY: operations.on_operation_retry,
 }

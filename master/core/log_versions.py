@@ -28,6 +28,9 @@ _EVENTS_OF_VERSION_3 = (
     events.SecretSet,
     events.SecretRemoved,
     events.SecretsReencrypted,
+    events.ContentStored,
+    events.ContentUsed,
+    events.ContentRemoved,
 )
 
 # In a path, `[]` stands for every element of a list.

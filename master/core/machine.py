@@ -57,6 +57,7 @@ from master.core.tasks.executor_messages import PassToExecutor, PassToFramework
 from master.core.tasks.lifecycle import KillByOperator, KillTasks, ReconcileTasks
 from master.core.tasks.resizes import ResizeTask
 from master.core.tasks.status_updates import AcknowledgeUpdates, UpdateStatuses
+from master.core.uploads import changes as uploads
 from protocol.support.decision import Refused
 from rlog.kv.commands import APPLY as SPACE_EVENTS
 from rlog.kv.commands import ChangeSpace
@@ -115,6 +116,7 @@ Command: TypeAlias = (
     | access.SetUpCluster
     | AppendAudit
     | secrets.SecretCommand
+    | uploads.StoreChunk
     | UpdateStatuses
     | AcknowledgeUpdates
 )
@@ -179,12 +181,14 @@ _DECIDE: dict[type, Callable[[State, Any, int, Settings], Outcome]] = {
     ChangeOnce: _decide_once,
     **access.DECIDE,
     **secrets.DECIDE,
+    uploads.StoreChunk: uploads.decide_store,
 }
 
 _APPLY: dict[type, Callable[[State, Any], None]] = {
     **dict.fromkeys(SPACE_EVENTS, kv.apply_event),
     **access.APPLY,
     **secrets.APPLY,
+    **uploads.APPLY,
     of.LeadershipTaken: leadership.apply_leadership_taken,
     of.ClusterFounded: leadership.apply_cluster_founded,
     of.LogRestored: leadership.apply_log_restored,

@@ -29,6 +29,7 @@ from master.core.records import (
 )
 from master.core.secrets.records import SecretStore
 from master.core.timers import TimerKind
+from master.core.uploads.records import Uploads
 from protocol.messages.framework import OfferFilter, Revocable
 from protocol.messages.values import Booking
 from protocol.model.ids import AgentId, FrameworkId, OfferId, TaskKey
@@ -174,6 +175,7 @@ class State:
     answers: dict[str, Answer] = field(default_factory=dict)  # By token, oldest first.
     access: Access = field(default_factory=Access)
     secrets: SecretStore = field(default_factory=SecretStore)
+    uploads: Uploads = field(default_factory=dict)
     soft: LeaderState = field(default_factory=LeaderState)
 
 

@@ -36,3 +36,4 @@ class TimerKind(IntEnum):
     HOLD = 28
     LAUNCH_BATCH = 29
     UPDATE_BATCH = 30
+    UPLOAD_SWEEP = 31

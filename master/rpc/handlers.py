@@ -42,6 +42,7 @@ from protocol.messages import framework as framework_wire
 from protocol.messages.agent import (
     AgentRefused,
     AgentUsage,
+    FetchContent,
     FetchSecret,
     PassedNote,
     StatusUpdates,
@@ -132,6 +133,7 @@ class AgentReceiver:
         self._hooks = hooks
         self._event_log = AgentEventLog()
         self.on_fetch_secret: Callable[[Connection, AgentId, FetchSecret], None] = lambda *_: None
+        self.on_fetch_content: Callable[[Connection, AgentId, FetchContent], None] = lambda *_: None
 
     def connected(self, peer: Connection) -> None:
         self._sessions.open(peer, is_agent=True)
@@ -171,6 +173,9 @@ class AgentReceiver:
             case FetchSecret():
                 if agent is not None:
                     self.on_fetch_secret(peer, agent, message)
+            case FetchContent():
+                if agent is not None:
+                    self.on_fetch_content(peer, agent, message)
             case AgentUsage():
                 self._signer.observe(peer, message)
                 if agent is not None:

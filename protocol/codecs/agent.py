@@ -26,6 +26,8 @@ from protocol.messages.agent import (
     AgentRefused,
     AgentRegistered,
     AgentUsage,
+    ContentFetched,
+    FetchContent,
     FetchSecret,
     FrameworkUsage,
     KeepVolumes,
@@ -832,6 +834,76 @@ def write_secret_fetched(message: SecretFetched, builder: Any) -> None:
         put(_SECRET_FETCHED__ERROR, message.error)
 
 
+_FETCH_CONTENT = _AGENT.FetchContent.schema.fields
+_FETCH_CONTENT__LAUNCH = _FETCH_CONTENT["launch"]
+_FETCH_CONTENT__DIGEST = _FETCH_CONTENT["digest"]
+_FETCH_CONTENT__OFFSET = _FETCH_CONTENT["offset"]
+_FETCH_CONTENT__FRAMEWORK_ID = _FETCH_CONTENT["frameworkId"]
+_FETCH_CONTENT__TASK_ID = _FETCH_CONTENT["taskId"]
+
+
+def read_fetch_content(reader: Any) -> FetchContent:
+    get = reader._get_by_field
+    return FetchContent(
+        get(_FETCH_CONTENT__LAUNCH),
+        get(_FETCH_CONTENT__DIGEST),
+        get(_FETCH_CONTENT__OFFSET),
+        get(_FETCH_CONTENT__FRAMEWORK_ID),
+        get(_FETCH_CONTENT__TASK_ID),
+    )
+
+
+def write_fetch_content(message: FetchContent, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.launch:
+        put(_FETCH_CONTENT__LAUNCH, message.launch)
+    if message.digest:
+        put(_FETCH_CONTENT__DIGEST, message.digest)
+    if message.offset:
+        put(_FETCH_CONTENT__OFFSET, message.offset)
+    if message.framework_id:
+        put(_FETCH_CONTENT__FRAMEWORK_ID, message.framework_id)
+    if message.task_id:
+        put(_FETCH_CONTENT__TASK_ID, message.task_id)
+
+
+_CONTENT_FETCHED = _AGENT.ContentFetched.schema.fields
+_CONTENT_FETCHED__LAUNCH = _CONTENT_FETCHED["launch"]
+_CONTENT_FETCHED__DIGEST = _CONTENT_FETCHED["digest"]
+_CONTENT_FETCHED__OFFSET = _CONTENT_FETCHED["offset"]
+_CONTENT_FETCHED__DATA = _CONTENT_FETCHED["data"]
+_CONTENT_FETCHED__SIZE_BYTES = _CONTENT_FETCHED["sizeBytes"]
+_CONTENT_FETCHED__ERROR = _CONTENT_FETCHED["error"]
+
+
+def read_content_fetched(reader: Any) -> ContentFetched:
+    get = reader._get_by_field
+    return ContentFetched(
+        get(_CONTENT_FETCHED__LAUNCH),
+        get(_CONTENT_FETCHED__DIGEST),
+        get(_CONTENT_FETCHED__OFFSET),
+        get(_CONTENT_FETCHED__DATA),
+        get(_CONTENT_FETCHED__SIZE_BYTES),
+        get(_CONTENT_FETCHED__ERROR),
+    )
+
+
+def write_content_fetched(message: ContentFetched, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.launch:
+        put(_CONTENT_FETCHED__LAUNCH, message.launch)
+    if message.digest:
+        put(_CONTENT_FETCHED__DIGEST, message.digest)
+    if message.offset:
+        put(_CONTENT_FETCHED__OFFSET, message.offset)
+    if message.data:
+        put(_CONTENT_FETCHED__DATA, message.data)
+    if message.size_bytes:
+        put(_CONTENT_FETCHED__SIZE_BYTES, message.size_bytes)
+    if message.error:
+        put(_CONTENT_FETCHED__ERROR, message.error)
+
+
 _AGENT_MESSAGE = _AGENT.AgentMessage.schema.fields
 _AGENT_MESSAGE__REGISTER_AGENT = _AGENT_MESSAGE["registerAgent"]
 _AGENT_MESSAGE__AGENT_REGISTERED = _AGENT_MESSAGE["agentRegistered"]
@@ -850,6 +922,8 @@ _AGENT_MESSAGE__REVOKE_GRANTS = _AGENT_MESSAGE["revokeGrants"]
 _AGENT_MESSAGE__USAGE_COUNTED = _AGENT_MESSAGE["usageCounted"]
 _AGENT_MESSAGE__FETCH_SECRET = _AGENT_MESSAGE["fetchSecret"]
 _AGENT_MESSAGE__SECRET_FETCHED = _AGENT_MESSAGE["secretFetched"]
+_AGENT_MESSAGE__FETCH_CONTENT = _AGENT_MESSAGE["fetchContent"]
+_AGENT_MESSAGE__CONTENT_FETCHED = _AGENT_MESSAGE["contentFetched"]
 
 _AGENT_MESSAGE_READERS: dict[str, loader.Arm[AgentMessage]] = {
     "registerAgent": (_AGENT_MESSAGE__REGISTER_AGENT, read_register_agent, 23),
@@ -869,6 +943,8 @@ _AGENT_MESSAGE_READERS: dict[str, loader.Arm[AgentMessage]] = {
     "usageCounted": (_AGENT_MESSAGE__USAGE_COUNTED, read_usage_counted, 1),
     "fetchSecret": (_AGENT_MESSAGE__FETCH_SECRET, read_fetch_secret, 4),
     "secretFetched": (_AGENT_MESSAGE__SECRET_FETCHED, read_secret_fetched, 5),
+    "fetchContent": (_AGENT_MESSAGE__FETCH_CONTENT, read_fetch_content, 5),
+    "contentFetched": (_AGENT_MESSAGE__CONTENT_FETCHED, read_content_fetched, 6),
 }
 _AGENT_MESSAGE_WRITERS: dict[type, tuple[Any, Callable[[Any, Any], None]]] = {
     RegisterAgent: (_AGENT_MESSAGE__REGISTER_AGENT, write_register_agent),
@@ -888,6 +964,8 @@ _AGENT_MESSAGE_WRITERS: dict[type, tuple[Any, Callable[[Any, Any], None]]] = {
     UsageCounted: (_AGENT_MESSAGE__USAGE_COUNTED, write_usage_counted),
     FetchSecret: (_AGENT_MESSAGE__FETCH_SECRET, write_fetch_secret),
     SecretFetched: (_AGENT_MESSAGE__SECRET_FETCHED, write_secret_fetched),
+    FetchContent: (_AGENT_MESSAGE__FETCH_CONTENT, write_fetch_content),
+    ContentFetched: (_AGENT_MESSAGE__CONTENT_FETCHED, write_content_fetched),
 }
 
 

@@ -172,6 +172,8 @@ from protocol.messages.operator import (
     TransferLeadership,
     UnreserveByOperator,
     UpgradeLog,
+    UploadContent,
+    UploadProgress,
     Usages,
     Users,
     UserView,
@@ -4757,6 +4759,64 @@ def write_secrets_keys(message: SecretsKeys, builder: Any) -> None:
         loader.write_structs(builder, _SECRETS_KEYS__USES, message.uses, write_key_use)
 
 
+_UPLOAD_CONTENT = _OPERATOR.UploadContent.schema.fields
+_UPLOAD_CONTENT__CALL = _UPLOAD_CONTENT["call"]
+_UPLOAD_CONTENT__ROLE = _UPLOAD_CONTENT["role"]
+_UPLOAD_CONTENT__DIGEST = _UPLOAD_CONTENT["digest"]
+_UPLOAD_CONTENT__SIZE_BYTES = _UPLOAD_CONTENT["sizeBytes"]
+_UPLOAD_CONTENT__OFFSET = _UPLOAD_CONTENT["offset"]
+_UPLOAD_CONTENT__DATA = _UPLOAD_CONTENT["data"]
+
+
+def read_upload_content(reader: Any) -> UploadContent:
+    get = reader._get_by_field
+    return UploadContent(
+        get(_UPLOAD_CONTENT__CALL),
+        get(_UPLOAD_CONTENT__ROLE),
+        get(_UPLOAD_CONTENT__DIGEST),
+        get(_UPLOAD_CONTENT__SIZE_BYTES),
+        get(_UPLOAD_CONTENT__OFFSET),
+        get(_UPLOAD_CONTENT__DATA),
+    )
+
+
+def write_upload_content(message: UploadContent, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.call:
+        put(_UPLOAD_CONTENT__CALL, message.call)
+    if message.role:
+        put(_UPLOAD_CONTENT__ROLE, message.role)
+    if message.digest:
+        put(_UPLOAD_CONTENT__DIGEST, message.digest)
+    if message.size_bytes:
+        put(_UPLOAD_CONTENT__SIZE_BYTES, message.size_bytes)
+    if message.offset:
+        put(_UPLOAD_CONTENT__OFFSET, message.offset)
+    if message.data:
+        put(_UPLOAD_CONTENT__DATA, message.data)
+
+
+_UPLOAD_PROGRESS = _OPERATOR.UploadProgress.schema.fields
+_UPLOAD_PROGRESS__CALL = _UPLOAD_PROGRESS["call"]
+_UPLOAD_PROGRESS__STORED_BYTES = _UPLOAD_PROGRESS["storedBytes"]
+
+
+def read_upload_progress(reader: Any) -> UploadProgress:
+    get = reader._get_by_field
+    return UploadProgress(
+        get(_UPLOAD_PROGRESS__CALL),
+        get(_UPLOAD_PROGRESS__STORED_BYTES),
+    )
+
+
+def write_upload_progress(message: UploadProgress, builder: Any) -> None:
+    put = builder._set_by_field
+    if message.call:
+        put(_UPLOAD_PROGRESS__CALL, message.call)
+    if message.stored_bytes:
+        put(_UPLOAD_PROGRESS__STORED_BYTES, message.stored_bytes)
+
+
 _OPERATOR_MESSAGE = _OPERATOR.OperatorMessage.schema.fields
 _OPERATOR_MESSAGE__LIST_MASTERS = _OPERATOR_MESSAGE["listMasters"]
 _OPERATOR_MESSAGE__LIST_AGENTS = _OPERATOR_MESSAGE["listAgents"]
@@ -4874,6 +4934,8 @@ _OPERATOR_MESSAGE__SECRETS = _OPERATOR_MESSAGE["secrets"]
 _OPERATOR_MESSAGE__ROTATE_SECRETS_KEY = _OPERATOR_MESSAGE["rotateSecretsKey"]
 _OPERATOR_MESSAGE__SHOW_SECRETS_KEYS = _OPERATOR_MESSAGE["showSecretsKeys"]
 _OPERATOR_MESSAGE__SECRETS_KEYS = _OPERATOR_MESSAGE["secretsKeys"]
+_OPERATOR_MESSAGE__UPLOAD_CONTENT = _OPERATOR_MESSAGE["uploadContent"]
+_OPERATOR_MESSAGE__UPLOAD_PROGRESS = _OPERATOR_MESSAGE["uploadProgress"]
 
 _OPERATOR_MESSAGE_READERS: dict[str, loader.Arm[OperatorMessage]] = {
     "listMasters": (_OPERATOR_MESSAGE__LIST_MASTERS, read_list_masters, 1),
@@ -5004,6 +5066,8 @@ _OPERATOR_MESSAGE_READERS: dict[str, loader.Arm[OperatorMessage]] = {
     "rotateSecretsKey": (_OPERATOR_MESSAGE__ROTATE_SECRETS_KEY, read_rotate_secrets_key, 2),
     "showSecretsKeys": (_OPERATOR_MESSAGE__SHOW_SECRETS_KEYS, read_show_secrets_keys, 1),
     "secretsKeys": (_OPERATOR_MESSAGE__SECRETS_KEYS, read_secrets_keys, 4),
+    "uploadContent": (_OPERATOR_MESSAGE__UPLOAD_CONTENT, read_upload_content, 6),
+    "uploadProgress": (_OPERATOR_MESSAGE__UPLOAD_PROGRESS, read_upload_progress, 2),
 }
 _OPERATOR_MESSAGE_WRITERS: dict[type, tuple[Any, Callable[[Any, Any], None]]] = {
     ListMasters: (_OPERATOR_MESSAGE__LIST_MASTERS, write_list_masters),
@@ -5125,6 +5189,8 @@ _OPERATOR_MESSAGE_WRITERS: dict[type, tuple[Any, Callable[[Any, Any], None]]] = 
     RotateSecretsKey: (_OPERATOR_MESSAGE__ROTATE_SECRETS_KEY, write_rotate_secrets_key),
     ShowSecretsKeys: (_OPERATOR_MESSAGE__SHOW_SECRETS_KEYS, write_show_secrets_keys),
     SecretsKeys: (_OPERATOR_MESSAGE__SECRETS_KEYS, write_secrets_keys),
+    UploadContent: (_OPERATOR_MESSAGE__UPLOAD_CONTENT, write_upload_content),
+    UploadProgress: (_OPERATOR_MESSAGE__UPLOAD_PROGRESS, write_upload_progress),
 }
 
 

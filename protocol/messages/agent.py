@@ -284,6 +284,31 @@ class SecretFetched:
     error: str = ""
 
 
+@record
+class FetchContent:
+    """Request a chunk of the stored content that a launch on this agent names. The agent repeats
+    the request.
+    """
+
+    launch: int = 0
+    digest: str = ""
+    offset: int = 0
+    framework_id: str = ""
+    task_id: str = ""
+
+
+@record
+class ContentFetched:
+    """The response to `FetchContent`. `size_bytes` is the size of the whole content."""
+
+    launch: int = 0
+    digest: str = ""
+    offset: int = 0
+    data: bytes = b""
+    size_bytes: int = 0
+    error: str = ""
+
+
 AgentMessage: TypeAlias = (
     RegisterAgent
     | AgentRegistered
@@ -302,4 +327,6 @@ AgentMessage: TypeAlias = (
     | UsageCounted
     | FetchSecret
     | SecretFetched
+    | FetchContent
+    | ContentFetched
 )

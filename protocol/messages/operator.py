@@ -1565,6 +1565,29 @@ class SecretsKeys:
     uses: tuple[KeyUse, ...] = ()
 
 
+@record
+class UploadContent:
+    """Store a chunk of a file or archive for the tasks of a role and its descendants. The chunk is
+    ignored unless it continues the stored bytes, so a request can be repeated, and one without data
+    asks for them.
+    """
+
+    call: int = 0
+    role: str = ""
+    digest: str = ""
+    size_bytes: int = 0
+    offset: int = 0
+    data: bytes = b""
+
+
+@record
+class UploadProgress:
+    """The number of bytes that the masters have. The content is complete when it equals the size."""
+
+    call: int = 0
+    stored_bytes: int = 0
+
+
 OperatorMessage: TypeAlias = (
     ListMasters
     | ListAgents
@@ -1682,4 +1705,6 @@ OperatorMessage: TypeAlias = (
     | RotateSecretsKey
     | ShowSecretsKeys
     | SecretsKeys
+    | UploadContent
+    | UploadProgress
 )

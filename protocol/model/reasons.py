@@ -83,3 +83,4 @@ class Reason(IntEnum):
     TASKS_DIFFER = 75  # The agent sent a digest and must register with all its tasks.
     UNKNOWN_SECRET = 76  # The role has no secret with this name.
     NO_SECRETS_KEY = 77  # The leading master lacks the key that encrypts the secrets.
+    BAD_CONTENT = 78  # An upload's digest, size or chunk is not valid.

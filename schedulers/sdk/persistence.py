@@ -16,6 +16,7 @@ from rlog.client.keeper import HeldLease
 from rlog.kv.messages import SpaceQuotas
 from rlog.objects.snapshots import SnapshotStore
 from schedulers.sdk.compression import compress, decompress
+from schedulers.sdk.content_holds import ContentHolds
 from schedulers.sdk.pages import Pages, Rows, delete_pages
 
 JOURNAL = "state"
@@ -37,6 +38,7 @@ class Persistence:
     def __init__(self, client: StateClient, holder: str, held: Sequence[HeldLease]) -> None:
         self.rows: Rows = {}
         self._client, self._holder, self._held = client.with_reserve(), holder, held
+        self.holds = ContentHolds(self._client, held)
         self._journal = Journal(self._client, JOURNAL)
         self._pages: Pages | None = None  # Present while the state is, or is being, paged.
         self._is_paged = False  # Whether the current snapshot is `PAGED`.
@@ -79,11 +81,13 @@ class Persistence:
             if kind in (WHOLE, LAST):
                 content = await decompress(b"".join(parts))
                 self._apply(msgspec.msgpack.decode(content, type=Changes))
+        await self.holds.load(self.rows)
         await self.refresh_quotas()
 
     async def commit(self, changes: Changes) -> None:
         """Append the changes atomically. Raises: Refusal, TimedOut."""
         content = await compress(msgspec.msgpack.encode(changes))
+        await self.holds.add(value for _, _, value in changes if value)
         try:
             await self._append(content)
         except Refusal as refusal:
@@ -93,6 +97,7 @@ class Persistence:
             await self._start_snapshot()
             await self._is_idle.wait()
             await self._append(content)
+        self.holds.remove(self.rows.get(table, {}).get(key, b"") for table, key, _ in changes)
         self._apply(changes)
 
     async def snapshot_if_due(self) -> None:

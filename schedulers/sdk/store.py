@@ -267,6 +267,7 @@ class Store:
             self._has_failed.wait,
             self._commit_changes,
             self._persistence.take_snapshots,
+            self._persistence.holds.run,
             self._follow_quotas,
         )
         tasks = [asyncio.ensure_future(part()) for part in parts]

@@ -15,6 +15,8 @@ from protocol.messages.agent import (
     AcknowledgeStatuses,
     AgentMessage,
     AgentRegistered,
+    ContentFetched,
+    FetchContent,
     FetchSecret,
     Kill,
     KillTasks,
@@ -27,6 +29,7 @@ from protocol.messages.agent import (
 )
 from protocol.messages.link import Leader, LinkRole
 from protocol.messages.values import TaskDescription, TaskReason, TaskState, TaskStatus, Uri
+from protocol.model.stored_content import CHUNK_BYTES
 from protocol.model.task import is_ended
 from protocol.resources import parse_resources
 from protocol.transport.connection import Peer
@@ -47,6 +50,7 @@ class ScriptedMaster:
         self.heard: asyncio.Queue[AgentMessage] = asyncio.Queue()
         self.statuses: list[TaskStatus] = []
         self.secrets: dict[str, bytes] | None = None  # None: the master is of an older release.
+        self.contents: dict[str, bytes] = {}  # By digest.
         self._server: Server | None = None
 
     async def start(self, port: int = 0) -> None:
@@ -133,6 +137,10 @@ class ScriptedMaster:
         if isinstance(message, FetchSecret) and self.secrets is not None:
             value = self.secrets.get(message.name)
             self.send(SecretFetched(message.launch, message.name, value or b"", value is None))
+        if isinstance(message, FetchContent):
+            content, offset = self.contents[message.digest], message.offset
+            data = content[offset : offset + CHUNK_BYTES]
+            self.send(ContentFetched(message.launch, message.digest, offset, data, len(content)))
         self.heard.put_nowait(message)
 
     def leader_changed(self, peer: Peer, leader: Leader) -> None:

@@ -41,6 +41,8 @@ def show_event(state: State, rights: Rights, event: Any) -> Any | None:
         return replace(event, verifier=SecretVerifier()) if hasattr(event, "verifier") else event
     if isinstance(event, of.SecretSet | of.SecretRemoved | of.SecretsReencrypted):
         return _show_secrets(rights, event)
+    if isinstance(event, of.ContentStored):
+        event = replace(event, data=b"")
     if rights.exemption or isinstance(event, _PUBLIC):
         return event
     if type(event) in SPACE_EVENTS:
@@ -107,6 +109,8 @@ def _role_of(state: State, event: Any) -> str:
     agent = state.agents.get(AgentId(getattr(event, "agent_id", "")))
     match event:
         case of.WeightSet() | of.QuotaSet() | of.PolicySet():
+            return event.role
+        case of.ContentStored() | of.ContentUsed() | of.ContentRemoved():
             return event.role
         case of.BookingSet():
             return event.booking.role

@@ -216,6 +216,7 @@ REQUIREMENTS: dict[type, Requirement] = {
     wire.SetSecret: lambda asking, request: (Permission("secret", request.role),),
     wire.RemoveSecret: lambda asking, request: (Permission("secret", request.role),),
     **_cluster_wide("membership", wire.RotateSecretsKey, wire.ShowSecretsKeys),
+    wire.UploadContent: lambda asking, request: (Permission("run", request.role),),
     wire.RemoveFramework: _remove_framework,
     wire.SetWeight: lambda asking, request: (Permission("weight", request.role),),
     wire.SetPolicy: _set_policy,

@@ -13,6 +13,7 @@ from master.core.tasks.agent_commands import reconciliation_status, send_kill
 from master.core.tasks.status_transitions import estimate_status_bytes
 from master.core.tasks.status_updates import count
 from master.core.timers import TimerKind
+from master.core.uploads.records import find_content
 from master.core.validation import OPERATIONS_MAX, RECONCILED_MAX
 from protocol.messages.framework import KillTask
 from protocol.messages.values import TaskReason, TaskState, TaskStatus
@@ -225,6 +226,9 @@ def apply_task_launched(state: State, event: TaskLaunched) -> None:
     framework.live += 1
     framework.description_bytes += estimate_description_bytes(description)
     charge_task(state, task)
+    for file in description.container.files:  # A short task may end between two sweeps.
+        if found := find_content(state.uploads, task.role, file.digest):
+            found.used_ns = state.now_ns
     count(state.task_counts, task)
 
 

@@ -19,6 +19,7 @@ from protocol.messages import framework as calls
 from protocol.messages import operator as wire
 from protocol.messages.link import LinkRole
 from protocol.messages.values import Booking, Quantity, Volume, VolumeState
+from protocol.model.stored_content import digest_of_content
 from protocol.resources import parse_resources
 from quorate.testing.cluster import EPOCH_S
 from rlog.kv import messages as kv
@@ -133,6 +134,7 @@ OPERATOR_TABLE = [
     (wire.SetSecret(0, "web", "db", b"value"), TEAM),
     (wire.SetSecret(0, "", "db", b"value"), ADMIN),
     (wire.RemoveSecret(0, "web", "db"), allowed_but("UNKNOWN_SECRET", TEAM)),
+    (wire.UploadContent(0, "web", digest_of_content(b"x"), 1, 0, b"x"), TEAM),
     (wire.ListSecrets(), EVERY_USER),
     (wire.ListSecrets(role="web"), VIEWERS),
     (wire.RotateSecretsKey(), ADMIN),
@@ -152,7 +154,7 @@ OPERATOR_RESPONSES = """Masters Agents Frameworks Tasks OfferList Roles Quotas R
     GuardView Volumes Windows Bookings Operations Explanation Done FileChunk FileList StreamOutput
     StreamEnded SnapshotPart EntriesPart LogCompacted ToldByMember Failed Usages Users Rules
     Verdicts JoinTokens TaskGrant AuditRecords SchedulerToken Diagnosis RecordsPart AgentSummary
-    Secrets SecretsKeys"""
+    Secrets SecretsKeys UploadProgress"""
 
 # The own team calls as fw-1. The others first subscribe a framework of their own, if they may.
 NOT_IN = "NOT_SUBSCRIBED"
@@ -228,11 +230,12 @@ AGENT_TABLE = [
     (agents.StatusUpdates(), THE_AGENT),
     (agents.VolumeReports(), THE_AGENT),
     (agents.AgentUsage(), THE_AGENT),
+    (agents.FetchContent(1, "", 0, "fw-1", "web-0"), THE_AGENT),
     (agents.FetchSecret(1, "db", "fw-1", "web-0"), THE_AGENT),
     (agents.PassedNote("fw-1", "web-0"), THE_AGENT),
 ]
 AGENT_RESPONSES = """AgentRegistered AgentRefused AcknowledgeStatuses LaunchTasks KillTasks
-    KeepVolumes RemoveVolumes ResizeTasks RevokeGrants UsageCounted SecretFetched"""
+    KeepVolumes RemoveVolumes ResizeTasks RevokeGrants UsageCounted SecretFetched ContentFetched"""
 
 
 def rows(table):

@@ -35,6 +35,7 @@ from master.core.settings import DAY_NS, SECOND_NS
 from master.core.tasks.lifecycle import KillTasks
 from master.core.tasks.resizes import ResizeTask
 from master.core.tasks.status_updates import AcknowledgeUpdates, UpdateStatuses
+from master.core.uploads.changes import StoreChunk
 from protocol.messages import operator
 from protocol.messages.agent import VolumeReport
 from protocol.messages.framework import (
@@ -49,6 +50,7 @@ from protocol.messages.framework import (
 from protocol.messages.operator import ChangeVolume
 from protocol.messages.values import AccessRule, Booking, TaskState, Volume, VolumeState
 from protocol.model.ids import AgentId, FrameworkId, TaskId
+from protocol.model.stored_content import digest_of_content
 from protocol.resources import parse_resources
 from protocol.security.directory import make_secret_verifier
 from rlog.kv import messages
@@ -123,6 +125,7 @@ def busy_leader() -> Leader:
     leader.submit(EndWindow("w", "op"))
     leader.submit(ChangeSpace("p", RemoveSpace(3, "s")))
     control_access(leader)
+    upload(leader)
     return leader
 
 
@@ -150,6 +153,14 @@ def control_access(leader: Leader) -> None:
         leader.submit(StoreSecret("web", name, "key-1", b"ciphertext", "web-team"))
     leader.submit(ReplaceKey("key-2", (EncryptedSecret("web", "db", 1, b"another"),)))
     leader.submit(DeleteSecret("web", "old"))
+
+
+def upload(leader: Leader) -> None:
+    """Upload content twice, let it expire, and upload other content."""
+    for content, idle_ns in ((b"old", 0), (b"old", 2 * DAY_NS), (b"new", 0)):
+        request = operator.UploadContent(0, "web", digest_of_content(content), 3, 0, content)
+        leader.submit(StoreChunk("web-team", request))
+        leader.advance(idle_ns)
 
 
 def keep_spaces(leader: Leader) -> None:
