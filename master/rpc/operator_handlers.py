@@ -1,7 +1,7 @@
 """Handles operator requests: linearizable or local reads of the state, and changes."""
 
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any, Protocol, TypeAlias
 
@@ -88,7 +88,7 @@ class QueryHandlers:
     # Answers an authorized request for the task history or the placement.
     planning: Callable[[PlanningRead, Callable[[OperatorMessage], None]], None] | None = None
     applied: Callable[[], State] = State  # The state against which those are authorized.
-    secret_command: Callable[[SecretChange, Connection], Command] = command_of
+    secret_command: Callable[[SecretChange, Connection], Command] = field(kw_only=True)
 
 
 class OperatorReceiver:

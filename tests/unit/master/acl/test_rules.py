@@ -54,7 +54,7 @@ def test_star_is_one_role_and_not_a_wildcard():
 
 
 def test_sets_grant_the_documented_actions():
-    developer = {"view", "logs", "run", "kill", "resize", "exec", "state"}
+    developer = {"view", "logs", "run", "kill", "resize", "exec", "secret", "state"}
     assert Rules(rule("web-team", "viewer", "web")).actions_in("web") == {"view"}
     assert Rules(rule("web-team", "developer")).actions_in("web") == developer
     assert Rules(rule("web-team", "admin")).actions_in("web") == set(ACTIONS)
@@ -94,7 +94,7 @@ def test_very_deep_role_is_checked_within_the_valid_depth():
 @pytest.mark.parametrize(
     ("granted", "revoked", "left"),
     [
-        ("developer", "exec", "view logs run kill resize state"),
+        ("developer", "exec", "view logs run kill resize secret state"),
         ("developer quota", "developer", "quota"),
         ("logs kill quota", "developer", "quota"),
         ("admin", "developer", "reserve volume"),

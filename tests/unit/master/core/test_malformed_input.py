@@ -18,10 +18,12 @@ from master.core.leadership import Tick
 from master.core.settings import Settings
 from master.core.snapshot import digest
 from master.core.views.explain_framework import explain
+from master.key_ring import KeyRing
 from master.metrics_hooks import NullMasterHooks
 from master.rpc.effects import EffectSender
 from master.rpc.handlers import AgentReceiver, FrameworkReceiver
 from master.rpc.operator_handlers import AsOf, OperatorReceiver, QueryHandlers
+from master.rpc.secrets import SecretService
 from master.rpc.sessions import Sessions
 from master.state_machine import MasterStateMachine
 from protocol.codecs.agent import encode_agent_message
@@ -44,6 +46,7 @@ from protocol.messages.link import LinkRole
 from protocol.messages.operator import OperatorMessage, RemoveFramework
 from protocol.resources import Resources, parse_resources
 from protocol.security.handshake import LinkIdentity
+from protocol.security.secrets_key import parse_key_file
 from rlog.admin.handlers import LogRequestHandler
 from rlog.admin.log_stream import LogCopier
 from rlog.apply.loop import ApplyLoop
@@ -183,6 +186,10 @@ class Victim:
         )
         self.frameworks = FrameworkReceiver(submit, sessions, sender, spaces, self.hooks)
         copier = LogCopier(closed_log(), "c", lambda: self.now_ns)
+        keys = KeyRing("", "m1:7000")
+        keys.keys = parse_key_file("5a" * 32, "")
+        secrets = SecretService(keys, lambda: self.loop.state, self.loop.query, None)
+        self.agents.on_fetch_secret = lambda *request: secrets.fetch(*request, 0)
         self.operators = OperatorReceiver(
             submit,
             self.loop.query,
@@ -194,11 +201,13 @@ class Victim:
                 self.loop.query,
                 lambda: AsOf("m1:7000", 1, self.now_ns),
                 lambda: self.now_ns,
+                secret_command=secrets.command_of,
             ),
             self.hooks,
         )
         self.agent, self.framework = RecordedLink("a1"), RecordedLink("web")
         self.operator = RecordedLink("me")
+        self.agent.is_encrypted = self.operator.is_encrypted = True
 
     async def start(self) -> None:
         await self.loop.start()

@@ -95,6 +95,7 @@ class Desk:
                 lambda view, done: done(self.known),
                 lambda: AsOf("m2:7000", 17, 5),
                 lambda: 5,
+                secret_command=lambda request, peer: pytest.fail("these tests set no secret"),
             ),
             NullMasterHooks(),
         )
