@@ -3,27 +3,27 @@
 Definitions are stored, so a field is never renamed and a new field has a default.
 """
 
+from dataclasses import replace
 from functools import lru_cache
 from typing import Annotated
 
 import msgspec
 from msgspec import Meta
 
-from protocol.messages.values import Container, Image, TaskDescription, Uri, Variable
+from protocol.messages.values import Uri
 from protocol.parsing.constraints import parse_constraints
-from protocol.resources import Resources
-from schedulers.sdk import InstanceSpec, Record, stored_size
+from schedulers.sdk import InstanceSpec, SecretValue, TaskFields, TaskTemplate, stored_size
 from schedulers.sdk.placement import Need
+from schedulers.sdk.template import resources_of
 
-MEBIBYTE = 1 << 20
 YEAR_S = 365 * 86_400
 LOST_AFTER_S = 60.0  # on an unreachable agent
-ITEM_BYTES = 70  # A spec's variable, URI or constraint is at most this much larger than a job's.
+ITEM_BYTES = 70  # An item of a list, such as a URI, is at most this much larger in a spec.
 
 Text = Annotated[str, Meta(max_length=256)]
 
 
-class Definition(Record, frozen=True, rename="camel", forbid_unknown_fields=True):
+class Definition(TaskFields, frozen=True):
     """A job as a user submits it. Sizes are in MiB."""
 
     command: str | Annotated[tuple[str, ...], Meta(max_length=1000)] = ""  # A text runs in a shell.
@@ -40,7 +40,7 @@ class Definition(Record, frozen=True, rename="camel", forbid_unknown_fields=True
     disk: Annotated[float, Meta(ge=0, le=1 << 30)] = 0.0
     gpus: Annotated[int, Meta(ge=0, le=1024)] = 0
     constraints: Annotated[tuple[Text, ...], Meta(max_length=8)] = ()
-    env: Annotated[dict[str, str | int], Meta(max_length=1000)] = msgspec.field(
+    env: Annotated[dict[str, str | int | SecretValue], Meta(max_length=1000)] = msgspec.field(
         default_factory=dict
     )
     uris: Annotated[tuple[str, ...], Meta(max_length=64)] = ()
@@ -56,9 +56,7 @@ def need_of(job: Definition) -> Need:
 
 @lru_cache(maxsize=4096)  # Many jobs have the same size, and share the result.
 def _make_need(cpus: float, mem: float, disk: float, gpus: int, rules: tuple[str, ...]) -> Need:
-    amounts = {"cpus": cpus * 1000, "mem": mem * MEBIBYTE, "disk": disk * MEBIBYTE}
-    amounts["gpus"] = gpus * 1000
-    resources = Resources({name: round(each) for name, each in amounts.items() if round(each)})
+    resources = resources_of(cpus, mem, disk, gpus)
     return Need(resources, 0, tuple(each for text in rules for each in parse_constraints(text)))
 
 
@@ -69,10 +67,20 @@ def name_of(job: Definition) -> str:
     return job.name or "".join(filter(str.isprintable, program[:64])) or "job"
 
 
-def make_container(job: Definition) -> Container:
-    """Return the container options of the job's tasks."""
-    is_shell = bool(job.image and job.command and isinstance(job.command, str))
-    return Container(image=Image(job.image, ignores_entrypoint=is_shell))
+def template_of(job: Definition) -> TaskTemplate:
+    """Return the task of the job's attempts."""
+    env = job.env.items()
+    return TaskTemplate(
+        name=name_of(job),
+        command=job.command,
+        image=job.image,
+        env={name: str(value) if isinstance(value, int) else value for name, value in env},
+        user=job.user,
+        resources=resources_of(job.cpus, job.mem, job.disk, job.gpus),
+        uris=[Uri(each, extract=True) for each in job.uris],
+        time_limit_s=job.max_runtime_seconds,
+        fields=job,
+    )
 
 
 def estimate_spec_bytes(job: Definition) -> int:
@@ -80,23 +88,17 @@ def estimate_spec_bytes(job: Definition) -> int:
 
     Only running jobs have a spec, so the cluster's size bounds the total of the constant parts.
     """
-    return stored_size(job) + ITEM_BYTES * (len(job.env) + len(job.uris) + len(job.constraints))
+    shared = (job.secrets, job.files, job.host_paths, job.devices)
+    items = sum(map(len, (job.env, job.uris, job.constraints, *shared)))
+    # A spec names both the source and the target of a host path.
+    targets = stored_size(job.host_paths) if job.host_paths else 0
+    return stored_size(job) + ITEM_BYTES * items + targets
 
 
 def make_spec(job: Definition, role: str) -> InstanceSpec:
     """Return the part of an attempt that is the same for all elements. The job must be valid."""
-    command, need = job.command or (), need_of(job)
-    task = TaskDescription(
-        name=name_of(job),
-        command=("/bin/sh", "-c", command) if isinstance(command, str) else command,
-        resources=need.resources,
-        environment=tuple(Variable(name, str(value)) for name, value in job.env.items()),
-        uris=tuple(Uri(each, extract=True) for each in job.uris),
-        user=job.user,
-        completion_ns=round(job.max_runtime_seconds * 1e9),
-        is_preemptible=True,
-        container=make_container(job),
-    )
+    need = need_of(job)
+    task = replace(template_of(job).describe(), resources=need.resources, is_preemptible=True)
     return InstanceSpec(
         (task,), constraints=need.constraints, role=role, restarts=False, unreachable_s=LOST_AFTER_S
     )

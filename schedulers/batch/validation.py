@@ -4,29 +4,25 @@ from collections.abc import Iterator, Sequence
 
 import msgspec
 
-from protocol.model.container_validation import validate_container
 from protocol.parsing.constraints import parse_constraints
 from protocol.parsing.numbers import show
 from schedulers.batch.arrays import parse_array
-from schedulers.batch.definition import Definition, make_container, make_spec
+from schedulers.batch.definition import Definition, make_spec, template_of
 from schedulers.sdk.validation import checked_spec
 
 DEFINITION_BYTES_MAX = 64 << 10  # well below the masters' limit for a task
-URI_CHARACTERS_MAX = 4096
 CONSTRAINTS_MAX = 8  # leaves room in a resource request for the scheduler's own constraints
 
 
 def find_faults(job: Definition, roles: Sequence[str]) -> Iterator[tuple[str, str]]:
     """Yield the field and the description of each fault."""
     if len(msgspec.json.encode(job)) > DEFINITION_BYTES_MAX:
-        fields = ("command", "env", "uris", "array")
+        fields = ("command", "env", "uris", "array", "files")
         largest = max(fields, key=lambda each: len(str(getattr(job, each))))
         yield largest, f"the job exceeds {DEFINITION_BYTES_MAX} bytes; fetch large input with uris"
     words = (job.command,) if isinstance(job.command, str) else job.command
     if not (words and words[0].strip()) and (job.command or not job.image):
         yield "command", "the job has no command; give a shell command or a list of arguments"
-    if any("\0" in each for each in words):
-        yield "command", "it contains a NUL character; remove it"
     for field in ("name", "key", "user"):
         if not getattr(job, field).isprintable():
             yield field, "it contains a control character; remove it"
@@ -39,14 +35,7 @@ def find_faults(job: Definition, roles: Sequence[str]) -> Iterator[tuple[str, st
             yield "array", str(error)
     elif job.max_parallel:
         yield "maxParallel", "it applies only to an array; set array, or remove this field"
-    for name, value in job.env.items():
-        if not name or "=" in name or "\0" in f"{name}{value}":
-            yield "env", f"the variable {show(name)} needs a name without =, and no NUL character"
-    for index, uri in enumerate(job.uris):
-        if not 0 < len(uri) <= URI_CHARACTERS_MAX or not uri.isprintable():
-            yield f"uris[{index}]", f"it must have 1 to {URI_CHARACTERS_MAX} printable characters"
-    if job.image and (problem := validate_container(make_container(job))):
-        yield "image", problem
+    yield from ((each.field, each.problem) for each in template_of(job).problems())
     yield from _constraint_faults(job)
 
 

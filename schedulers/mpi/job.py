@@ -5,6 +5,7 @@ from dataclasses import dataclass, replace
 from protocol.messages.values import TaskDescription
 from protocol.resources import sum_resources
 from schedulers.matching import Demand
+from schedulers.task_options import Upload
 
 RANKS_MAX = 10_000
 
@@ -37,13 +38,15 @@ class Node:
 class MpiJob:
     """An MPI job.
 
-    - `template` has the name, environment, files and container of each node's task.
+    - `template` has the name, environment, files and container of each node's task, and the
+      limits of one rank.
     - `rank` has the resources and constraints of one rank.
     - `per_agent` is the number of ranks on each agent but the last. 0 uses the fewest agents.
     - `home` is the MPI installation, absolute or relative to the sandbox. Empty: search the PATH.
     - `directory` is the working directory. Unless `needs_directory`, an agent that lacks it uses
       the sandbox.
     - `options` are passed on to mpiexec.
+    - `uploads` are the local files that must be added to `template` before the launch.
     """
 
     programs: tuple[Program, ...]
@@ -55,6 +58,7 @@ class MpiJob:
     needs_directory: bool = False
     is_tagged: bool = False
     options: tuple[str, ...] = ()
+    uploads: tuple[Upload, ...] = ()
 
     @property
     def ranks(self) -> int:

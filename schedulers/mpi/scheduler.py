@@ -91,6 +91,7 @@ class MpiScheduler(Scheduler):
             task_id=node.task_id,
             command=("/bin/sh", "-c", script, "mpirun"),
             resources=resources,
+            limits=sum_resources([template.limits] * node.ranks),
             environment=tuple(Variable(*each) for each in variables.items()),
             container=replace(template.container, console=Console(has_input=True)),
         )

@@ -1,7 +1,7 @@
 """Parse a task group file: one TOML table per task, with `quorate run` options as keys."""
 
 import difflib
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from datetime import date, time
 from decimal import Decimal
@@ -13,7 +13,7 @@ from protocol.model.ids import check_id
 from protocol.model.task import GROUP_MAX
 from protocol.parsing.text_files import FileError, read_toml
 from schedulers.run.errors import JobError
-from schedulers.run.job import Job, Member, check_name, make_member, name_of
+from schedulers.run.job import Job, JobOptions, Member, check_name, make_member, name_of
 from schedulers.run.options import find_given, list_options, parse_job
 
 FLAGS = ("expendable", "leading")
@@ -23,7 +23,12 @@ FORM = 'for example: [server]\ncommand = "python3 -m http.server $PORT0"\nports 
 class GroupFile:
     """Builds a job from a group file by passing each table through the command-line parser."""
 
-    def __init__(self, path: str, context: typer.Context) -> None:
+    def __init__(
+        self,
+        path: str,
+        context: typer.Context,
+        make_task: Callable[[JobOptions], Member] = make_member,
+    ) -> None:
         """Raises: JobError if the command line also has task options."""
         if given := find_given(context):
             raise JobError(
@@ -31,6 +36,7 @@ class GroupFile:
             )
         self._path = path
         self._context = context
+        self._make_task = make_task
 
     def make_job(self, name: str, instances: int) -> Job:
         """Return the job, whose name defaults to the file's name. Raises: JobError."""
@@ -65,7 +71,7 @@ class GroupFile:
             raise JobError(f"{where}: {wrong} = {flags[wrong]!r} must be true or false")
         try:
             options = parse_job(self._context, self._to_arguments(table))
-            member = make_member(replace(options, name=task))
+            member = self._make_task(replace(options, name=task))
         except JobError as error:
             raise JobError(f"{where}: {error}") from None
         return replace(

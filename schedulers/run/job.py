@@ -3,7 +3,7 @@
 import os
 import re
 import shlex
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 
 from protocol.messages.values import (
@@ -13,7 +13,6 @@ from protocol.messages.values import (
     Mount,
     TaskDescription,
     Uri,
-    Variable,
 )
 from protocol.model.ids import check_id
 from protocol.model.uris import TAR_ENDINGS, redact_secrets
@@ -33,6 +32,7 @@ from schedulers.run.task_flags import (
     make_isolation,
     parse_checks,
 )
+from schedulers.task_options import SharedOptions, apply_options
 
 DETACHED_FAILOVER_S = 7 * 86_400.0  # A detached or durable job outlives its process for this long.
 INSTANCES_MAX = 10_000  # Larger jobs need a long-running framework.
@@ -47,7 +47,7 @@ ARCHIVES = (*TAR_ENDINGS, ".zip")
 
 
 @dataclass(frozen=True, slots=True)
-class JobOptions:
+class JobOptions(SharedOptions):
     """The unvalidated task options from the command line."""
 
     command: Sequence[str]
@@ -58,14 +58,10 @@ class JobOptions:
     ports: int = 0
     instances: int = 1
     name: str = ""
-    variables: Sequence[str] = ()
     uris: Sequence[str] = ()
     constraints: Sequence[str] = ()
     volumes: Sequence[str] = ()
-    user: str = ""
     is_shell: bool = False
-    cpus_limit: str = ""
-    mem_limit: str = ""
     max_time: float = 0
     disconnect_timeout: float = 0  # In seconds.
     kill_grace: float = 0
@@ -82,7 +78,6 @@ class JobOptions:
     image: str = ""
     no_entrypoint: bool = False
     isolation: IsolationOptions = DEFAULT_ISOLATION
-    secrets: Sequence[str] = ()
     tty: bool = False
     stdin: bool = False
 
@@ -155,9 +150,12 @@ class Job:
         return ".".join(filter(None, (number, member)))
 
 
-def make_job(options: JobOptions) -> Job:
-    """Return the job that the options describe. Raises: JobError."""
-    member = make_member(options)
+def make_job(options: JobOptions, make_task: Callable[[JobOptions], Member] | None = None) -> Job:
+    """Return the job that the options describe. `make_task` replaces `make_member`.
+
+    Raises: JobError.
+    """
+    member = (make_task or make_member)(options)
     return Job(member.description.name, [member], options.instances)
 
 
@@ -169,9 +167,6 @@ def make_member(options: JobOptions) -> Member:
         raise JobError(f"--ports {options.ports}: 0 to 1000 are allowed")
     try:
         resources = parse_amount_flags({name: getattr(options, name) for name in AMOUNTS})
-        limits = parse_amount_flags(
-            {"cpus": options.cpus_limit, "mem": options.mem_limit}, "-limit"
-        )
         constraints = tuple(
             each for text in options.constraints for each in parse_constraints(text)
         )
@@ -186,10 +181,7 @@ def make_member(options: JobOptions) -> Member:
     description = TaskDescription(
         name=name,
         command=command,
-        environment=tuple(_parse_variable(each) for each in options.variables),
         uris=tuple(_make_uri(each) for each in options.uris),
-        user=options.user,
-        limits=limits,
         completion_ns=int(options.max_time * 1e9),
         cut_off_ns=int(options.disconnect_timeout * 1e9),
         kill_grace_ns=int(options.kill_grace * 1e9),
@@ -200,6 +192,10 @@ def make_member(options: JobOptions) -> Member:
         volumes=tuple(_parse_mount(each) for each in options.volumes),
         container=_make_container(options),
     )
+    try:
+        description = apply_options(description, options)
+    except ValueError as error:
+        raise JobError(str(error)) from None
     named, count = find_ports(description.container.network)
     resources, ports = resources + named, max(options.ports, count)
     volumes = tuple(each.volume for each in description.volumes)
@@ -241,16 +237,8 @@ def _make_container(options: JobOptions) -> Container:
     )
     image = Image(options.image, options.no_entrypoint or options.is_shell)
     isolation = make_isolation(options.isolation)
-    secrets = tuple(options.secrets)
     console = Console(has_terminal=options.tty, has_input=options.stdin)
-    return replace(network, image=image, isolation=isolation, secrets=secrets, console=console)
-
-
-def _parse_variable(text: str) -> Variable:
-    name, sign, value = text.partition("=")
-    if not sign or not name or "\0" in text:
-        raise JobError(f"--env {text!r} is not of the form NAME=VALUE")
-    return Variable(name, value)
+    return replace(network, image=image, isolation=isolation, console=console)
 
 
 def _parse_signal(text: str) -> int:

@@ -1,6 +1,8 @@
 """The command line of `quorate run`."""
 
 import signal
+from dataclasses import replace
+from functools import cache, partial
 from typing import Annotated, Literal
 
 import typer
@@ -9,12 +11,14 @@ import uvloop
 from protocol import contexts
 from protocol.errors import QuorateError
 from protocol.messages.framework import Revocable
+from protocol.support import task_flags
 from protocol.support.flag_aliases import with_hidden_aliases
 from protocol.support.flag_values import duration_flag
 from protocol.support.library_logging import silence_logging
 from schedulers.identity import DEFAULT_MASTERS, Framework, load_secrets
 from schedulers.run.errors import JobError
 from schedulers.run.job import DETACHED_FAILOVER_S, make_job
+from schedulers.run.local_files import make_member_with_files
 from schedulers.run.options import collect_job, find_given
 from schedulers.run.progress import ProgressPrinter
 from schedulers.run.runner import (
@@ -32,10 +36,11 @@ app = typer.Typer(
     context_settings={"help_option_names": ["-h", "--help"], "allow_interspersed_args": False},
 )
 
-PANEL_RESOURCES = "Resources and placement"
+INSTANCE = "each instance"
+PANEL_RESOURCES = task_flags.RESOURCES
 PANEL_NETWORK = "Network"
 PANEL_CHECKS = "Health and readiness checks"
-PANEL_ISOLATION = "Isolation (the agent must allow these options)"
+PANEL_ISOLATION = task_flags.ISOLATION
 PANEL_CLUSTER = "Cluster connection"
 
 OLD_FLAGS = {
@@ -73,12 +78,7 @@ def run(
     is_shell: Annotated[
         bool, typer.Option("--shell", help="Run the command with /bin/sh -c.")
     ] = False,
-    variables: Annotated[
-        list[str] | None,
-        typer.Option(
-            "-e", "--env", metavar="NAME=VALUE", help="Set an environment variable. Repeatable."
-        ),
-    ] = None,
+    variables: Annotated[list[str] | None, task_flags.env_flag("-e")] = None,
     uris: Annotated[
         list[str] | None,
         typer.Option(
@@ -87,28 +87,19 @@ def run(
             help="Fetch a file into the sandbox and extract it if it is an archive. Append # and "
             "any of name=NAME, sha256=DIGEST, executable, packed (do not extract) and shared "
             "(extract once per agent, read-only), joined by &. Repeatable.",
+            rich_help_panel=task_flags.SOFTWARE,
         ),
     ] = None,
-    image: Annotated[
-        str,
-        typer.Option(
-            metavar="IMAGE",
-            help="Run in this container image, such as debian:12, /srv/app.tar or "
-            "oci:/srv/images/app:1.",
-        ),
-    ] = "",
+    image: task_flags.Image = "",
     no_entrypoint: Annotated[
         bool,
         typer.Option(
-            "--no-entrypoint", help="Ignore the image's entrypoint and run only the command."
+            "--no-entrypoint",
+            help="Ignore the image's entrypoint and run only the command.",
+            rich_help_panel=task_flags.SOFTWARE,
         ),
     ] = False,
-    user: Annotated[
-        str,
-        typer.Option(
-            metavar="USER", show_default="set by the agent", help="Run the tasks as this Unix user."
-        ),
-    ] = "",
+    user: task_flags.User = "",
     detach: Annotated[
         bool,
         typer.Option(
@@ -174,57 +165,17 @@ def run(
             help="Signal that asks a task to stop.",
         ),
     ] = "",
-    cpus: Annotated[
-        str,
-        typer.Option(
-            metavar="N",
-            help="Number of CPUs to allocate to each instance.",
-            rich_help_panel=PANEL_RESOURCES,
-        ),
-    ] = "0.1",
+    cpus: Annotated[str, task_flags.cpus_flag(INSTANCE)] = "0.1",
     mem: Annotated[
         str,
-        typer.Option(
-            "-m",
-            "--mem",
-            "--memory",
-            metavar="SIZE",
-            help="Memory to allocate to each instance. The enforced limit is at least 32MiB.",
-            rich_help_panel=PANEL_RESOURCES,
+        task_flags.mem_flag(
+            f"{INSTANCE}. The enforced limit is at least 32MiB", "", "-m", "--memory"
         ),
     ] = "64MiB",
-    cpus_limit: Annotated[
-        str,
-        typer.Option(
-            metavar="N",
-            help="Allow each instance to burst to this many CPUs while they are idle.",
-            rich_help_panel=PANEL_RESOURCES,
-        ),
-    ] = "",
-    mem_limit: Annotated[
-        str,
-        typer.Option(
-            metavar="SIZE",
-            help="Allow each instance to use this much memory while the host has enough free.",
-            rich_help_panel=PANEL_RESOURCES,
-        ),
-    ] = "",
-    disk: Annotated[
-        str,
-        typer.Option(
-            metavar="SIZE",
-            help="Sandbox disk space to allocate to each instance.",
-            rich_help_panel=PANEL_RESOURCES,
-        ),
-    ] = "",
-    gpus: Annotated[
-        str,
-        typer.Option(
-            metavar="N",
-            help="Number of GPUs to allocate to each instance.",
-            rich_help_panel=PANEL_RESOURCES,
-        ),
-    ] = "",
+    cpus_limit: task_flags.CpusLimit = "",
+    mem_limit: task_flags.MemLimit = "",
+    disk: Annotated[str, task_flags.disk_flag(INSTANCE)] = "",
+    gpus: Annotated[str, task_flags.gpus_flag(INSTANCE)] = "",
     ports: Annotated[
         int,
         typer.Option(
@@ -270,16 +221,7 @@ def run(
             rich_help_panel=PANEL_NETWORK,
         ),
     ] = "",
-    constraints: Annotated[
-        list[str] | None,
-        typer.Option(
-            "--constraint",
-            metavar="EXPR",
-            help="Run only on agents whose attributes match, such as rack=r1,r2, zone!=a, gen>=3"
-            " or hostname~db-.*. Repeatable.",
-            rich_help_panel=PANEL_RESOURCES,
-        ),
-    ] = None,
+    constraints: task_flags.Constraints = None,
     preemptible: Annotated[
         bool,
         typer.Option(
@@ -317,16 +259,10 @@ def run(
             rich_help_panel=PANEL_RESOURCES,
         ),
     ] = None,
-    secrets: Annotated[
-        list[str] | None,
-        typer.Option(
-            "--secret",
-            metavar="NAME",
-            help="Provide one of the role's secrets from the agent as secrets/NAME in the "
-            "sandbox. Repeatable.",
-            rich_help_panel=PANEL_RESOURCES,
-        ),
-    ] = None,
+    uploads: task_flags.Uploads = None,
+    secrets: task_flags.Secrets = None,
+    secret_variables: task_flags.SecretVariables = None,
+    secret_files: task_flags.SecretFiles = None,
     tty: Annotated[
         bool, typer.Option("--tty", help="Allocate a terminal for use with `quorate task attach`.")
     ] = False,
@@ -412,24 +348,8 @@ def run(
             rich_help_panel=PANEL_ISOLATION,
         ),
     ] = None,
-    devices: Annotated[
-        list[str] | None,
-        typer.Option(
-            "--device",
-            metavar="PATH",
-            help="Allow access to a host device, such as /dev/fuse. Repeatable.",
-            rich_help_panel=PANEL_ISOLATION,
-        ),
-    ] = None,
-    host_paths: Annotated[
-        list[str] | None,
-        typer.Option(
-            "--host-path",
-            metavar="SOURCE[:PATH][:ro]",
-            help="Bind-mount the host path SOURCE at PATH, which defaults to SOURCE. Repeatable.",
-            rich_help_panel=PANEL_ISOLATION,
-        ),
-    ] = None,
+    host_paths: task_flags.HostPaths = None,
+    devices: task_flags.Devices = None,
     writable_root: Annotated[
         bool,
         typer.Option(
@@ -539,28 +459,33 @@ def run(
     given = locals()
     silence_logging()
     progress = ProgressPrinter(is_json=output == "json")
-    try:
-        given["name"] = name = name or durable
-        job = None  # None resumes the recorded durable job.
-        if group:
-            from schedulers.run.group_file import GroupFile  # Other jobs need no TOML parser.
 
-            job = GroupFile(group, context).make_job(name, instances)
-        elif not durable or find_given(context):
-            job = make_job(collect_job(given))
+    @cache
+    def find_framework() -> Framework:
         source = context.get_parameter_source("role")
-        if source is not None and source.name == "DEFAULT":
-            role = contexts.default_role(credentials) or role
-        framework = Framework(
-            name=job.name if job else name,
+        is_default = source is not None and source.name == "DEFAULT"
+        return Framework(
+            name=name,
             masters=masters or DEFAULT_MASTERS,
-            roles=(role,),
+            roles=((contexts.default_role(credentials) if is_default else "") or role,),
             user=user,
             failover_timeout_s=DETACHED_FAILOVER_S if detach else FAILOVER_S,
             revocable=Revocable.ONLY if revocable else Revocable.REFUSED,
             is_region_aware=any_region,
             credentials=load_secrets(credentials, is_insecure=insecure),
         )
+
+    make_member = partial(make_member_with_files, find_framework=find_framework)
+    try:
+        given["name"] = name = name or durable
+        job = None  # None resumes the recorded durable job.
+        if group:
+            from schedulers.run.group_file import GroupFile  # Other jobs need no TOML parser.
+
+            job = GroupFile(group, context, make_member).make_job(name, instances)
+        elif not durable or find_given(context):
+            job = make_job(collect_job(given), make_member)
+        framework = replace(find_framework(), name=job.name if job else name)
         if durable and detach:
             raise JobError(
                 "--durable cannot be combined with --detach: a durable job needs a running "

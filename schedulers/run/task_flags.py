@@ -10,7 +10,6 @@ from protocol.messages.values import (
     Check,
     CheckKind,
     Container,
-    HostPath,
     Isolation,
     Network,
     ProcessLimit,
@@ -103,8 +102,6 @@ class IsolationOptions:
     """The unvalidated isolation options from the command line."""
 
     capabilities: Sequence[str] = ()
-    devices: Sequence[str] = ()
-    host_paths: Sequence[str] = ()
     process_limits: Sequence[str] = ()
     no_seccomp: bool = False
     writable_root: bool = False
@@ -130,8 +127,6 @@ def make_isolation(options: IsolationOptions) -> Isolation:
         is_unfiltered=options.no_seccomp,
         is_root_writable=options.writable_root,
         is_pinned=options.pin,
-        host_paths=tuple(map(_parse_path, options.host_paths)),
-        devices=tuple(options.devices),
         process_limits=tuple(map(_parse_limit, options.process_limits)),
         io_weight=options.io_weight,
         read_bytes_max=_parse_rate("--read-disk-max", options.read_max, parse_byte_rate),
@@ -140,14 +135,6 @@ def make_isolation(options: IsolationOptions) -> Isolation:
     if error := validate_isolation(isolation):
         raise JobError(error)
     return isolation
-
-
-def _parse_path(text: str) -> HostPath:
-    parts = text.split(":")
-    mode = parts.pop() if len(parts) > 1 and parts[-1] in ("ro", "rw") else "rw"
-    if len(parts) > 2:
-        raise JobError(f"--host-path {text!r} is not of the form HOST_PATH[:PATH][:ro]")
-    return HostPath(parts[0], parts[-1] or parts[0], is_read_only=mode == "ro")
 
 
 def _parse_limit(text: str) -> ProcessLimit:

@@ -1,11 +1,11 @@
 """Describe the tasks that run Spark's executors and its driver."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 
-from protocol.messages.values import Constraint, Container, Image, TaskDescription, Uri, Variable
+from protocol.messages.values import Constraint, Image, TaskDescription, Uri, Variable
 from protocol.parsing.numbers import parse_number
-from protocol.resources import Resources
+from protocol.resources import EMPTY, Resources
 from schedulers.matching import Demand, list_ports
 from schedulers.spark.errors import SparkError
 from schedulers.spark.messages import Start
@@ -41,12 +41,14 @@ RUN_DRIVER = 'exec "$QUORATE_PYTHON" -m schedulers.spark.driver_task "$@"'
 
 @dataclass(frozen=True, slots=True)
 class TaskOptions:
-    """Where tasks find Spark, and which agents may run them."""
+    """Where tasks find Spark, which agents may run them, and the settings that they all have."""
 
     home: str = ""  # Empty: in the archive or the image.
     uris: tuple[Uri, ...] = ()
     image: str = ""
     constraints: tuple[Constraint, ...] = ()
+    common: TaskDescription = field(default_factory=TaskDescription)  # From the shared flags.
+    executor_resources: Resources = EMPTY  # In addition to those that Spark requests.
 
 
 def executor_task_id(executor: str) -> str:
@@ -55,7 +57,8 @@ def executor_task_id(executor: str) -> str:
 
 def executor_demand(start: Start, options: TaskOptions) -> Demand:
     """The port is for the block manager."""
-    return Demand("executor", _resources(start.cpus, start.memory_mib), 1, options.constraints)
+    resources = _resources(start.cpus, start.memory_mib) + options.executor_resources
+    return Demand("executor", resources, 1, options.constraints)
 
 
 def driver_demand(settings: Mapping[str, str], options: TaskOptions) -> Demand:
@@ -85,10 +88,14 @@ def describe_executor(
 ) -> TaskDescription:
     port = f"-Dspark.blockManager.port={list_ports(resources)[0]}"
     java_options = (each.replace("{{EXECUTOR_ID}}", executor) for each in start.java_options)
-    environment = start.environment | {
-        "SPARK_EXECUTOR_MEMORY": f"{start.heap_mib}m",
-        "SPARK_EXECUTOR_OPTS": " ".join(map(_quote, (port, *java_options))),
-    }
+    environment = (
+        start.environment
+        | _given_variables(options)
+        | {
+            "SPARK_EXECUTOR_MEMORY": f"{start.heap_mib}m",
+            "SPARK_EXECUTOR_OPTS": " ".join(map(_quote, (port, *java_options))),
+        }
+    )
     if start.class_path:
         environment["SPARK_EXECUTOR_CLASSPATH"] = start.class_path
     if start.library_path:
@@ -110,6 +117,7 @@ def describe_driver(
         for key, value in settings.items()
         if key.startswith(DRIVER_ENVIRONMENT)
     }
+    environment |= _given_variables(options)
     return _describe(DRIVER_TASK, RUN_DRIVER, (token_digest,), environment, resources, options)
 
 
@@ -122,14 +130,21 @@ def _describe(
     options: TaskOptions,
 ) -> TaskDescription:
     image = Image(options.image, ignores_entrypoint=bool(options.image))
-    return TaskDescription(
-        task_id,
+    return replace(
+        options.common,
+        task_id=task_id,
         command=("/bin/sh", "-c", FIND_SPARK + script, "spark", options.home, *arguments),
         resources=resources,
         environment=tuple(Variable(name, value) for name, value in environment.items()),
         uris=options.uris,
-        container=Container(image=image, has_runtime=task_id == DRIVER_TASK),
+        container=replace(
+            options.common.container, image=image, has_runtime=task_id == DRIVER_TASK
+        ),
     )
+
+
+def _given_variables(options: TaskOptions) -> dict[str, str]:
+    return {each.name: each.value for each in options.common.environment}
 
 
 def _resources(cpus: float, memory_mib: int) -> Resources:

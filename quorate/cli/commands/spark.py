@@ -5,10 +5,13 @@ from typing import Annotated, Any
 import typer
 from typer.core import TyperCommand, TyperOption
 
+from protocol.support import task_flags
 from quorate.cli.options import FindTarget, on_optional_cluster
 from quorate.cli.target import MisuseError
 
 app = typer.Typer()
+
+TASKS = "each executor, and of the driver in cluster mode"
 
 
 class _MixedOptions(TyperCommand):
@@ -36,6 +39,7 @@ class _MixedOptions(TyperCommand):
 @on_optional_cluster
 def submit(
     find_target: FindTarget,
+    *,
     arguments: Annotated[
         list[str],
         typer.Argument(
@@ -63,10 +67,20 @@ def submit(
         list[str] | None,
         typer.Option("--uri", metavar="URI", help="Archive with Spark for the tasks. Repeatable."),
     ] = None,
-    image: Annotated[
-        str,
-        typer.Option("--image", metavar="IMAGE", help="Image with Spark and Java for the tasks."),
-    ] = "",
+    image: task_flags.Image = "",
+    user: task_flags.User = "",
+    variables: Annotated[list[str] | None, task_flags.env_flag()] = None,
+    uploads: task_flags.Uploads = None,
+    secrets: task_flags.Secrets = None,
+    secret_variables: task_flags.SecretVariables = None,
+    secret_files: task_flags.SecretFiles = None,
+    host_paths: task_flags.HostPaths = None,
+    devices: task_flags.Devices = None,
+    cpus: Annotated[str, task_flags.cpus_flag(TASKS, "Spark's cores")] = "",
+    mem: Annotated[str, task_flags.mem_flag(TASKS, "the heap and its overhead")] = "",
+    cpus_limit: task_flags.CpusLimit = "",
+    mem_limit: task_flags.MemLimit = "",
+    gpus: Annotated[str, task_flags.gpus_flag("each executor")] = "",
     role: Annotated[
         str,
         typer.Option(
@@ -76,28 +90,27 @@ def submit(
             show_default="the context's role, or default",
         ),
     ] = "",
-    constraint: Annotated[
-        list[str] | None,
-        typer.Option(
-            metavar="RULE", help="Use only agents that match, such as rack=r1. Repeatable."
-        ),
-    ] = None,
+    constraints: task_flags.Constraints = None,
 ) -> None:
     """Run a Spark 4 application, with executors that are added and released on demand.
 
     The command waits for the application and exits with the status of its driver.
     """
+    given = locals().copy()
     import os
 
-    from protocol.messages.values import Uri
+    from protocol.messages.values import TaskDescription, Uri
     from protocol.parsing.constraints import parse_constraints
+    from protocol.resources import parse_amount_flags
     from protocol.support.library_logging import silence_logging
     from schedulers.identity import Framework, load_secrets
     from schedulers.spark.application import FAILOVER_TIMEOUT_S, run_application
     from schedulers.spark.arguments import parse_submission
     from schedulers.spark.errors import SparkError
     from schedulers.spark.installation import find_installation, require_installation
+    from schedulers.spark.sizes import with_size
     from schedulers.spark.tasks import TaskOptions
+    from schedulers.task_options import SharedOptions, apply_options, collect_shared, parse_upload
 
     installation = find_installation(home)
     if arguments == ["--version"]:
@@ -105,7 +118,10 @@ def submit(
         os.execv(script, (script, *arguments))  # noqa: S606 - The user's installation.
     try:
         submission = parse_submission(arguments, installation.home if installation else None)
-        constraints = tuple(each for rule in constraint or () for each in parse_constraints(rule))
+        submission = with_size(submission, parse_amount_flags({"cpus": cpus, "mem": mem}))
+        extra = parse_amount_flags({"gpus": gpus})
+        common = apply_options(TaskDescription(), SharedOptions(**collect_shared(given)))
+        rules = tuple(each for rule in constraints or () for each in parse_constraints(rule))
         target = find_target()
         framework = Framework(
             submission.name,
@@ -115,11 +131,15 @@ def submit(
             credentials=load_secrets(target.credentials, is_insecure=target.is_insecure),
         )
         framework.identify()
+        if uploads:
+            from schedulers.task_uploads import add_uploads
+
+            common = add_uploads(common, framework, [parse_upload(each) for each in uploads])
     except (SparkError, ValueError) as error:
         raise MisuseError(str(error)) from None
     if not (agent_home or uri or image):
         agent_home = str(require_installation(installation).home)
     uris = tuple(Uri(each, extract=True, is_shared=True) for each in uri or ())
     silence_logging()
-    options = TaskOptions(agent_home, uris, image, constraints)
+    options = TaskOptions(agent_home, uris, image, rules, common, extra)
     raise SystemExit(run_application(framework, submission, installation, options))

@@ -13,15 +13,18 @@ from protocol.parsing.numbers import show
 from schedulers.batch.api import limits, views
 from schedulers.batch.api.queries import find, visible_roles
 from schedulers.batch.arrays import format_indexes
-from schedulers.batch.definition import Definition, make_container
+from schedulers.batch.definition import Definition, template_of
 from schedulers.batch.job import Job, State
 from schedulers.batch.records import JobRecord
 from schedulers.batch.scheduler import BatchScheduler
 from schedulers.batch.validation import find_faults
-from schedulers.sdk.http import Caller, HttpError, Request, read_json
+from schedulers.field_error import FieldError, details_of
+from schedulers.sdk.http import Caller, HttpError, Request, convert, read_json
+from schedulers.sdk.short_names import read_duration
 
 REQUEST_JOBS_MAX = 5000
 ANONYMOUS = "anonymous"
+DURATIONS = ("retryDelaySeconds", "maxRuntimeSeconds")
 
 Owner = Annotated[str, Meta(max_length=128, pattern=r"\A[^\x00-\x1f\x7f]*\Z")]
 
@@ -50,7 +53,7 @@ class Weight(msgspec.Struct, forbid_unknown_fields=True):
 
 async def submit(scheduler: BatchScheduler, request: Request) -> dict[str, Any]:
     """Queue the jobs whose keys are new, and return all of them in the order of the request."""
-    body: Submission = read_json(request, Submission)
+    body: Submission = convert(_read_durations(read_json(request)), Submission)
     caller: Caller = request.state.caller
     drafts = await _prepare(scheduler, caller.principal or body.owner or ANONYMOUS, body.jobs)
     # Nothing is awaited from here until the last job is queued, so all jobs share one commit.
@@ -59,7 +62,7 @@ async def submit(scheduler: BatchScheduler, request: Request) -> dict[str, Any]:
         for each in drafts
     ]
     caller.require(
-        Permission("run", job.record.role, os_user_of(make_container(each), each.user))
+        Permission("run", job.record.role, _os_user(each))
         for job, each in zip(jobs, body.jobs, strict=True)
     )
     for index, (job, each) in enumerate(zip(jobs, body.jobs, strict=True)):
@@ -134,8 +137,8 @@ async def _prepare(
     for index, each in enumerate(definitions):
         role = each.role or scheduler.term.roles.default
         scheduler.term.roles.require(role)
-        for field, problem in find_faults(each, roles):
-            raise HttpError(400, problem, field=f"jobs[{index}].{field}")
+        if faults := list(find_faults(each, roles)):
+            raise _refusal(faults, f"jobs[{index}].")
         if each.key and each.key in keys:
             problem = f"two jobs have the key {show(each.key)}; change one"
             raise HttpError(400, problem, field=f"jobs[{index}].key")
@@ -146,6 +149,32 @@ async def _prepare(
         scheduler.dispatcher.is_possible(job.need)  # The queue then finds the answer cached.
         await asyncio.sleep(0)  # One job can take milliseconds, and the lease must be renewed.
     return jobs
+
+
+def _read_durations(body: Any) -> Any:
+    """Replace durations such as `5m` in a decoded submission by seconds. Raises: HttpError."""
+    jobs = body.get("jobs") if isinstance(body, dict) else None
+    for index, job in enumerate(jobs if isinstance(jobs, list) else ()):
+        for name in DURATIONS:
+            if isinstance(job, dict) and isinstance(job.get(name), str):
+                try:
+                    job[name] = read_duration(job[name], f"jobs[{index}].{name}")
+                except FieldError as error:
+                    raise HttpError(400, error.problem, field=error.field) from None
+    return body
+
+
+def _refusal(faults: Sequence[tuple[str, str]], prefix: str) -> HttpError:
+    """Return an error that names the first fault and lists the first one of each field."""
+    problems: dict[str, FieldError] = {}
+    for field, problem in faults:
+        problems.setdefault(field, FieldError(field, problem))
+    details = details_of(problems.values(), prefix)
+    return HttpError(400, faults[0][1], field=prefix + faults[0][0], extra={"details": details})
+
+
+def _os_user(job: Definition) -> str:
+    return job.user and os_user_of(template_of(job).describe().container, job.user)
 
 
 def _audit(caller: Caller, action: str, verb: str, jobs: Iterable[Job]) -> None:

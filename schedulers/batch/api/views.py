@@ -8,11 +8,12 @@ import msgspec
 
 from schedulers.batch.accounts import Account, dominant_share
 from schedulers.batch.arrays import format_indexes
-from schedulers.batch.definition import MEBIBYTE, name_of
+from schedulers.batch.definition import name_of
 from schedulers.batch.job import RETRYING_MAX, Job, State
 from schedulers.batch.scheduler import BatchScheduler
 from schedulers.sdk.http.redaction import redact
 from schedulers.sdk.placement import explain_shortage
+from schedulers.sdk.template import MEBIBYTE
 
 ELEMENTS_SHOWN = 20  # of an array, in each of the states failed, retrying and running
 

@@ -5,8 +5,10 @@ from typing import Annotated, Any
 
 import typer
 
+from protocol.support import task_flags
 from protocol.support.flag_values import duration_flag, number_flag
 from quorate.cli.commands.frameworks.options import (
+    DefinitionFile,
     ListOutput,
     SchedulerTarget,
     ServeOptions,
@@ -16,7 +18,8 @@ from quorate.cli.commands.frameworks.options import (
 from quorate.cli.options import Follow, Output, Stderr, Tail
 from quorate.schedulers.kinds import BATCH
 
-QUEUE, TASK = "Queue", "Resources and software"
+QUEUE = "Queue"
+ELEMENT = "each element"
 
 app = typer.Typer(
     help="Queue jobs and job arrays, and share the cluster between users.", no_args_is_help=True
@@ -34,6 +37,14 @@ def _option(panel: str, metavar: str, text: str, default: str = "") -> Any:
     return typer.Option(
         metavar=metavar, help=text, rich_help_panel=panel, show_default=default or False
     )
+
+
+Wait = Annotated[
+    bool, typer.Option("--wait", help="Wait for the jobs, as `quorate batch wait` does.")
+]
+Key = Annotated[
+    str, _option(QUEUE, "TEXT", "Submitting again with this key returns the same jobs.")
+]
 
 
 @app.command("serve")
@@ -68,7 +79,8 @@ def submit(
     command: Annotated[
         list[str] | None,
         typer.Argument(
-            metavar="[COMMAND…]", help="A program and its arguments. A single word runs in a shell."
+            metavar="[COMMAND…]",
+            help="A program or a local script, and its arguments. A single word runs in a shell.",
         ),
     ] = None,
     *,
@@ -78,12 +90,8 @@ def submit(
             "-f", "--file", metavar="FILE", help="Read jobs from JSON, YAML or TOML. - is stdin."
         ),
     ] = "",
-    wait: Annotated[
-        bool, typer.Option("--wait", help="Wait for the jobs, as `quorate batch wait` does.")
-    ] = False,
-    key: Annotated[
-        str, _option(QUEUE, "TEXT", "Submitting again with this key returns the same jobs.")
-    ] = "",
+    wait: Wait = False,
+    key: Key = "",
     name: Annotated[str, _option(QUEUE, "NAME", "Name of the job.", "the program's name")] = "",
     array: Annotated[
         str, _option(QUEUE, "INDEXES", "Run once for each index, such as 1-100, in $BATCH_INDEX.")
@@ -107,31 +115,53 @@ def submit(
     role: Annotated[
         str, _option(QUEUE, "NAME", "Role whose resources the job uses.", "the scheduler's first")
     ] = "",
-    cpus: Annotated[str, _option(TASK, "N", "CPUs of each element.", "1")] = "",
-    mem: Annotated[str, _option(TASK, "SIZE", "Memory of each element.", "256MiB")] = "",
-    disk: Annotated[str, _option(TASK, "SIZE", "Disk space of each element.")] = "",
-    gpus: Annotated[int | None, _option(TASK, "N", "GPUs of each element.")] = None,
-    constraint: Annotated[
-        list[str] | None,
-        _option(TASK, "RULE", "Use only matching agents, such as rack=r1. Can be repeated."),
-    ] = None,
-    env: Annotated[
-        list[str] | None,
-        _option(TASK, "NAME[=VALUE]", "Set a variable, or pass on your own. Can be repeated."),
-    ] = None,
+    cpus: Annotated[str, task_flags.cpus_flag(ELEMENT, "1")] = "",
+    mem: Annotated[str, task_flags.mem_flag(ELEMENT, "256MiB")] = "",
+    cpus_limit: task_flags.CpusLimit = "",
+    mem_limit: task_flags.MemLimit = "",
+    disk: Annotated[str, task_flags.disk_flag(ELEMENT)] = "",
+    gpus: Annotated[int | None, task_flags.gpus_flag(ELEMENT)] = None,
+    constraints: task_flags.Constraints = None,
+    variables: Annotated[list[str] | None, task_flags.env_flag()] = None,
     uri: Annotated[
         list[str] | None,
-        _option(TASK, "URI", "Fetch a file or archive into each sandbox. Can be repeated."),
+        _option(
+            task_flags.SOFTWARE,
+            "URI",
+            "Fetch a file or archive into each sandbox. Can be repeated.",
+        ),
     ] = None,
-    image: Annotated[str, _option(TASK, "IMAGE", "Run in this container image.")] = "",
-    user: Annotated[str, _option(TASK, "NAME", "Unix user of the job.")] = "",
+    image: task_flags.Image = "",
+    user: task_flags.User = "",
+    uploads: task_flags.Uploads = None,
+    secrets: task_flags.Secrets = None,
+    secret_variables: task_flags.SecretVariables = None,
+    secret_files: task_flags.SecretFiles = None,
+    host_paths: task_flags.HostPaths = None,
+    devices: task_flags.Devices = None,
 ) -> None:
     """Queue a job or the jobs in a file, and print their IDs."""
-    options = locals()
+    _submit(scheduler, locals())
+
+
+@app.command("apply")
+@on_batch
+def apply(
+    scheduler: SchedulerTarget,
+    file: DefinitionFile,
+    *,
+    wait: Wait = False,
+    key: Key = "",
+) -> None:
+    """Queue the jobs in a file, as `quorate batch submit --file` does."""
+    _submit(scheduler, {"file": file, "wait": wait, "key": key})
+
+
+def _submit(scheduler: SchedulerTarget, options: dict[str, Any]) -> None:
     from quorate.cli.commands.batch import changes, submission
 
     ids = submission.submit(scheduler, options)
-    if wait:
+    if options["wait"]:
         raise typer.Exit(changes.wait(scheduler, ids, 0))
 
 
@@ -220,6 +250,7 @@ def logs(
     )
 
 
+@app.command("remove", help="Cancel jobs or elements, as `quorate batch cancel` does.")
 @app.command("cancel")
 @on_batch
 def cancel(

@@ -1,6 +1,5 @@
 """Translates the spellings of MPICH's and Open MPI's mpirun to the options of `quorate mpirun`."""
 
-import os
 import re
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -97,15 +96,6 @@ def split_programs(ranks: int, words: Sequence[str]) -> list[tuple[int, tuple[st
         if program[0].startswith("-"):
             raise MisuseError(f"{program[0]} must precede the first program; only -n may follow :")
     return programs
-
-
-def complete_variable(text: str) -> str:
-    """Return `NAME=VALUE`. A bare name takes the caller's value. Raises: MisuseError."""
-    if "=" in text:
-        return text
-    if text not in os.environ:
-        raise MisuseError(f"the variable {text!r} is not set here; pass {text}=VALUE")
-    return f"{text}={os.environ[text]}"
 
 
 def parse_hosts(text: str, per_agent: int) -> tuple[list[str], int]:

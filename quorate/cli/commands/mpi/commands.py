@@ -4,6 +4,7 @@ from typing import Annotated, Any
 
 import typer
 
+from protocol.support import task_flags
 from protocol.support.flag_values import duration_flag
 from quorate.cli.commands.mpi.arguments import MpirunCommand
 from quorate.cli.options import Credentials, Insecure, Masters
@@ -15,7 +16,8 @@ app = typer.Typer(
     context_settings={"help_option_names": ["-h", "--help"], "allow_interspersed_args": False},
 )
 
-MPI, RESOURCES, SOFTWARE = "Options of mpirun", "Resources and placement", "Software"
+MPI, RESOURCES, SOFTWARE = "Options of mpirun", task_flags.RESOURCES, task_flags.SOFTWARE
+RANK = "each rank"
 
 
 def _option(panel: str, metavar: str, text: str, *names: str, **more: Any) -> Any:
@@ -49,13 +51,8 @@ def mpirun(
             show_default="as many as fit",
         ),
     ] = 0,
-    env: Annotated[
-        list[str] | None,
-        _option(
-            MPI,
-            "NAME[=VALUE]",
-            "Set a variable, or pass on your own. Can be repeated. Also -x and -genv NAME VALUE.",
-        ),
+    variables: Annotated[
+        list[str] | None, task_flags.env_flag(note="Also -x and -genv NAME VALUE.")
     ] = None,
     wdir: Annotated[
         str,
@@ -82,14 +79,13 @@ def mpirun(
             "are passed on directly.",
         ),
     ] = None,
-    cpus: Annotated[str, _option(RESOURCES, "N", "CPUs of each rank.")] = "1",
-    mem: Annotated[str, _option(RESOURCES, "SIZE", "Memory of each rank.")] = "512MiB",
-    disk: Annotated[str, _option(RESOURCES, "SIZE", "Disk space of each rank.")] = "",
-    gpus: Annotated[str, _option(RESOURCES, "N", "GPUs of each rank.")] = "",
-    constraint: Annotated[
-        list[str] | None,
-        _option(RESOURCES, "RULE", "Use only matching agents, such as rack=r1. Can be repeated."),
-    ] = None,
+    cpus: Annotated[str, task_flags.cpus_flag(RANK)] = "1",
+    mem: Annotated[str, task_flags.mem_flag(RANK)] = "512MiB",
+    cpus_limit: task_flags.CpusLimit = "",
+    mem_limit: task_flags.MemLimit = "",
+    disk: Annotated[str, task_flags.disk_flag(RANK)] = "",
+    gpus: Annotated[str, task_flags.gpus_flag(RANK)] = "",
+    constraints: task_flags.Constraints = None,
     role: Annotated[
         str,
         _option(
@@ -119,8 +115,14 @@ def mpirun(
         list[str] | None,
         _option(SOFTWARE, "URI", "Fetch a file or archive into each sandbox. Can be repeated."),
     ] = None,
-    image: Annotated[str, _option(SOFTWARE, "IMAGE", "Run in this container image.")] = "",
-    user: Annotated[str, _option(SOFTWARE, "NAME", "Unix user of the ranks.")] = "",
+    image: task_flags.Image = "",
+    user: task_flags.User = "",
+    uploads: task_flags.Uploads = None,
+    secrets: task_flags.Secrets = None,
+    secret_variables: task_flags.SecretVariables = None,
+    secret_files: task_flags.SecretFiles = None,
+    host_paths: task_flags.HostPaths = None,
+    devices: task_flags.Devices = None,
     name: Annotated[
         str, _option(SOFTWARE, "NAME", "Name of the job.", show_default="the program's name")
     ] = "",

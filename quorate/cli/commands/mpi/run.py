@@ -4,7 +4,7 @@ import asyncio
 import contextlib
 import os
 import threading
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -14,15 +14,18 @@ from protocol.constraints import HOSTNAME
 from protocol.messages.values import Constraint
 from protocol.parsing.text_files import expand_home
 from protocol.support.library_logging import silence_logging
-from quorate.cli.commands.mpi.arguments import complete_variable, parse_hosts, split_programs
+from quorate.cli.commands.mpi.arguments import parse_hosts, split_programs
 from quorate.cli.commands.task.terminal import CHUNK_BYTES, may_read_input
 from quorate.cli.target import MisuseError, Target
 from schedulers.identity import Framework, load_secrets
+from schedulers.local_scripts import TaskLayout, rewrite_command
 from schedulers.mpi.job import RANKS_MAX, MpiJob, Program
 from schedulers.mpi.runner import MpiRunner
 from schedulers.run.errors import JobError
 from schedulers.run.job import JobOptions, make_member
+from schedulers.run.local_files import layout_of
 from schedulers.run.progress import ProgressPrinter
+from schedulers.task_options import Upload, collect_shared
 
 FAILOVER_S = 60.0  # If this process is killed, the masters kill the job after this time.
 
@@ -33,15 +36,15 @@ def make_job(options: Mapping[str, Any]) -> MpiJob:
     programs = tuple(Program(*each) for each in sections)
     if (ranks := sum(each.ranks for each in programs)) > RANKS_MAX:
         raise MisuseError(f"the job has {ranks} ranks; at most {RANKS_MAX} are allowed")
-    same = ("cpus", "mem", "disk", "gpus", "name", "user", "image", "disconnect_timeout")
+    same = ("cpus", "mem", "disk", "gpus", "name", "image", "disconnect_timeout")
     task = JobOptions(
         command=programs[0].command,
-        variables=[complete_variable(each) for each in options["env"] or ()],
         uris=options["uri"] or (),
-        constraints=options["constraint"] or (),
+        constraints=options["constraints"] or (),
         max_time=options["timeout"],
         no_entrypoint=bool(options["image"]),
         **{name: options[name] for name in same},
+        **collect_shared(options),
     )
     try:
         member = make_member(task)
@@ -52,17 +55,36 @@ def make_job(options: Mapping[str, Any]) -> MpiJob:
     # Without files of its own, the job relies on a file system that the agents share with the user.
     is_shared = not (options["uri"] or options["image"])
     home, directory = expand_home(options["home"]), expand_home(options["wdir"]) or "."
+    if is_shared and (options["wdir"] or not task.uploads):
+        directory = os.path.abspath(directory)
+    layout = replace(layout_of(member.description, task), starts_in_sandbox=directory == ".")
+    programs, uploads = _with_local_programs(programs, layout)
     return MpiJob(
         programs,
         member.description,
         replace(member.demand, constraints=(*member.demand.constraints, *listed)),
         per_agent=min(per_agent, ranks),
         home=os.path.abspath(home) if home and is_shared else home,
-        directory=os.path.abspath(directory) if is_shared else directory,
+        directory=directory,
         needs_directory=bool(options["wdir"]),
         is_tagged=options["tag_output"],
         options=tuple(options["mpi_option"] or ()),
+        uploads=uploads,
     )
+
+
+def _with_local_programs(
+    programs: Sequence[Program], layout: TaskLayout
+) -> tuple[tuple[Program, ...], tuple[Upload, ...]]:
+    """Return the programs with the commands that run local files, and all files to send."""
+    rewritten, scripts = [], {}
+    for each in programs:
+        command, local = rewrite_command(each.command, layout)
+        # Of several scripts with one name, only the first can be sent.
+        if local and (upload := local.upload) and scripts.setdefault(upload.path, upload) != upload:
+            command = each.command
+        rewritten.append(replace(each, command=command))
+    return tuple(rewritten), (*layout.uploads, *scripts.values())
 
 
 def run_job(job: MpiJob, target: Target, role: str, wait_s: float) -> int:
@@ -78,6 +100,10 @@ def run_job(job: MpiJob, target: Target, role: str, wait_s: float) -> int:
             failover_timeout_s=FAILOVER_S,
             credentials=load_secrets(target.credentials, is_insecure=target.is_insecure),
         )
+        if job.uploads:
+            from schedulers.task_uploads import add_uploads  # It would slow other jobs' start.
+
+            job = replace(job, template=add_uploads(job.template, framework, job.uploads))
         runner = MpiRunner(job, framework, _read_stdin(), warn)
     except ValueError as error:
         raise MisuseError(str(error)) from None

@@ -7,7 +7,7 @@ from tests.unit.schedulers.batch.harness import scenario
 
 FAULTS = (
     ({"command": " "}, "command: the job has no command"),
-    ({"command": ["a\0"]}, "command: it contains a NUL"),
+    ({"command": ["a\0"]}, "command: the command of the task contains a NUL"),
     ({"comand": "true"}, "comand: this field is not known"),
     ({"cpus": 0}, "cpus: expected"),
     ({"priority": 101}, "priority: expected"),
@@ -19,9 +19,16 @@ FAULTS = (
     ({"maxParallel": 2}, "maxParallel: it applies only to an array"),
     ({"role": "other"}, "role: the scheduler lacks the role 'other'; use default"),
     ({"constraints": ["rack=r1", "=="]}, "constraints[1]: "),
-    ({"env": {"A=B": "1"}}, "env: the variable 'A=B'"),
+    ({"env": {"A=B": "1"}}, "env: the task has an invalid variable 'A=B'"),
     ({"env": {"A": "x" * 70_000}}, "env: the job exceeds"),
-    ({"uris": [""]}, "uris[0]: "),
+    ({"uris": [""]}, "uris: the task has an invalid URI"),
+    ({"image": " debian"}, "image: invalid image name"),
+    ({"env": {"A": {"secret": "a//b"}}}, "env: secret 'a//b'"),
+    ({"limits": {"cpus": 0.5}}, "limits: limits of the task: cpus 0.5 is less than"),
+    ({"hostPaths": ["data"]}, "hostPaths: 'data'"),
+    ({"files": [{"path": "../a"}]}, "files: file '../a'"),
+    ({"files": [{"path": "a", "content": "x" * 70_000}]}, "files: the job exceeds"),
+    ({"maxRuntimeSeconds": "soon"}, "maxRuntimeSeconds: "),
     ({"name": "a\nb"}, "name: it contains a control character"),
     ({"key": "first"}, "key: two jobs have the key 'first'"),
 )

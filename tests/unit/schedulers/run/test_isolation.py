@@ -2,7 +2,7 @@
 
 import pytest
 
-from protocol.messages.values import HostPath, Isolation, ProcessLimit
+from protocol.messages.values import Isolation, ProcessLimit
 from schedulers.run.errors import JobError
 from schedulers.run.task_flags import UNLIMITED, IsolationOptions, make_isolation
 
@@ -10,13 +10,11 @@ from schedulers.run.task_flags import UNLIMITED, IsolationOptions, make_isolatio
 def test_options_are_read_as_people_write_them() -> None:
     options = IsolationOptions(
         capabilities=("cap_net_admin", "SYS_PTRACE"),
-        host_paths=("/data", "/srv:/mnt:ro"),
         process_limits=("nofile=1024:4096", "CORE=unlimited"),
         write_max="20MiB",
     )
     assert make_isolation(options) == Isolation(
         capabilities=("NET_ADMIN", "SYS_PTRACE"),
-        host_paths=(HostPath("/data", "/data"), HostPath("/srv", "/mnt", is_read_only=True)),
         process_limits=(
             ProcessLimit("NOFILE", 1024, 4096),
             ProcessLimit("CORE", UNLIMITED, UNLIMITED),
@@ -31,7 +29,6 @@ def test_options_are_read_as_people_write_them() -> None:
         IsolationOptions(process_limits=("nofile",)),
         IsolationOptions(process_limits=("nofile=many",)),
         IsolationOptions(capabilities=("root",)),
-        IsolationOptions(host_paths=("data",)),
         IsolationOptions(read_max="fast"),
     ],
 )

@@ -2,10 +2,12 @@
 
 import pytest
 
+from protocol.resources import Resources
 from schedulers.spark.arguments import parse_submission
 from schedulers.spark.errors import SparkError
 from schedulers.spark.installation import find_installation, find_java
 from schedulers.spark.properties import parse_mebibytes, read_properties
+from schedulers.spark.sizes import with_size
 from schedulers.spark.tasks import TaskOptions, driver_demand
 from schedulers.spark.upload import Upload
 
@@ -101,3 +103,18 @@ def test_upload_takes_local_files_and_leaves_urls(tmp_path):
     for words, message in (("--files lib/a.py a.py", "rename one"), ("b.py", "not a readable")):
         with pytest.raises(SparkError, match=message):
             Upload(parse_submission(words.split(), None))
+
+
+def test_mem_is_divided_between_the_heap_and_the_overhead():
+    def divide(mebibytes, *words):
+        size = Resources({"mem": mebibytes << 20})
+        settings = with_size(parse_submission([*words, "--", "a.py"], None), size).settings
+        return settings["spark.executor.memory"], settings["spark.executor.memoryOverhead"]
+
+    assert divide(1024) == ("640m", "384m")
+    assert divide(11_000) == ("10000m", "1000m")
+    assert divide(4096, "--conf", "spark.executor.memory=1g") == ("1024m", "3072m")
+    with pytest.raises(SparkError, match="at least 834MiB"):
+        divide(512)
+    with pytest.raises(SparkError, match="must exceed the heap"):
+        divide(1024, "--executor-memory", "1g")
