@@ -132,8 +132,8 @@ class Master(ServedMember[State]):
         self._access = AccessControl(self._loop, self._log, credentials, bootstrap, clock_ns)
         self._signer = GrantSigner(self._sessions)
         guarded_log = GuardedLogRequests(log_admin, lambda: self.state, submit, credentials)
-        self.key_ring = KeyRing(config.secrets_key, config.name)
-        self._secrets = SecretService(self.key_ring, lambda: self.state, query, file)
+        self._key_ring = KeyRing(config.secrets_key, config.name)
+        self._secrets = SecretService(self._key_ring, lambda: self.state, query, file)
         answers = self._answers(settings, clock_ns, machine)
         operators = OperatorReceiver(submit, query, guarded_log, answers, hooks)
         checks = AccessRequests(submit, query, self._signer, file, clock_ns)
@@ -142,7 +142,9 @@ class Master(ServedMember[State]):
         self._replay = FilteredReplay(self._log, lambda: self.state, file, dumper)
         operators.route((ReplayState,), self._replay.answer)
         agents = AgentReceiver(submit, self._sessions, self._sender, hooks, self._signer)
-        agents.on_fetch_secret = lambda *request: self._secrets.fetch(*request, self._loop.epoch)
+        agents.on_fetch_secret = lambda peer, agent, request: self._secrets.fetch(
+            peer, agent, request, self._loop.epoch
+        )
         uploads = UploadService(submit, lambda: self.state)
         operators.route((UploadContent,), uploads.store)
         agents.on_fetch_content = lambda *request: uploads.fetch(*request, self._loop.epoch)
@@ -168,7 +170,8 @@ class Master(ServedMember[State]):
         self._replay.stop()
 
     def diagnose(self) -> Iterable[DiagnosticCheck]:
-        return self.key_ring.diagnose(self.state.secrets)
+        """Return this master's own checks for `quorate doctor`."""
+        return self._key_ring.diagnose(self.state.secrets)
 
     def _is_backlogged(self) -> bool:
         return self._server.is_backlogged or self._loop.is_backlogged

@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Protocol, runtime_checkable
 
 from observability.diagnosis.certificates import check_certificates
 from observability.diagnosis.refused_agents import check_refused_agents
@@ -30,13 +30,21 @@ if TYPE_CHECKING:  # An agent does not load the Raft implementation.
 VERSION = program_version()  # Read at start, because an upgrade replaces the files.
 
 
+@runtime_checkable
+class HasOwnChecks(Protocol):
+    """A kind of member with checks that need its state."""
+
+    def diagnose(self) -> Iterable[DiagnosticCheck]: ...
+
+
 def diagnose_member(member: ServedMember[Any], config: MemberConfig, call: int) -> Diagnosis:
     """Return the checks of a master or of a member of a standalone log."""
     checks = [*check_member_settings(config), *_check_server(config, member.server)]
     if config.NOUN == "master":
         checks += check_master_credentials(member.server.credentials)
         checks += check_refused_agents(member.server.refused_agents.recent(time.monotonic()))
-    checks += member.diagnose()
+    if isinstance(member, HasOwnChecks):
+        checks += member.diagnose()
     if reason := member.explain_unready():
         checks.append(
             warning("readiness", reason, "see `quorate master list` and the member's log")

@@ -1,6 +1,6 @@
 """The lifecycle that masters and standalone members share: start, stop and leader announcements."""
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 from types import MappingProxyType
 from typing import Any, Generic, Protocol, TypeVar
@@ -9,7 +9,6 @@ import structlog
 
 from protocol.errors import Broken
 from protocol.messages.link import Leader
-from protocol.messages.operator import DiagnosticCheck
 from protocol.parsing.addresses import parse_address
 from protocol.transport.server import Server
 from protocol.transport.sockets import choose_listen_host
@@ -80,10 +79,6 @@ class ServedMember(Generic[StateT]):
     def explain_unready(self) -> str:
         """Return why this member is not ready to serve, or "" if it is ready."""
         return explain_unready(self._log)
-
-    def diagnose(self) -> Iterable[DiagnosticCheck]:
-        """Return the checks for `quorate doctor` that only this kind of member has."""
-        return ()
 
     async def start(self) -> None:
         """Open the log, join the cluster and start accepting connections.
