@@ -22,6 +22,7 @@ EFFECTS = (
     ),
     "service rolled back by the scheduler",
     "service kept its volumes against a request",
+    "service task crashed during a stuck update",
     "volume deleted",
 )
 

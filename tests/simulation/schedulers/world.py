@@ -61,8 +61,9 @@ class World:
         elastic = replicas("elastic", make_elastic, elastic_api.ROUTES, labels=(YIELDS,))
         schedulers = [services, cron, batch, aurora, elastic]
         self.operator = Operator(cluster, trace, self.rng, self.agents, schedulers)
+        self.services = Services(self, services)
         self.models = [
-            Services(self, services),
+            self.services,
             StatefulSets(self, services),
             CronJobs(self, cron),
             BatchJobs(self, batch),
@@ -95,7 +96,7 @@ class World:
         names, (number, share) = list(self.actions), divmod(self.trace.seed, ROUND)
         random.Random(number).shuffle(names)
         names = names[share::ROUND]
-        favourite = self.rng.choice([*self.models, self.models[0]])  # Services have most actions.
+        favourite = self.rng.choice([*self.models, self.services])  # Services have most actions.
         actions = [f"{favourite.kind}: {each}" for each in favourite.actions]
         names += self.rng.choices([each for each in actions if "fill" not in each], k=10)
         names += self.rng.choices(["drain", "reboot", "book"], k=3)
@@ -130,7 +131,9 @@ class World:
         self.trace.note("the faults have ended")
         await self._audit()
         await self._wait_for(self._list_unfinished, Rule.WORK)
-        await self._wait_for(self._list_degraded, Rule.MINIMUM)
+        if self.rng.random() < 0.25:  # Later actions would repair the service before the check.
+            await self.services.hang_and_lose_instances()
+        await self._wait_for(self.services.list_degraded, Rule.MINIMUM)
         for model in self.models:
             await model.free()
         await self._wait_for(self._repair, Rule.ROOM)
@@ -141,9 +144,6 @@ class World:
 
     async def _list_unfinished(self):
         return [problem for model in self.models for problem in await model.list_unfinished()]
-
-    async def _list_degraded(self):
-        return [problem for model in self.models for problem in await model.list_degraded()]
 
     async def _repair(self):
         return [
@@ -189,7 +189,7 @@ def run_seed(seed: int) -> Trace:
         trace.counts["virtual seconds"] = round(trace.elapsed_s())
 
     # Three masters take twice the CPU time. A single master fails over by restarting.
-    masters = 3 if seed % 5 == 0 else 1
+    masters = 3 if seed % 8 == 4 else 1
     try:
         with mock.patch.object(room, "CAPACITY_BYTES", STORE_BYTES):
             simulate(scenario, masters=masters, agents=0, seed=seed)

@@ -42,10 +42,6 @@ class Model(ABC):
         """Replace a bad version, as its owner would. Return False if that must be tried again."""
         return True
 
-    async def list_degraded(self):
-        """Return a sentence for each service that a bad update keeps below its minimum."""
-        return []
-
     def check_kill(self, workload, launch):
         """Judge a kill that the scheduler has requested."""
         return

@@ -65,6 +65,18 @@ class Services(Model):
         await self._observe(service)
         return await self._apply(service, "update", behaviour, service.count)
 
+    async def hang_and_lose_instances(self):
+        """Start an update that never becomes ready, and then let all old instances crash."""
+        service = self.choose(lambda each: each.has_served and not each.has_volume)
+        if service is None:
+            return
+        await self._observe(service)
+        if await self._apply(service, "update", "hang", service.count):
+            self.trace.note(f"the ready tasks of {service} crash")
+            for each in service.ready:
+                each.task.exit(1)
+                self.trace.counts["service task crashed during a stuck update"] += 1
+
     async def redeploy_fillers(self):
         """Add large versions to the history, which the scheduler must trim."""
         await self.create_in(self.rng.choice(self.world.operator.roles), "0" * PADDINGS[1])
@@ -134,7 +146,10 @@ class Services(Model):
         return "" if service.target.is_bad else service.explain_difference()
 
     async def list_degraded(self):
-        """An instance with a volume is replaced in place, so its old version cannot return."""
+        """Return a sentence for each service that a bad update keeps below its minimum.
+
+        An instance with a volume is replaced in place, so its old version cannot return.
+        """
         return [
             f"{each} has {len(each.ready)} ready tasks, and its minimum is {each.minimum}"
             for each in self.live
