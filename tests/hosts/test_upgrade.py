@@ -41,9 +41,10 @@ def test_upgrade_keeps_every_pid_and_the_old_tasks_shut_down_gracefully(bed):
     [leader] = [each["address"] for each in query(bed, "master list") if each["role"] == "leader"]
     for host in sorted(bed.servers, key=lambda host: leader.startswith(host.dns_name)):
         host.run(f"/opt/quorate/bin/pip install -U git+{url}")
-        host.run("systemctl restart quorate-agent quorate-master")
-        wait_for_master(host)
+        host.run("systemctl restart quorate-agent")
         wait_for_agent(host)
+        host.run("systemctl restart quorate-master")
+        wait_for_master(host)
         host.run(f"systemctl restart {' '.join(f'quorate-{name}' for name in SCHEDULERS)}")
         wait_for_schedulers(bed)
         assert wait_for_workloads(bed) == tasks

@@ -14,6 +14,9 @@ SERVICE = {
     "cpus": 0.1,
     "mem": 64,
     "constraints": [["hostname", "UNIQUE"]],
+    # On a busy machine, an agent's restart can exceed the masters' timeout of 10 s. By default, its
+    # instances would then be replaced at once.
+    "unreachableStrategy": {"inactiveAfterSeconds": 300, "expungeAfterSeconds": 600},
     "portDefinitions": [{"name": "http"}],
     "readinessChecks": [{"portName": "http", "path": "/", "intervalSeconds": 2}],
 }
