@@ -11,7 +11,7 @@ from schedulers.sdk import stored_size
 from schedulers.services.definitions.app import App
 from schedulers.services.definitions.common import TaskPart
 from schedulers.services.definitions.pod import Pod
-from schedulers.services.errors import Invalid
+from schedulers.services.errors import TooLarge
 from schedulers.services.records import Service
 
 EFFORT_MAX = 125_000  # 1,000 apps with a port, a check and a few variables each
@@ -58,7 +58,7 @@ def effort_of(definition: App | Pod) -> int:
 def check_effort(
     stored: Mapping[str, Service], requested: Mapping[str, App | Pod | None], groups: int
 ) -> None:
-    """Raises: Invalid if a change of several services or groups needs too much work."""
+    """Raises: TooLarge if a change of several services or groups needs too much work."""
     effort = DELETION * groups // 2
     for service_id, given in requested.items():
         old = service.definition if (service := stored.get(service_id)) else None
@@ -74,11 +74,11 @@ def check_effort(
 
 
 def require_effort(effort: int) -> None:
-    """Raises: Invalid if a request needs more than the allowed work."""
+    """Raises: TooLarge if a request needs more than the allowed work."""
     if effort > EFFORT_MAX:
         reason = "the request changes too many containers, variables, ports and instances at once"
         remedy = f"split it into at least {-(-effort // EFFORT_MAX)} requests"
-        raise Invalid("/", f"{reason}; {remedy}")
+        raise TooLarge("/", f"{reason}; {remedy}")
 
 
 def _count_added(*parts: TaskPart) -> int:

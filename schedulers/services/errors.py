@@ -20,6 +20,10 @@ class Invalid(ServiceError, FieldError):
         self.all_problems: list[Invalid] = []  # of the same request, if they were searched for
 
 
+class TooLarge(Invalid):
+    """The request exceeds a limit that bounds the work, so it is not examined any further."""
+
+
 class Missing(ServiceError):
     """An app, pod, group, task, version or deployment does not exist."""
 
@@ -39,4 +43,4 @@ def located(prefix: str, service_id: str = "") -> Iterator[None]:
         yield
     except Invalid as error:
         path = prefix + error.path.removesuffix("/")
-        raise Invalid(path, error.reason, error.service_id or service_id) from None
+        raise type(error)(path, error.reason, error.service_id or service_id) from None

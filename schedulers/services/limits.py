@@ -9,7 +9,7 @@ from schedulers.services.definitions import ids
 from schedulers.services.definitions.app import App
 from schedulers.services.definitions.pod import Pod
 from schedulers.services.effort import count_ports
-from schedulers.services.errors import Invalid
+from schedulers.services.errors import TooLarge
 from schedulers.services.records import Group, Service
 
 SERVICES_MAX = 5000  # of one role
@@ -21,17 +21,17 @@ PUBLISHED_LABEL_BYTES_MAX = 512 << 10
 
 
 def check_published_labels(definition: App | Pod, names: int = 1) -> None:
-    """Raises: Invalid if the labels, published under this many names, make discovery too large."""
+    """Raises: TooLarge if the labels, published under this many names, make discovery too large."""
     size = names * count_ports(definition) * stored_size(definition.labels)
     if size > PUBLISHED_LABEL_BYTES_MAX:
         reason = f"discovery lists them with each port, which takes {size} bytes"
-        raise Invalid("/labels", f"{reason}; shorten them to fit in {PUBLISHED_LABEL_BYTES_MAX}")
+        raise TooLarge("/labels", f"{reason}; shorten them to fit in {PUBLISHED_LABEL_BYTES_MAX}")
 
 
 def check_totals(
     catalog: Catalog, services: Mapping[str, Service | None], groups: Mapping[str, Group | None]
 ) -> None:
-    """Raises: Invalid if storing these records would raise a number beyond its limit."""
+    """Raises: TooLarge if storing these records would raise a number beyond its limit."""
     added_services, added_instances = Counter[str](), Counter[str]()
     for service_id, new in services.items():
         for sign, each in ((1, new), (-1, catalog.services.get(service_id))):
@@ -46,12 +46,12 @@ def check_totals(
         for role, count in added.items():
             if count > 0 and counts[role] + count > limit:
                 reason = f"the role {role} may have at most {limit} {subject}"
-                raise Invalid("/", f"{reason}; delete those that are not needed")
+                raise TooLarge("/", f"{reason}; delete those that are not needed")
     check_instances(catalog, added_instances)
 
 
 def check_instances(catalog: Catalog, added: Mapping[str, int]) -> None:
-    """Raises: Invalid unless each role may add these numbers of instances."""
+    """Raises: TooLarge unless each role may add these numbers of instances."""
     counts = catalog.instance_counts.copy()
     counts.update(added)
     roles = catalog.roles.current
@@ -62,7 +62,7 @@ def check_instances(catalog: Catalog, added: Mapping[str, int]) -> None:
         reason = f"one scheduler runs at most {TOTAL_INSTANCES_MAX} instances"
         if len(roles) > 1:
             reason += f", of which {reserved} are kept for each role"
-        raise Invalid("/instances", f"{reason}; start another one under its own --name")
+        raise TooLarge("/instances", f"{reason}; start another one under its own --name")
 
 
 def new_groups(

@@ -15,7 +15,7 @@ from schedulers.services.definitions.decoding import Json
 from schedulers.services.definitions.documents import GROUP_FIELDS
 from schedulers.services.definitions.pod import Pod, read_pod
 from schedulers.services.effort import EFFORT_MAX, effort_of
-from schedulers.services.errors import Invalid
+from schedulers.services.errors import Invalid, TooLarge
 from schedulers.services.planning import translate
 from schedulers.services.stateful.definition import read_sets
 from schedulers.services.translation.launch_rules import check_tasks
@@ -64,6 +64,8 @@ def listing_problems(document: Any, read: Reader) -> Iterator[None]:
     """Give an `Invalid` error the list of all problems of the document."""
     try:
         yield
+    except TooLarge:
+        raise
     except Invalid as first:
         search = _Search(read)
         definitions = islice(_definitions(document, "", ids.ROOT), DEFINITIONS_MAX)

@@ -9,7 +9,7 @@ from schedulers.services.definitions.app_reader import read_app
 from schedulers.services.definitions.common import Amount, Part
 from schedulers.services.definitions.decoding import convert_part, fields_of
 from schedulers.services.definitions.pod import Pod, read_pod
-from schedulers.services.errors import Invalid, located
+from schedulers.services.errors import Invalid, TooLarge, located
 
 # The limits of one request. Reading and planning block the event loop, which must renew the lease.
 DEFINITIONS_MAX = 1000
@@ -50,7 +50,7 @@ class GroupTree:
             ("dependencies", self._dependency_count + dependencies, DEPENDENCIES_MAX),
         ):
             if count > limit:
-                raise Invalid("/", f"one request may define at most {limit} {subject}; split it")
+                raise TooLarge("/", f"one request may define at most {limit} {subject}; split it")
 
     def add_service(self, definition: App | Pod, path: str = "") -> None:
         """Add an app or pod that stands at `path` in the document. Raises: Invalid."""

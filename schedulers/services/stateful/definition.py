@@ -14,7 +14,7 @@ from schedulers.services.definitions.common import Amount, Count, Part, Seconds
 from schedulers.services.definitions.decoding import Json, convert, fields_of
 from schedulers.services.definitions.documents import STATEFUL_FIELDS
 from schedulers.services.definitions.short_names import expand_app
-from schedulers.services.errors import Invalid, located
+from schedulers.services.errors import Invalid, TooLarge, located
 from schedulers.services.translation.labels import PREFIX
 
 MEMBERS_MAX = 100  # Every member's environment lists all members.
@@ -60,7 +60,7 @@ def read_sets(document: object) -> dict[str, SetDefinition]:
     """Return the sets of a document by their paths in it. Raises: Invalid."""
     listed = document if isinstance(document, list) else [document]
     if not 1 <= len(listed) <= SETS_MAX:
-        raise Invalid("/", f"a request must define between 1 and {SETS_MAX} stateful sets")
+        raise TooLarge("/", f"a request must define between 1 and {SETS_MAX} stateful sets")
     sets: dict[str, SetDefinition] = {}
     for index, each in enumerate(listed):
         path = f"/({index})" if isinstance(document, list) else ""
@@ -102,7 +102,7 @@ def _read_set(fields: Json) -> SetDefinition:
     if label := next((each for each in app.labels if each.startswith(PREFIX)), None):
         raise Invalid(f"/labels/{label[:80]}", f"the {PREFIX}* labels apply only to services")
     if len(definition.commands) > COMMANDS_MAX:
-        raise Invalid("/commands", f"at most {COMMANDS_MAX} commands are allowed")
+        raise TooLarge("/commands", f"at most {COMMANDS_MAX} commands are allowed")
     names: set[str] = set()
     for index, command in enumerate(definition.commands):
         if not _COMMAND_NAME.fullmatch(command.name):
