@@ -38,6 +38,7 @@ KINDS = {
         TASK | {"id": "a", "container": {"volumes": [VOLUME]}},
     ),
     "cron": ("cron", "/v1/scheduler/jobs", TASK | {"name": "a", "schedule": "R1//PT1M"}),
+    "batch": ("batch", "/v1/jobs", {"jobs": [TASK]}),
     "elastic": ("elastic", "/v1/clusters", BASICS | CLUSTER),
 }
 AGENTS = [("r2", "3"), ("r1", "2"), ("r1", "3")]  # Only the last one meets the constraints.
