@@ -22,6 +22,8 @@ def _entry(application: str, panel: str, summary: str) -> Entry:
 
 COMMANDS = {
     "run": Entry("schedulers.run.main:app", WORK, "Run a command in the cluster and wait for it."),
+    "apply": _entry("apply.commands:apply_app", WORK, "Create or update the workloads in a file."),
+    "plan": _entry("apply.commands:plan_app", WORK, "Show what applying a file would change."),
     "service": _entry("service.commands:app", WORK, "Run and update services."),
     "stateful": _entry(
         "stateful.commands:app", WORK, "Run Kafka, Cassandra and other stateful sets."

@@ -41,6 +41,7 @@ class JobState(Record, frozen=True):
     missed: int = 0  # Runs that were recorded as missed.
     last_success: float = 0
     last_error: float = 0
+    is_paused: bool = False  # The job is disabled, and a new definition does not enable it.
 
 
 class Run(Record, frozen=True):

@@ -92,6 +92,17 @@ class CronScheduler(DeclarativeScheduler):
         self.term.roles.require(role)
         return job if role == self._implicit_role else replace(job, role=role)
 
+    def with_pause(self, job: Job) -> Job:
+        """Return a definition as it is stored, which is disabled while its job is paused."""
+        old = self.jobs.get(job.name)
+        is_paused = old is not None and old.disabled and self.states[job.name].is_paused
+        return replace(job, disabled=True) if is_paused else job
+
+    def set_paused(self, name: str, *, is_paused: bool) -> None:
+        """Pause or resume a job. Active runs continue, and times during the pause are not due."""
+        self.apply([replace(self.jobs[name], disabled=is_paused)], self.now())
+        self.states[name] = replace(self.states[name], is_paused=is_paused)
+
     def roles_in_use(self) -> set[str]:
         return {*super().roles_in_use(), *+self.usage.jobs}
 

@@ -50,6 +50,7 @@ def summary_view(job: Job, state: JobState, active: Sequence[Run]) -> Json:
         "scheduleTimeZone": job.schedule_time_zone,
         "parents": job.parents,
         "disabled": job.disabled,
+        "paused": job.disabled and state.is_paused,
         "exhausted": bool(job.schedule) and state.next_due is None,
         "nextRun": "" if job.disabled else format_time(state.next_due),
         "waitingFor": [each for each in job.parents if each not in done_parents],

@@ -8,6 +8,7 @@ ROUTES: list[Route[BatchScheduler]] = [
     Route(method, path, handler, checks_access=True)
     for method, path, handler in (
         ("POST", "/v1/jobs", changes.submit),
+        ("POST", "/v1/plan", changes.plan),
         ("GET", "/v1/jobs", queries.list_jobs),
         ("GET", "/v1/jobs/{id}", queries.get_job),
         ("POST", "/v1/cancel", changes.cancel),

@@ -13,7 +13,8 @@ from protocol.parsing.numbers import show
 from schedulers.batch.api import limits, views
 from schedulers.batch.api.queries import find, visible_roles
 from schedulers.batch.arrays import format_indexes
-from schedulers.batch.definition import Definition, template_of
+from schedulers.batch.definition import Definition, name_of, template_of
+
 from schedulers.batch.job import Job, State
 from schedulers.batch.records import JobRecord
 from schedulers.batch.scheduler import BatchScheduler
@@ -21,6 +22,8 @@ from schedulers.batch.validation import find_faults
 from schedulers.field_error import FieldError, details_of
 from schedulers.sdk.http import Caller, HttpError, Request, convert, read_json
 from schedulers.sdk.short_names import read_duration
+
+from schedulers.differences import planned_change
 
 REQUEST_JOBS_MAX = 5000
 ANONYMOUS = "anonymous"
@@ -51,7 +54,14 @@ class Weight(msgspec.Struct, forbid_unknown_fields=True):
     role: str = ""
 
 
-async def submit(scheduler: BatchScheduler, request: Request) -> dict[str, Any]:
+async def plan(scheduler: BatchScheduler, request: Request) -> dict[str, Any]:
+    """Check a submission, and return which of its jobs would be queued."""
+    return await submit(scheduler, request, is_dry=True)
+
+
+async def submit(
+    scheduler: BatchScheduler, request: Request, *, is_dry: bool = False
+) -> dict[str, Any]:
     """Queue the jobs whose keys are new, and return all of them in the order of the request."""
     body: Submission = convert(_read_durations(read_json(request)), Submission)
     caller: Caller = request.state.caller
@@ -71,6 +81,8 @@ async def submit(scheduler: BatchScheduler, request: Request) -> dict[str, Any]:
             raise HttpError(409, problem, field=f"jobs[{index}].key")
     new = [job for job, draft in zip(jobs, drafts, strict=True) if job is draft]
     limits.require_room(scheduler, new)
+    if is_dry:
+        return {"changes": list(map(_planned, jobs, drafts))}
     for job in new:
         scheduler.submit(job)
     _audit(caller, "run", "submit", new)
@@ -175,6 +187,11 @@ def _refusal(faults: Sequence[tuple[str, str]], prefix: str) -> HttpError:
 
 def _os_user(job: Definition) -> str:
     return job.user and os_user_of(template_of(job).describe().container, job.user)
+
+def _planned(job: Job, draft: Job) -> dict[str, Any]:
+    definition = job.record.definition
+    old = None if job is draft else definition
+    return planned_change(name_of(definition), job.record.role, old, definition)
 
 
 def _audit(caller: Caller, action: str, verb: str, jobs: Iterable[Job]) -> None:

@@ -2,6 +2,8 @@
 
 import asyncio
 import shlex
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import Annotated, Any
 
 import msgspec
@@ -14,6 +16,7 @@ from schedulers.cron.api.queries import find_job
 from schedulers.cron.job import PARENTS_MAX, Definition, Job
 from schedulers.cron.runner import ACTIVE_MAX
 from schedulers.cron.scheduler import Change, CronScheduler
+from schedulers.differences import planned_change
 from schedulers.field_error import PROBLEMS_MAX, FieldError, details_of
 from schedulers.sdk.http import HttpError, Request, Response, json_response, read_json
 
@@ -52,6 +55,44 @@ def put_dependent_job(scheduler: CronScheduler, request: Request) -> None:
 
 async def apply_jobs(scheduler: CronScheduler, request: Request) -> dict[str, Change]:
     """Create or replace a job, a list of jobs or `{"jobs": [...]}`, all or none."""
+    return _store(scheduler, request, *await _read_jobs(scheduler, request))
+
+
+async def plan_jobs(scheduler: CronScheduler, request: Request) -> dict[str, Any]:
+    """Check a request for `apply_jobs`, and return its effect on each job."""
+    jobs, paths, _ = await _read_jobs(scheduler, request)
+    jobs, stored = _admit(scheduler, request, jobs), scheduler.jobs
+    with _locating_parents(paths):
+        dependencies.check_graph({job.name: job for job in jobs}, stored)
+    return {
+        "changes": [
+            planned_change(job.name, scheduler.role_of(job), stored.get(job.name), job)
+            for job in jobs
+        ]
+    }
+
+
+def pause_job(scheduler: CronScheduler, request: Request) -> None:
+    """Disable a job until it is resumed, even if its definition is posted again."""
+    _set_paused(scheduler, request, is_paused=True)
+
+
+def resume_job(scheduler: CronScheduler, request: Request) -> None:
+    """Enable a job that is paused or disabled."""
+    _set_paused(scheduler, request, is_paused=False)
+
+
+def _set_paused(scheduler: CronScheduler, request: Request, *, is_paused: bool) -> None:
+    job = find_job(scheduler, request, "run")
+    scheduler.store.require_room({})  # A pause must work in a full store.
+    scheduler.set_paused(job.name, is_paused=is_paused)
+    Access(scheduler, request).audit("run", "pause" if is_paused else "resume", [job])
+
+
+async def _read_jobs(
+    scheduler: CronScheduler, request: Request
+) -> tuple[list[Job], dict[str, str], float]:
+    """Return the valid jobs of a request, their paths in it, and the time of their validation."""
     try:
         body: Any = read_json(request)
     except HttpError as error:
@@ -78,7 +119,7 @@ async def apply_jobs(scheduler: CronScheduler, request: Request) -> dict[str, Ch
         paths[job.name] = path
         limits.check_request_size(parents := parents + len(job.parents))
         await asyncio.sleep(0)  # One job can take milliseconds, and the lease must be renewed.
-    return _store(scheduler, request, jobs, paths, now)
+    return jobs, paths, now
 
 
 def run_job(scheduler: CronScheduler, request: Request) -> None:
@@ -212,16 +253,28 @@ def _store(
     scheduler: CronScheduler, request: Request, jobs: list[Job], paths: dict[str, str], now: float
 ) -> dict[str, Change]:
     """Store valid jobs. `paths` has each job's prefix for the fields in errors."""
-    jobs, access = [scheduler.with_role(job) for job in jobs], Access(scheduler, request)
-    access.require_for_definitions(jobs)
-    limits.require_room(scheduler, jobs)
-    try:
+    jobs, access = _admit(scheduler, request, jobs), Access(scheduler, request)
+    with _locating_parents(paths):
         changes = scheduler.apply(jobs, now)
-    except dependencies.ParentsError as error:
-        raise HttpError(400, error.problem, field=paths[error.job] + error.field) from None
     for change, verb in (("created", "create"), ("updated", "update")):
         access.audit("run", verb, [job for job in jobs if changes[job.name] == change])
     return changes
+
+
+def _admit(scheduler: CronScheduler, request: Request, jobs: list[Job]) -> list[Job]:
+    """Return the jobs as they are stored, if the caller may store them and there is room."""
+    jobs = [scheduler.with_pause(scheduler.with_role(job)) for job in jobs]
+    Access(scheduler, request).require_for_definitions(jobs)
+    limits.require_room(scheduler, jobs)
+    return jobs
+
+
+@contextmanager
+def _locating_parents(paths: dict[str, str]) -> Iterator[None]:
+    try:
+        yield
+    except dependencies.ParentsError as error:
+        raise HttpError(400, error.problem, field=paths[error.job] + error.field) from None
 
 
 def _start(scheduler: CronScheduler, request: Request, arguments: tuple[str, ...] | None) -> int:

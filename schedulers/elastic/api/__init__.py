@@ -9,6 +9,7 @@ ROUTES: list[Route[ElasticScheduler]] = [
     for method, path, handler in (
         ("GET", "/v1/clusters", clusters.list_clusters),
         ("POST", "/v1/clusters", clusters.create_cluster),
+        ("POST", "/v1/plan", clusters.plan_cluster),
         ("GET", "/v1/clusters/{name}", clusters.get_cluster),
         ("DELETE", "/v1/clusters/{name}", clusters.remove_cluster),
         ("GET", "/v1/clusters/{name}/files", clusters.get_client_files),

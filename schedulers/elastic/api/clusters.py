@@ -1,8 +1,12 @@
 """The handlers that create, show, resize and remove clusters."""
 
+from typing import Any
+
 import msgspec
 from msgspec.structs import replace
 
+from schedulers.differences import planned_change
+from schedulers.elastic.adapters.adapter import Adapter
 from schedulers.elastic.api import access
 from schedulers.elastic.api.checks import check_cluster, check_node, check_server
 from schedulers.elastic.api.views import Json, view_cluster, view_definition
@@ -13,6 +17,7 @@ from schedulers.elastic.scheduler import ElasticScheduler
 from schedulers.elastic.validation import read_definition
 from schedulers.sdk import stored_size
 from schedulers.sdk.http import HttpError, Request, Response, json_response, read_json
+from schedulers.sdk.http.redaction import HIDDEN
 from schedulers.sdk.room import INSTANCE_BYTES
 
 CLUSTERS_MAX = 100  # of one role; each is polled every second
@@ -49,6 +54,33 @@ def get_client_files(scheduler: ElasticScheduler, request: Request) -> dict[str,
 
 async def create_cluster(scheduler: ElasticScheduler, request: Request) -> Response:
     """Create a cluster, or change the definition of one. Running tasks are not restarted."""
+    record, known, adapter = await _admit(scheduler, request)
+    change = _plan(record, known)["change"]
+    scheduler.put(record, adapter)
+    cluster = scheduler.clusters[record.definition.name]
+    access.audit(request, "run", cluster, change)
+    return json_response(view_cluster(cluster) | {"change": change}, 200 if known else 201)
+
+
+async def plan_cluster(scheduler: ElasticScheduler, request: Request) -> Json:
+    """Check a request for `create_cluster`, and return its effect."""
+    record, known, _ = await _admit(scheduler, request)
+    return {"changes": [_plan(record, known)]}
+
+
+def _plan(record: ClusterRecord, known: ClusterRecord | None) -> Json:
+    new = record.definition
+    planned = planned_change(new.name, record.role, known.definition if known else None, new)
+    for each in planned["fields"]:
+        if each["path"] == "/settings/token":
+            each |= {"from": HIDDEN, "to": HIDDEN}
+    return planned
+
+
+async def _admit(
+    scheduler: ElasticScheduler, request: Request
+) -> tuple[ClusterRecord, ClusterRecord | None, Adapter[Any]]:
+    """Return the requested record, the one that it replaces, and its adapter. Raises: HttpError."""
     if len(request.state.body) > DEFINITION_BYTES_MAX:
         raise HttpError(413, f"a definition has at most {DEFINITION_BYTES_MAX >> 10} KiB")
     definition = read_definition(read_json(request))
@@ -70,15 +102,10 @@ async def create_cluster(scheduler: ElasticScheduler, request: Request) -> Respo
     if known is None:
         if sum(each.record.role == role for each in scheduler.clusters.values()) >= CLUSTERS_MAX:
             raise HttpError(409, f"the role {role} has {CLUSTERS_MAX} clusters; remove one")
-        change = "created"
     else:
-        change = "unchanged" if definition == known.definition else "updated"
         record = replace(known, definition=definition, not_before=0)
     _require_room(scheduler, record, known)
-    scheduler.put(record, adapter)
-    cluster = scheduler.clusters[definition.name]
-    access.audit(request, "run", cluster, change)
-    return json_response(view_cluster(cluster) | {"change": change}, 200 if known else 201)
+    return record, known, adapter
 
 
 def _require_room(

@@ -11,7 +11,7 @@ from starlette.requests import Request
 from starlette.responses import Response, StreamingResponse
 
 from schedulers.http_error import BODY_BYTES_MAX, HttpError
-from schedulers.sdk.http.misspellings import suggest_field
+from schedulers.sdk.http.misspellings import suggest_field, suggest_values
 
 BODY_S_MAX = 30.0
 DEPTH_MAX = 64  # nested arrays and objects
@@ -94,6 +94,8 @@ def convert(value: Any, kind: type[T] | Any, *, status: int = 400, field: str = 
             if is_unknown and (similar := suggest_field(kind, path, named[2])):
                 message += f"; did you mean {similar}?"
             path += f".{named[2]}"
+        elif message.startswith("Invalid enum value"):
+            message += suggest_values(kind, path)
         message = message[0].lower() + message[1:]
         raise HttpError(status, message, field=(field + path).lstrip(".")) from None
     return converted

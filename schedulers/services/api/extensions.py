@@ -21,6 +21,7 @@ from schedulers.services.change import Change, define, delete_group, restart, sc
 from schedulers.services.definitions.common import Count, Part
 from schedulers.services.definitions.decoding import Json, convert_part
 from schedulers.services.definitions.documents import read_documents
+from schedulers.services.definitions.group import GroupTree
 from schedulers.services.errors import Conflict, Missing
 from schedulers.services.feasibility import find_obstacles
 from schedulers.services.omitted_counts import keep_service_counts
@@ -53,11 +54,22 @@ async def apply(scheduler: ServicesScheduler, request: Request) -> Response | Js
         return report | {
             "obstacles": obstacles,
             "conflicts": scheduler.deployments.conflicts(plan.services),
+            "roles": _roles_by_path(scheduler, tree),
         }
     deployment = _start(scheduler, request, change, plan)
     return deployed(
         deployment, 200, report | {"deploymentId": deployment.id, "version": deployment.version}
     )
+
+
+def _roles_by_path(scheduler: ServicesScheduler, tree: GroupTree) -> dict[str, str]:
+    """Return the role that each app and pod will have, by its path in the request."""
+    roles, found = scheduler.roles, {}
+    for service_id, given in tree.services.items():
+        old = scheduler.catalog.services.get(service_id)
+        stored = roles.assign(given, old.definition if old else None)
+        found[tree.paths[service_id]] = roles.of(stored)
+    return found
 
 
 def list_deployments(scheduler: ServicesScheduler, request: Request) -> Json:

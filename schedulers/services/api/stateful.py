@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from protocol.messages.operator import Permission
 from protocol.model.access import os_user_of
 from protocol.support.text import count_of
+from schedulers.differences import planned_change
 from schedulers.sdk.http import Caller, Request
 from schedulers.services.api.extensions import Scale
 from schedulers.services.api.permissions import STORAGE_ACTIONS
@@ -57,15 +58,15 @@ def get_set(scheduler: ServicesScheduler, request: Request) -> Json:
 
 
 async def apply(scheduler: ServicesScheduler, request: Request) -> Json:
-    """Create or update the sets of a document, all of them or none. `dryRun` only validates."""
+    """Create or update the sets of a document, all of them or none. `dryRun` changes nothing."""
     document = with_member_counts(body(request), scheduler.stateful.records)
     with listing_problems(document, read_set):
         definitions = read_sets(document)
         await scheduler.refresh_agents()
-        _define(scheduler, request, definitions)
+        planned = _define(scheduler, request, definitions)
     sets = scheduler.stateful
     stored = (sets.records.get(each.id) for each in definitions.values())
-    return {"sets": [set_status(sets, each) for each in stored if each]}
+    return {"sets": [set_status(sets, each) for each in stored if each], "changes": planned}
 
 
 def scale(scheduler: ServicesScheduler, request: Request) -> Json:
@@ -124,7 +125,8 @@ def remove(scheduler: ServicesScheduler, request: Request) -> Json:
 
 def _define(
     scheduler: ServicesScheduler, request: Request, definitions: dict[str, SetDefinition]
-) -> None:
+) -> list[Json]:
+    """Store the definitions unless the request is a dry run, and return their effects."""
     sets, is_forced = scheduler.stateful, flag(request, "force")
     caller: Caller = request.state.caller
     caller.require_any("run", [*scheduler.known_roles(), *scheduler.term.roles.wildcard])
@@ -150,12 +152,17 @@ def _define(
                 changes.check_room(new.definition, sets.roles.implicit, hosts)
     growth = growth_of(sets, records.values())
     scheduler.storage.require(growth, is_dry=flag(request, "dryRun"))
+    planned = []
+    for new in records.values():
+        before = sets.records[new.id].definition if new.id in sets.records else None
+        planned.append(planned_change(new.id, sets.role_of(new), before, new.definition))
     if flag(request, "dryRun"):
-        return
+        return planned
     for new in records.values():
         sets.put(replace(new, is_forced=is_forced and new.id in sets.records))
         text = f"define {new.id} with {count_of(new.definition.instances, 'member')}"
         caller.audit("run", sets.role_of(new), text)
+    return planned
 
 
 def _permissions(

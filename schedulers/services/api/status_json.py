@@ -1,8 +1,6 @@
 """The JSON of plans, deployments and services below `/v2/quorate/`."""
 
-from collections.abc import Iterator
-from typing import Any
-
+from schedulers.differences import differences
 from schedulers.sdk import Instance
 from schedulers.services.api.queue import waiting_instances
 from schedulers.services.definitions.decoding import Json, to_json
@@ -23,7 +21,7 @@ def plan_steps(scheduler: ServicesScheduler, plan: Plan) -> list[list[Json]]:
         )
         before, after = (each.definition.instances if each else 0 for each in (old, new))
         changes = (
-            _differences(to_json(old.definition), to_json(new.definition)) if old and new else ()
+            differences(to_json(old.definition), to_json(new.definition)) if old and new else ()
         )
         return _action(action) | {
             "instances": {"from": before, "to": after},
@@ -157,14 +155,3 @@ def _progress(scheduler: ServicesScheduler, service_id: str) -> Json:
         "waiting": len(waiting),
         "reason": sets.why_waiting(service_id) if service_id in sets else "",
     }
-
-
-def _differences(old: Any, new: Any, path: str = "") -> Iterator[Json]:
-    if isinstance(old, dict) and isinstance(new, dict):
-        for key in dict.fromkeys([*old, *new]):
-            yield from _differences(old.get(key), new.get(key), f"{path}/{key}")
-    elif isinstance(old, list) and isinstance(new, list) and len(old) == len(new):
-        for index, pair in enumerate(zip(old, new, strict=True)):
-            yield from _differences(*pair, f"{path}({index})")
-    elif old != new:
-        yield {"path": path, "from": old, "to": new}

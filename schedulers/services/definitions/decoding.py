@@ -9,6 +9,7 @@ import msgspec
 import msgspec.inspect
 
 from schedulers.field_error import FieldError
+from schedulers.sdk.http.misspellings import suggest_values
 from schedulers.sdk.short_names import read_duration
 from schedulers.services.definitions.common import ADDED_FIELDS
 from schedulers.services.errors import Invalid
@@ -87,6 +88,8 @@ def _invalid(message: str, kind: type) -> Invalid:
     field = _FIELD.fullmatch(found["reason"])
     if field is None:
         reason = found["reason"].replace("`", "")[:200]
+        if reason.startswith("Invalid enum value"):
+            reason += suggest_values(kind, found["path"] or "")
         return Invalid(path, reason[:1].lower() + reason[1:])
     name = field[2][:80]
     if field[1] == "missing required":

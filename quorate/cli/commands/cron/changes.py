@@ -6,7 +6,10 @@ import typer
 
 from protocol.support.text import escape
 from quorate.cli.commands.frameworks.client import ApiError, SchedulerClient
-from quorate.cli.commands.frameworks.definitions import read_definition
+from quorate.cli.commands.frameworks.definitions import Definition
+from quorate.cli.commands.frameworks.loader import load_definition
+from quorate.cli.commands.frameworks.options import NO_VARIABLES, Variables
+from quorate.cli.commands.frameworks.workload_kinds import CRON
 from quorate.cli.commands.frameworks.options import SchedulerTarget
 from quorate.cli.target import CommandError
 
@@ -14,9 +17,14 @@ API = "/v1/scheduler"
 POLL_S = 0.3
 
 
-def apply(scheduler: SchedulerTarget, file: str) -> None:
+def apply(scheduler: SchedulerTarget, file: str, variables: Variables = NO_VARIABLES) -> None:
     """Apply a definition file and print the effect on each job. Raises: CommandError."""
-    definition, client = read_definition(file), SchedulerClient(scheduler)
+    client = SchedulerClient(scheduler)
+    define(client, load_definition(client, file, CRON, variables))
+
+
+def define(client: SchedulerClient, definition: Definition) -> None:
+    """Create or replace the jobs of a loaded file. Raises: CommandError."""
     try:
         changes = client.request("POST", f"{API}/jobs", definition.value, is_idempotent=True)
     except ApiError as error:
@@ -25,12 +33,24 @@ def apply(scheduler: SchedulerTarget, file: str) -> None:
         raise definition.refusal(error.body, escape(str(error))) from None
     for name, change in changes.items():
         typer.echo(f"{name} {change}")
-    _warn_of_past_times(client, {name for name, each in changes.items() if each != "unchanged"})
+    _warn_of_idle_jobs(client, changes)
 
 
-def _warn_of_past_times(client: SchedulerClient, names: set[str]) -> None:
-    for job in client.get(f"{API}/jobs/summary")["jobs"] if names else ():
-        if (name := job["name"]) in names and job["exhausted"] and job["missedCount"]:
+def set_paused(scheduler: SchedulerTarget, job: str, *, is_paused: bool) -> None:
+    """Pause or resume a job. Raises: CommandError."""
+    path = f"{API}/{'pause' if is_paused else 'resume'}/{job}"
+    SchedulerClient(scheduler).request("POST", path, is_idempotent=True)
+    typer.echo(escape(f"{job} {'paused' if is_paused else 'resumed'}"))
+
+
+def _warn_of_idle_jobs(client: SchedulerClient, changes: dict[str, str]) -> None:
+    """Name the applied jobs that will not run, because they are paused or their time has passed."""
+    for job in client.get(f"{API}/jobs/summary")["jobs"]:
+        if (name := job["name"]) not in changes:
+            continue
+        if job.get("paused"):
+            typer.echo(f"warning: {name} stays paused; use `quorate cron resume {name}`", err=True)
+        if changes[name] != "unchanged" and job["exhausted"] and job["missedCount"]:
             for latest in client.get(f"{API}/runs/{name}", {"limit": 1}):
                 if latest["state"] == "missed":
                     remedy = f"change its schedule, or use `quorate cron run {name}`"

@@ -10,6 +10,9 @@ from quorate.cli.commands.frameworks.options import (
     DefinitionFile,
     ListOutput,
     SchedulerTarget,
+    Var,
+    VarFile,
+    Variables,
     ServeOptions,
     on_scheduler,
     serve_options,
@@ -72,11 +75,29 @@ def serve(
 
 @app.command("apply")
 @on_cron
-def apply(scheduler: SchedulerTarget, file: DefinitionFile) -> None:
+def apply(scheduler: SchedulerTarget, file: DefinitionFile, var: Var = None, var_file: VarFile = None) -> None:
     """Create or replace the jobs in a file. If one is not valid, nothing changes."""
     from quorate.cli.commands.cron import changes
 
-    changes.apply(scheduler, file)
+    changes.apply(scheduler, file, Variables(var or (), var_file or ()))
+
+
+@app.command("pause")
+@on_cron
+def pause(scheduler: SchedulerTarget, job: JobName) -> None:
+    """Start no further runs of a job until `resume`, even if its file is applied again."""
+    from quorate.cli.commands.cron import changes
+
+    changes.set_paused(scheduler, job, is_paused=True)
+
+
+@app.command("resume")
+@on_cron
+def resume(scheduler: SchedulerTarget, job: JobName) -> None:
+    """Let a paused or disabled job run again. The runs that it skipped are not made up."""
+    from quorate.cli.commands.cron import changes
+
+    changes.set_paused(scheduler, job, is_paused=False)
 
 
 @app.command("list")

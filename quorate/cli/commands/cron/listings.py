@@ -17,7 +17,7 @@ from quorate.cli.commands.frameworks.options import SchedulerTarget
 LATEST_RUNS = 5
 STYLES = {
     **dict.fromkeys(("success", "succeeded", "running"), "green"),
-    **dict.fromkeys(("queued", "pending", "retrying", "missed", "disabled"), "yellow"),
+    **dict.fromkeys(("queued", "pending", "retrying", "missed", "disabled", "paused"), "yellow"),
     **dict.fromkeys(("failure", "failed", "lost"), "red"),
 }
 
@@ -37,6 +37,8 @@ def _trigger(job: Json) -> str:
 def _state(job: Json) -> str:
     if job["state"] != "idle":
         return str(job["state"])
+    if job.get("paused"):
+        return "paused"
     return "disabled" if job["disabled"] else "exhausted" if job["exhausted"] else "idle"
 
 

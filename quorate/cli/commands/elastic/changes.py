@@ -9,7 +9,10 @@ import typer
 from protocol.support.text import escape
 from quorate.cli.commands.elastic.failures import explain_failure
 from quorate.cli.commands.frameworks.client import ApiError, SchedulerClient
-from quorate.cli.commands.frameworks.definitions import read_definition
+from quorate.cli.commands.frameworks.definitions import Definition
+from quorate.cli.commands.frameworks.loader import load_definition
+from quorate.cli.commands.frameworks.options import NO_VARIABLES, Variables
+from quorate.cli.commands.frameworks.workload_kinds import ELASTIC
 from quorate.cli.commands.frameworks.options import SchedulerTarget
 from quorate.cli.target import CommandError
 
@@ -19,9 +22,14 @@ POLL_S = 0.3
 Json = dict[str, Any]
 
 
-def create(scheduler: SchedulerTarget, file: str, wait_s: float) -> None:
+def create(scheduler: SchedulerTarget, file: str, wait_s: float, variables: Variables = NO_VARIABLES) -> None:
+    """Create or update the cluster in a file. Raises: CommandError."""
+    client = SchedulerClient(scheduler)
+    define(client, load_definition(client, file, ELASTIC, variables), wait_s)
+
+
+def define(client: SchedulerClient, definition: Definition, wait_s: float) -> None:
     """Create or update a cluster. A new one whose head fails is removed. Raises: CommandError."""
-    definition, client = read_definition(file), SchedulerClient(scheduler)
     try:
         created = client.request("POST", CLUSTERS, definition.value, is_idempotent=True)
     except ApiError as error:

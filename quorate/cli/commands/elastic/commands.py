@@ -9,6 +9,9 @@ from quorate.cli.commands.frameworks.options import (
     DefinitionFile,
     ListOutput,
     SchedulerTarget,
+    Var,
+    VarFile,
+    Variables,
     ServeOptions,
     on_scheduler,
     serve_options,
@@ -43,13 +46,14 @@ def serve(options: ServeOptions) -> None:
     run_kind(ELASTIC, options, ElasticScheduler, labels=[YIELDS])
 
 
+@app.command("apply")
 @app.command("create")
 @on_elastic
-def create(scheduler: SchedulerTarget, file: DefinitionFile, wait: Wait = 600) -> None:
+def create(scheduler: SchedulerTarget, file: DefinitionFile, wait: Wait = 600, var: Var = None, var_file: VarFile = None) -> None:
     """Create the cluster in a file, or update its definition, and wait until it accepts work."""
     from quorate.cli.commands.elastic import changes
 
-    changes.create(scheduler, file, wait)
+    changes.create(scheduler, file, wait, Variables(var or (), var_file or ()))
 
 
 @app.command("list")

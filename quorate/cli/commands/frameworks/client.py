@@ -16,7 +16,7 @@ from protocol.security.tls import http_client_context
 from protocol.security.tls_settings import TlsError
 from quorate.cli.commands.frameworks.authorization import authorization
 from quorate.cli.commands.frameworks.options import SchedulerTarget
-from quorate.cli.target import CommandError, MisuseError, find_target
+from quorate.cli.target import DEFAULT_MASTERS, CommandError, MisuseError, find_target
 
 DEADLINE_S = 20.0  # longer than a failover of the masters followed by one of the scheduler
 CONNECT_S = 2.0
@@ -45,7 +45,7 @@ class SchedulerClient:
 
     def __init__(self, scheduler: SchedulerTarget) -> None:
         """Raises: MisuseError if the credentials are missing or not valid."""
-        self._scheduler = scheduler
+        self.scheduler = scheduler
         self.url = scheduler.url  # The address of the latest request.
         try:
             target = find_target(scheduler.masters, scheduler.credentials, scheduler.is_insecure)
@@ -54,6 +54,8 @@ class SchedulerClient:
                 raise
             target = find_target(scheduler.masters, "", is_insecure=True)
         self.target = target  # The cluster.
+        is_guess = target.is_insecure and target.masters == (DEFAULT_MASTERS,)
+        self.knows_masters = not (scheduler.url and not scheduler.masters and is_guess)
         try:
             is_insecure, path = target.is_insecure, target.credentials
             self._credentials = Credentials.insecure() if is_insecure else load_credentials(path)
@@ -161,7 +163,7 @@ class SchedulerClient:
                     closures += 1
                     reason += "; if it requires a client certificate, set tls_cert and tls_key"
             connection.close()
-            where = f"the scheduler {self._scheduler.name} at {self.url}"
+            where = f"the scheduler {self.scheduler.name} at {self.url}"
             if may_be_applied and not is_idempotent:
                 raise CommandError(
                     f"{where} did not confirm the change ({reason}); it may have been applied, so "
@@ -170,16 +172,16 @@ class SchedulerClient:
             if time.monotonic() > deadline or closures >= CLOSURES_MAX:
                 raise CommandError(
                     f"{where} is unavailable ({reason}); check that "
-                    f"`quorate {self._scheduler.group} serve` is running"
+                    f"`quorate {self.scheduler.group} serve` is running"
                 )
-            self.url = self._scheduler.url
+            self.url = self.scheduler.url
             time.sleep(RETRY_S)
 
     def _make_connection(self) -> tuple[http.client.HTTPConnection, str]:
         if not self.url:
             from quorate.cli.commands.frameworks.discovery import find_scheduler
 
-            self.url, self._certificate, self._token = find_scheduler(self._scheduler, self.target)
+            self.url, self._certificate, self._token = find_scheduler(self.scheduler, self.target)
         try:
             url = urlsplit(self.url if "://" in self.url else f"http://{self.url}")
             host, prefix = (url.hostname or "").encode("idna").decode(), url.path.rstrip("/")
@@ -187,7 +189,7 @@ class SchedulerClient:
                 return http.client.HTTPConnection(host, url.port or 80, CONNECT_S), prefix
             if host and url.scheme == "https":
                 context = http_client_context(self._credentials.tls, pinned_pem(self._certificate))
-                if self._scheduler.url:  # A proxy in front of the scheduler may lack TLS 1.3.
+                if self.scheduler.url:  # A proxy in front of the scheduler may lack TLS 1.3.
                     context.minimum_version = ssl.TLSVersion.TLSv1_2
                 connection = http.client.HTTPSConnection(
                     host, url.port or 443, timeout=CONNECT_S, context=context
@@ -203,7 +205,7 @@ class SchedulerClient:
         """Return the cause and the remedy if the certificate is not trusted, or else ""."""
         # A generated certificate changes when its replica restarts, so that failure is retried.
         if isinstance(failure, ssl.SSLCertVerificationError) and not pinned_pem(self._certificate):
-            remedy = "; leave out --url if it is a generated one" if self._scheduler.url else ""
+            remedy = "; leave out --url if it is a generated one" if self.scheduler.url else ""
             return f"{failure.verify_message}; set tls_ca to the CA of its certificate{remedy}"
         return ""
 

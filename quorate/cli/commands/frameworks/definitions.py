@@ -1,40 +1,41 @@
-"""Load a definition file in JSON, YAML or TOML as plain JSON values."""
+"""Read a definition file with its variables and units, and locate problems in it."""
 
-import datetime
-import json
-import math
 import os
-import sys
-import tomllib
-from dataclasses import dataclass
+import re
+from dataclasses import dataclass, replace
+from pathlib import Path
 from typing import Any
 
-from protocol.parsing.documents import check_depth
-from protocol.parsing.text_files import FileError, read_stream
-from quorate.cli.commands.frameworks.units import UnitError, convert_units
-from quorate.cli.target import CommandError
+import typer
 
-FILE_BYTES_MAX = 4 << 20  # the limit of a request body
-DEPTH_MAX = 64  # the limit of a request body
-TOO_DEEP = f"the content is nested more than {DEPTH_MAX} levels deep"
-FORMATS = {".json": "json", ".yaml": "yaml", ".yml": "yaml", ".toml": "toml"}
+from quorate.cli.commands.frameworks.file_formats import find_format, parse_text, read_file
+from quorate.cli.commands.frameworks.options import NO_VARIABLES, Variables
+from quorate.cli.commands.frameworks.problems import LISTED_MAX, DefinitionError, Problem
+from quorate.cli.commands.frameworks.units import convert_units
+from quorate.cli.commands.frameworks.variable_files import read_variables
+from quorate.cli.commands.frameworks.variables import Substitution
+from quorate.cli.target import MisuseError
 
-
-class DefinitionError(CommandError):
-    """A definition file is not valid. The message names the file and, if known, the line."""
-
-    def __init__(self, source: str, problem: str, line: int = 0) -> None:
-        super().__init__(f"{source}{f' line {line}' if line else ''}: {problem}")
+FORCE = ("force=true", "--force")  # a parameter in a scheduler's message, and its flag
+_ITEM = re.compile(r"/?(?:jobs)?\((\d+)\)")  # Cron and batch call a bare list `jobs`.
+_BRACKETS = str.maketrans("/()", ".[]")
 
 
 @dataclass(frozen=True, slots=True)
 class Definition:
-    """A parsed file. `source` is its name in messages, and `value` its object or list."""
+    """A parsed file, or some of its documents.
+
+    `source` is the file's name in messages, and `value` is the body of a request.
+    """
 
     source: str
     text: str
     form: str
     value: Any
+    directory: Path = Path()  # Local paths are relative to it.
+    # If `value` is not the whole file: the path in the file of each item, or of the one object.
+    origins: tuple[str, ...] = ()
+    problems: tuple[Problem, ...] = ()  # They are reported together with those of the scheduler.
 
     def line_of(self, field: str) -> int:
         """Return the line of a field such as `/checks(0)/path` or `$.checks[0].path`, or 0."""
@@ -42,96 +43,69 @@ class Definition:
 
         return find_line(self.text, self.form, field)
 
-    def refusal(self, response: Any, problem: str) -> DefinitionError:
-        """Return the error for a scheduler's refusal, with the line of the field that it names."""
-        match response:
-            case {"details": [{"path": str(field)}, *_]}:
-                if isinstance(self.value, list):  # The cron scheduler calls a bare list `jobs`.
-                    field = field.removeprefix("/jobs")
-                return DefinitionError(self.source, problem, self.line_of(field))
-        return DefinitionError(self.source, problem)
+    def problem_at(self, path: str, text: str) -> Problem:
+        """Return a problem of the field that has this path in `value`."""
+        item = _ITEM.match(path) if isinstance(self.value, list) else None
+        if item and int(item[1]) < len(self.origins):
+            field = self.origins[int(item[1])] + path[item.end() :]
+        elif item:
+            field = f"/({item[1]}){path[item.end() :]}"
+        else:
+            field = self.origins[0] + path if self.origins else path
+        name = path[item.end() if item else 0 :].strip("/").translate(_BRACKETS)
+        return Problem(f"{name}: {text}" if name else text, self.line_of(field), field)
+
+    def with_problems(self, found: list[tuple[str, str]]) -> "Definition":
+        """Return a copy with further problems, each given as a path and a text."""
+        added = (self.problem_at(*each) for each in found[: 2 * LISTED_MAX])
+        return replace(self, problems=(*self.problems, *added))
+
+    def require_valid(self) -> None:
+        """Raises: DefinitionError if there are problems."""
+        if self.problems:
+            raise DefinitionError(self.source, problems=self.problems)
+
+    def refusal(self, response: Any, message: str) -> DefinitionError:
+        """Return the error for a scheduler's refusal, with all fields that it names."""
+        details = response.get("details") or () if isinstance(response, dict) else ()
+        found = [
+            self.problem_at(each["path"], "; ".join(each.get("errors", ())).replace(*FORCE))
+            for each in details
+        ]
+        if len(found) == 1 and not self.origins and not self.problems:
+            found = [found[0]._replace(text=message)]  # It can also name the workload.
+        elif not found:
+            found = [Problem(message, self.line_of(self.origins[0]) if self.origins else 0)]
+        return DefinitionError(self.source, problems=[*self.problems, *found])
 
 
-def read_definition(path: str) -> Definition:
+def read_definition(path: str, variables: Variables = NO_VARIABLES) -> Definition:
+    """Return the result of `parse_definition` if it has no problems. Raises: as that function."""
+    definition = parse_definition(path, variables)
+    definition.require_valid()
+    return definition
+
+
+def parse_definition(path: str, variables: Variables = NO_VARIABLES) -> Definition:
     """Parse the object or the list in a file, or in stdin if `path` is `-`.
 
     The extension selects the format. Without a known one, the content does. Several YAML documents
-    become a list. Raises: DefinitionError, OSError.
+    become a list. An invalid unit is noted in `problems`.
+    Raises: DefinitionError, MisuseError, OSError.
     """
-    source = "stdin" if path == "-" else path
-    text = _read(path, source)
-    form = FORMATS.get(os.path.splitext(path)[1].lower()) or _guess_format(text)
-    try:
-        value = _plain(_parse(text, form, source), 1, "") if text.strip() else None
-    except json.JSONDecodeError as error:
-        raise DefinitionError(source, f"{error.msg} (column {error.colno})", error.lineno) from None
-    except RecursionError:
-        raise DefinitionError(source, TOO_DEEP) from None
-    except ValueError as error:  # TOML errors include their line.
-        raise DefinitionError(source, str(error)) from None
-    try:
-        value = convert_units(value)
-    except UnitError as error:
-        line = Definition(source, text, form, value).line_of(error.path)
-        raise DefinitionError(source, str(error), line) from None
+    if [path, *variables.files].count("-") > 1:
+        raise MisuseError("only one file can be read from stdin")
+    substitution = Substitution(read_variables(variables))
+    source, text = read_file(path)
+    form = find_format(path, text)
+    value = parse_text(text, form, source)
     if not isinstance(value, (dict, list)) or not value:
         raise DefinitionError(source, "it holds no definition; expected an object or a list")
-    return Definition(source, text, form, value)
-
-
-def _read(path: str, source: str) -> str:
-    try:
-        if path == "-":
-            return read_stream(sys.stdin.buffer, source, FILE_BYTES_MAX)
-        with open(path, "rb") as file:
-            return read_stream(file, source, FILE_BYTES_MAX)
-    except FileError as error:
-        raise DefinitionError(source, str(error).removeprefix(source).lstrip(": ")) from None
-
-
-def _guess_format(text: str) -> str:
-    lines = (line.strip() for line in text.splitlines())
-    first = next((line for line in lines if line and not line.startswith("#")), "")
-    if first.startswith("["):
-        return "toml" if first.lstrip("[ ")[:1].isalpha() else "json"
-    if first.startswith("{"):
-        return "json"
-    return "toml" if "=" in first.partition(":")[0] else "yaml"
-
-
-def _parse(text: str, form: str, source: str) -> Any:
-    if form == "json":
-        return json.loads(text, object_pairs_hook=_without_duplicates)
-    if form == "toml":
-        check_depth(text, DEPTH_MAX)
-        return tomllib.loads(text)
-    from quorate.cli.commands.frameworks.yaml_documents import YamlError, load_yaml
-
-    try:
-        return load_yaml(text, DEPTH_MAX)
-    except YamlError as error:
-        raise DefinitionError(source, str(error), error.line) from None
-
-
-def _without_duplicates(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
-    result: dict[str, Any] = {}
-    for key, value in pairs:
-        if key in result:
-            raise ValueError(f"the key {key!r} appears twice in one object")
-        result[key] = value
-    return result
-
-
-def _plain(value: Any, depth: int, field: str) -> Any:
-    """Return the value with only JSON's types. Raises: ValueError."""
-    if isinstance(value, (dict, list)) and depth > DEPTH_MAX:
-        raise ValueError(TOO_DEEP)
-    if isinstance(value, dict):
-        return {key: _plain(each, depth + 1, key) for key, each in value.items()}
-    if isinstance(value, list):
-        return [_plain(each, depth + 1, field) for each in value]
-    if isinstance(value, (datetime.date, datetime.time)):
-        return value.isoformat()
-    if isinstance(value, float) and not math.isfinite(value):
-        raise ValueError(f"{field}: {value} is not a finite number")
-    return value
+    definition = Definition(source, text, form, value, Path(os.path.dirname(path)))
+    value = substitution.apply(value)
+    definition.with_problems(substitution.problems).require_valid()
+    for name in dict.fromkeys(each.partition("=")[0] for each in variables.assignments):
+        if name not in substitution.used:
+            typer.echo(f"quorate: warning: the file does not use $(var.{name})", err=True)
+    invalid: list[tuple[str, str]] = []
+    return replace(definition, value=convert_units(value, invalid)).with_problems(invalid)

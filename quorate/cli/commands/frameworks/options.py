@@ -1,6 +1,6 @@
 """The options that the commands of all frameworks share. This module imports nothing heavy."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Annotated, Literal
 
@@ -123,6 +123,31 @@ ListOutput = Annotated[
 DefinitionFile = Annotated[
     str, typer.Argument(metavar="FILE", help="A JSON, YAML or TOML file, or - for stdin.")
 ]
+Var = Annotated[
+    list[str] | None,
+    typer.Option(
+        "--var", metavar="NAME=VALUE", help="The value of $(var.NAME) in the file. Can be repeated."
+    ),
+]
+VarFile = Annotated[
+    list[str] | None,
+    typer.Option(
+        "--var-file",
+        metavar="FILE",
+        help="Read variables from NAME=VALUE lines, YAML, JSON or TOML. Can be repeated.",
+    ),
+]
+
+
+@dataclass(frozen=True, slots=True)
+class Variables:
+    """The arguments of `--var` and `--var-file`."""
+
+    assignments: Sequence[str] = ()
+    files: Sequence[str] = ()
+
+
+NO_VARIABLES = Variables()
 
 
 @dataclass(frozen=True, slots=True)

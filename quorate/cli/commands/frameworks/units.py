@@ -14,36 +14,31 @@ FREE_FORM = frozenset({"env", "environment", "labels", "networkLabels", "options
 _WITH_UNIT = re.compile(r"[0-9.].*[^0-9.]")
 
 
-class UnitError(ValueError):
-    """A value with a unit is not valid. `path` has the form `/volumes(0)/size`."""
-
-    def __init__(self, message: str, path: str) -> None:
-        super().__init__(message)
-        self.path = path
-
-
-def convert_units(value: Any, path: str = "") -> Any:
+def convert_units(value: Any, problems: list[tuple[str, str]], path: str = "") -> Any:
     """Return the definition with sizes in MiB, CPUs as numbers and durations in seconds.
 
-    Raises: UnitError, which names the field.
+    An invalid value is kept, and its path and error are added to `problems`.
     """
     if isinstance(value, list):
-        return [convert_units(each, f"{path}({index})") for index, each in enumerate(value)]
+        return [convert_units(each, problems, f"{path}({n})") for n, each in enumerate(value)]
     if isinstance(value, dict):
-        return {key: _convert_field(key, each, f"{path}/{key}") for key, each in value.items()}
+        return {
+            key: _convert_field(key, each, problems, f"{path}/{key}") for key, each in value.items()
+        }
     return value
 
 
-def _convert_field(key: str, value: Any, path: str) -> Any:
+def _convert_field(key: str, value: Any, problems: list[tuple[str, str]], path: str) -> Any:
     if key in FREE_FORM:
         return value
     parse = _parser_of(key)
     if parse is None or not isinstance(value, str) or not _WITH_UNIT.fullmatch(value):
-        return convert_units(value, path)
+        return convert_units(value, problems, path)
     try:
         number = parse(value)
     except ValueError as error:
-        raise UnitError(f"{key}: {error}", path) from None
+        problems.append((path, str(error)))
+        return value
     return int(number) if number == int(number) else number
 
 

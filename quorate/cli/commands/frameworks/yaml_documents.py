@@ -24,10 +24,13 @@ class YamlError(Exception):
         self.line: int = mark.line + 1 if mark else 0
 
 
-def load_yaml(text: str, depth_max: int) -> Any:
-    """Return the only document, or a list if there are several. Raises: YamlError."""
+def load_yaml(text: str, depth_max: int, *, keeps_text: bool = False) -> Any:
+    """Return the only document, or a list if there are several.
+
+    With `keeps_text`, every scalar that is not empty is text. Raises: YamlError.
+    """
     events = yaml.parse(text, getattr(yaml, "CSafeLoader", yaml.SafeLoader))
-    builder = _Builder(events, depth_max)
+    builder = _Builder(events, depth_max, keeps_text)
     try:
         built = [
             builder.build(next(events), 1)
@@ -57,8 +60,8 @@ def _likely_cause(text: str, mark: Any) -> str:
 
 
 class _Builder:
-    def __init__(self, events: Iterator[Any], depth_max: int) -> None:
-        self._events, self._depth_max = events, depth_max
+    def __init__(self, events: Iterator[Any], depth_max: int, keeps_text: bool) -> None:
+        self._events, self._depth_max, self._keeps_text = events, depth_max, keeps_text
         self._anchors: dict[str, tuple[Any, int]] = {}  # each value with its expanded size
         self._size = 0
 
@@ -78,7 +81,8 @@ class _Builder:
             raise YamlError(f"the tag {event.tag} is not supported", mark)
         if isinstance(event, yaml.ScalarEvent):
             self._size += len(event.value)
-            value = event.value if event.style or event.tag else _resolve(event.value)
+            is_text = event.style or event.tag or (self._keeps_text and event.value)
+            value = event.value if is_text else _resolve(event.value)
         elif depth > self._depth_max:
             raise YamlError(f"the content is nested more than {self._depth_max} levels deep", mark)
         elif isinstance(event, yaml.SequenceStartEvent):

@@ -2,52 +2,78 @@
 
 import json
 from collections.abc import Callable
-from typing import Any
 
 import typer
 
 from protocol.support.flags import confirm
 from protocol.support.text import count_of, escape
 from quorate.cli.commands.frameworks.client import ApiError, SchedulerClient
-from quorate.cli.commands.frameworks.definitions import Definition, read_definition
+from quorate.cli.commands.frameworks.definitions import Definition
+from quorate.cli.commands.frameworks.loader import load_definition
+from quorate.cli.commands.frameworks.options import NO_VARIABLES, Variables
+from quorate.cli.commands.frameworks.workload_kinds import SERVICE
+from quorate.cli.commands.frameworks.dry_runs import print_fields
 from quorate.cli.commands.frameworks.options import SchedulerTarget
 from quorate.cli.commands.service.paths import API, Json, service_path
 from quorate.cli.commands.service.progress import follow_deployment
 from quorate.cli.commands.service.surviving_volumes import warn_of_surviving_volumes
 from quorate.cli.target import CommandError
 
-VALUE_CHARACTERS_MAX = 60
-
 
 def apply(
-    scheduler: SchedulerTarget, file: str, *, is_forced: bool, is_agreed: bool = False, waits: bool
+    scheduler: SchedulerTarget, file: str, variables: Variables = NO_VARIABLES, *, is_forced: bool, is_agreed: bool = False, waits: bool
 ) -> None:
     """Deploy a definition file. Raises: CommandError."""
-    client, definition = SchedulerClient(scheduler), read_definition(file)
+    client = SchedulerClient(scheduler)
+    definition = load_definition(client, file, SERVICE, variables)
+    deploy(client, definition, is_forced=is_forced, is_agreed=is_agreed, waits=waits)
+
+
+def deploy(
+    client: SchedulerClient, definition: Definition, *, is_forced: bool, is_agreed: bool, waits: bool, confirmed: int = 0
+) -> None:
+    """Deploy a loaded file, whose user has `confirmed` the deletion of this many volumes.
+
+    Raises: CommandError.
+    """
     query = {"force": "true"} if is_forced else {}
     report = _confirming(
-        lambda limit: _send_file(client, definition, query | limit), is_agreed=is_agreed
+        lambda limit: _send_file(client, definition, query | limit), is_agreed=is_agreed, allowed=confirmed
     )
-    _print_steps(report)
-    _warn_of_volumes(scheduler, report)
+    print_steps(report)
+    warn_of_volumes(client.scheduler, report)
     _follow(client, report["deploymentId"], waits=waits)
 
 
-def plan(scheduler: SchedulerTarget, file: str, form: str) -> None:
+def plan(scheduler: SchedulerTarget, file: str, form: str, variables: Variables = NO_VARIABLES) -> None:
     """Print the steps for a definition file. Raises: CommandError if it would be refused."""
-    client, definition = SchedulerClient(scheduler), read_definition(file)
+    client = SchedulerClient(scheduler)
+    definition = load_definition(client, file, SERVICE, variables, is_dry=True)
     report = _confirming(lambda _: _send_file(client, definition, {"dryRun": "true"}))
     if form == "json":
         typer.echo(json.dumps(report, indent=2))
     else:
-        _print_steps(report)
-    _warn_of_volumes(scheduler, report)
+        print_steps(report)
+    warn_of_volumes(scheduler, report)
+    require_no_obstacles(report)
+
+
+def require_no_obstacles(report: Json) -> None:
+    """Raises: CommandError if the deployment of a dry run's report needs `--force`."""
     reasons = [f"{each['id'] or 'the change'}: {each['reason']}" for each in report["obstacles"]]
     reasons += (f"the deployment {each} is still running" for each in report["conflicts"])
     if reasons:
         raise CommandError(
             escape(f"`apply` would be refused without --force: {'; '.join(reasons)}")
         )
+
+
+def confirm_deletion(deleted: dict[str, int]) -> int:
+    """Ask before the volumes of these services are deleted, and return their number."""
+    if deleted:
+        listed = (f"{name} with {count_of(count, 'volume')}" for name, count in deleted.items())
+        confirm(escape(f"Delete {', '.join(listed)}, and all data in them?"), is_agreed=False)
+    return sum(deleted.values())
 
 
 def change(
@@ -74,17 +100,16 @@ def change(
         return started
 
     started = _confirming(send, is_agreed=is_agreed)
-    _warn_of_volumes(scheduler, started)
+    warn_of_volumes(scheduler, started)
     _follow(client, started["deploymentId"], waits=waits)
 
 
-def _confirming(send: Callable[[Json], Json], *, is_agreed: bool = False) -> Json:
+def _confirming(send: Callable[[Json], Json], *, is_agreed: bool = False, allowed: int = 0) -> Json:
     """Send a change, and ask the user first if the scheduler says that it deletes volumes.
 
     The scheduler enforces the confirmed number, so a change during the question deletes no more.
     Raises: CommandError.
     """
-    allowed = 0
     while True:
         try:
             return send({} if is_agreed else {"maxDeletedVolumes": allowed})
@@ -92,9 +117,7 @@ def _confirming(send: Callable[[Json], Json], *, is_agreed: bool = False) -> Jso
             deleted = error.body.get("deletedVolumes") if isinstance(error.body, dict) else None
             if not deleted:
                 raise CommandError(_in_flags(error)) from None
-        listed = (f"{name} with {count_of(count, 'volume')}" for name, count in deleted.items())
-        confirm(escape(f"Delete {', '.join(listed)}, and all data in them?"), is_agreed=False)
-        allowed = sum(deleted.values())
+        allowed = confirm_deletion(deleted)
 
 
 def _send_file(client: SchedulerClient, definition: Definition, query: Json) -> Json:
@@ -109,7 +132,8 @@ def _send_file(client: SchedulerClient, definition: Definition, query: Json) -> 
     return report
 
 
-def _warn_of_volumes(scheduler: SchedulerTarget, report: Json) -> None:
+def warn_of_volumes(scheduler: SchedulerTarget, report: Json) -> None:
+    """Warn of new instances whose earlier volumes survived a restore."""
     actions = (each for step in report.get("steps", ()) for each in step)
     names = [name for each in actions for name in each.get("newVolumesFor", ())]
     warn_of_surviving_volumes(scheduler, names)
@@ -126,7 +150,8 @@ def _follow(client: SchedulerClient, deployment_id: str, *, waits: bool) -> None
         typer.echo(f"deployment {deployment_id} started")
 
 
-def _print_steps(report: Json) -> None:
+def print_steps(report: Json) -> None:
+    """Print the warnings and the steps of a deployment or a dry run."""
     for warning in report["warnings"]:
         typer.echo(escape(f"quorate: warning: {warning}"), err=True)
     if not report["steps"]:
@@ -141,12 +166,4 @@ def _print_steps(report: Json) -> None:
                 is_stop = action["action"] == "stop"
                 subject = f"{action['id']}: {lost}{'' if is_stop else ', and start anew'}"
             typer.echo(f"step {number}: {subject} (instances: {count})")
-            for each in action["changes"]:
-                if each["path"] != "/instances":
-                    old, new = _brief(each["from"]), _brief(each["to"])
-                    typer.echo(escape(f"  {each['path']}: {old} -> {new}"))
-
-
-def _brief(value: Any) -> str:
-    text = json.dumps(value, ensure_ascii=False)
-    return text if len(text) <= VALUE_CHARACTERS_MAX else f"{text[: VALUE_CHARACTERS_MAX - 1]}…"
+            print_fields([each for each in action["changes"] if each["path"] != "/instances"])

@@ -9,6 +9,9 @@ from quorate.cli.commands.frameworks.options import (
     DefinitionFile,
     ListOutput,
     SchedulerTarget,
+    Var,
+    VarFile,
+    Variables,
     ServeOptions,
     on_scheduler,
     serve_options,
@@ -49,6 +52,7 @@ def apply(
     yes: Yes = False,
     force: Force = False,
     detach: Detach = False,
+    var: Var = None, var_file: VarFile = None,
 ) -> None:
     """Deploy the apps, pods or groups in a file. Exit with 1 if the deployment fails.
 
@@ -56,16 +60,17 @@ def apply(
     """
     from quorate.cli.commands.service import changes
 
-    changes.apply(scheduler, file, is_forced=force, is_agreed=yes, waits=not detach)
+    variables = Variables(var or (), var_file or ())
+    changes.apply(scheduler, file, variables, is_forced=force, is_agreed=yes, waits=not detach)
 
 
 @app.command("plan")
 @on_services
-def plan(scheduler: SchedulerTarget, file: DefinitionFile, output: Output = "table") -> None:
+def plan(scheduler: SchedulerTarget, file: DefinitionFile, output: Output = "table", var: Var = None, var_file: VarFile = None) -> None:
     """Show the steps that `apply` would take. Exit with 1 if it would be refused."""
     from quorate.cli.commands.service import changes
 
-    changes.plan(scheduler, file, output)
+    changes.plan(scheduler, file, output, Variables(var or (), var_file or ()))
 
 
 @app.command("list")

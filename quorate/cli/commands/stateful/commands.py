@@ -9,6 +9,9 @@ from quorate.cli.commands.frameworks.options import (
     DefinitionFile,
     ListOutput,
     SchedulerTarget,
+    Var,
+    VarFile,
+    Variables,
     on_scheduler,
 )
 from quorate.cli.options import Follow, Output, Stderr, Tail
@@ -41,11 +44,13 @@ def apply(
     ] = False,
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Only validate the file.")] = False,
     detach: Detach = False,
+    var: Var = None, var_file: VarFile = None,
 ) -> None:
     """Create or update the sets in a file. Exit with 1 if a member keeps failing."""
     from quorate.cli.commands.stateful import changes
 
-    changes.apply(scheduler, file, is_forced=force, is_dry=dry_run, waits=not detach)
+    variables = Variables(var or (), var_file or ())
+    changes.apply(scheduler, file, variables, is_forced=force, is_dry=dry_run, waits=not detach)
 
 
 @app.command("list")

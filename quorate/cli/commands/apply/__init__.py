@@ -1,0 +1,1 @@
+"""The commands `quorate apply` and `quorate plan`."""
