@@ -58,6 +58,7 @@
           bash -c 'exec 3<> "/dev/tcp/$HOST/$PORT_CLIENT" && printf srvr >&3 && grep -q ^Mode: <&3'
 
 - id: /storm/nimbus
+  startOrder: ordered
   dependencies: [zookeeper]
   instances: 1  # Storm needs the same port on every Nimbus. For several, give `thrift` a fixed port.
   restartOnMemberChange: true

@@ -12,7 +12,6 @@ ROUTES: list[Route[BatchScheduler]] = [
         ("GET", "/v1/jobs", queries.list_jobs),
         ("GET", "/v1/jobs/{id}", queries.get_job),
         ("POST", "/v1/cancel", changes.cancel),
-        ("GET", "/v1/role", queries.get_default_role),
         ("GET", "/v1/users", queries.list_users),
         ("PUT", "/v1/weight", changes.set_weight),
     )

@@ -10,24 +10,19 @@ from msgspec import Meta
 from protocol.messages.operator import Permission
 from protocol.model.access import os_user_of, validate_role
 from protocol.parsing.numbers import show
-from schedulers.batch.api import limits, views
+from schedulers.batch.api import limits, problems, views
 from schedulers.batch.api.queries import find, visible_roles
 from schedulers.batch.arrays import format_indexes
 from schedulers.batch.definition import Definition, name_of, template_of
-
 from schedulers.batch.job import Job, State
 from schedulers.batch.records import JobRecord
 from schedulers.batch.scheduler import BatchScheduler
 from schedulers.batch.validation import find_faults
-from schedulers.field_error import FieldError, details_of
-from schedulers.sdk.http import Caller, HttpError, Request, convert, read_json
-from schedulers.sdk.short_names import read_duration
-
 from schedulers.differences import planned_change
+from schedulers.sdk.http import Caller, HttpError, Request, convert, read_json
 
 REQUEST_JOBS_MAX = 5000
 ANONYMOUS = "anonymous"
-DURATIONS = ("retryDelaySeconds", "maxRuntimeSeconds")
 
 Owner = Annotated[str, Meta(max_length=128, pattern=r"\A[^\x00-\x1f\x7f]*\Z")]
 
@@ -63,9 +58,17 @@ async def submit(
     scheduler: BatchScheduler, request: Request, *, is_dry: bool = False
 ) -> dict[str, Any]:
     """Queue the jobs whose keys are new, and return all of them in the order of the request."""
-    body: Submission = convert(_read_durations(read_json(request)), Submission)
+    decoded: Any = read_json(request)
     caller: Caller = request.state.caller
-    drafts = await _prepare(scheduler, caller.principal or body.owner or ANONYMOUS, body.jobs)
+    try:
+        for prefix, fields in problems.jobs_in(decoded):
+            problems.read_durations(fields, prefix)
+        body: Submission = convert(decoded, Submission)
+        drafts = await _prepare(scheduler, caller.principal or body.owner or ANONYMOUS, body.jobs)
+    except HttpError as error:
+        if error.status == 400 and error.field:
+            await problems.add_all_problems(error, decoded)
+        raise
     # Nothing is awaited from here until the last job is queued, so all jobs share one commit.
     jobs = [
         scheduler.jobs.with_key(each.record.owner, each.record.definition.key) or each
@@ -149,8 +152,8 @@ async def _prepare(
     for index, each in enumerate(definitions):
         role = each.role or scheduler.term.roles.default
         scheduler.term.roles.require(role)
-        if faults := list(find_faults(each, roles)):
-            raise _refusal(faults, f"jobs[{index}].")
+        for field, problem in find_faults(each, roles):
+            raise HttpError(400, problem, field=f"jobs[{index}].{field}")
         if each.key and each.key in keys:
             problem = f"two jobs have the key {show(each.key)}; change one"
             raise HttpError(400, problem, field=f"jobs[{index}].key")
@@ -163,30 +166,9 @@ async def _prepare(
     return jobs
 
 
-def _read_durations(body: Any) -> Any:
-    """Replace durations such as `5m` in a decoded submission by seconds. Raises: HttpError."""
-    jobs = body.get("jobs") if isinstance(body, dict) else None
-    for index, job in enumerate(jobs if isinstance(jobs, list) else ()):
-        for name in DURATIONS:
-            if isinstance(job, dict) and isinstance(job.get(name), str):
-                try:
-                    job[name] = read_duration(job[name], f"jobs[{index}].{name}")
-                except FieldError as error:
-                    raise HttpError(400, error.problem, field=error.field) from None
-    return body
-
-
-def _refusal(faults: Sequence[tuple[str, str]], prefix: str) -> HttpError:
-    """Return an error that names the first fault and lists the first one of each field."""
-    problems: dict[str, FieldError] = {}
-    for field, problem in faults:
-        problems.setdefault(field, FieldError(field, problem))
-    details = details_of(problems.values(), prefix)
-    return HttpError(400, faults[0][1], field=prefix + faults[0][0], extra={"details": details})
-
-
 def _os_user(job: Definition) -> str:
     return job.user and os_user_of(template_of(job).describe().container, job.user)
+
 
 def _planned(job: Job, draft: Job) -> dict[str, Any]:
     definition = job.record.definition

@@ -3,7 +3,6 @@
 import re
 from typing import Any
 
-from protocol.messages.operator import Permission
 from protocol.parsing.numbers import show
 from schedulers.batch.api import views
 from schedulers.batch.definition import name_of
@@ -71,13 +70,6 @@ def get_job(scheduler: BatchScheduler, request: Request) -> dict[str, Any]:
     job, position = find(scheduler, request, request.path_params["id"])
     caller: Caller = request.state.caller
     return views.describe(scheduler, job, position, caller.sees_values(job.record.role))
-
-
-def get_default_role(scheduler: BatchScheduler, request: Request) -> dict[str, str]:
-    """Return the role of the caller's jobs that name none. Their files are uploaded to it."""
-    role = scheduler.term.roles.default
-    request.state.caller.require([Permission("view", role)])
-    return {"role": role}
 
 
 def list_users(scheduler: BatchScheduler, request: Request) -> list[dict[str, Any]]:

@@ -5,11 +5,9 @@ import sys
 
 import pytest
 
-from quorate.cli.commands.frameworks.definitions import (
-    FILE_BYTES_MAX,
-    DefinitionError,
-    read_definition,
-)
+from quorate.cli.commands.frameworks.definitions import read_definition
+from quorate.cli.commands.frameworks.file_formats import FILE_BYTES_MAX
+from quorate.cli.commands.frameworks.problems import DefinitionError
 
 EXPECTED = {"id": "é", "cpus": 0.5, "ports": [80]}
 TEXTS = {

@@ -7,8 +7,10 @@ from typing import Any, NamedTuple
 import typer
 
 from protocol.support.text import escape
+from quorate.cli.commands.batch import submission as batch
 from quorate.cli.commands.cron import changes as cron
 from quorate.cli.commands.elastic import changes as elastic
+from quorate.cli.commands.frameworks.batch_files import add_content_keys
 from quorate.cli.commands.frameworks.client import SchedulerClient
 from quorate.cli.commands.frameworks.definitions import parse_definition
 from quorate.cli.commands.frameworks.dry_runs import dry_run, print_changes
@@ -51,7 +53,9 @@ def plan(
         if part.kind != SERVICE:
             print_changes(part.kind, part.report)
             continue
-        typer.echo("services:" if part.report["steps"] else "services: ", nl=bool(part.report["steps"]))
+        typer.echo(
+            "services:" if part.report["steps"] else "services: ", nl=bool(part.report["steps"])
+        )
         service.print_steps(part.report)
     for part in parts:
         if part.kind == SERVICE:
@@ -76,7 +80,9 @@ def apply(
             service.require_no_obstacles(part.report)
         if part.kind == SERVICE and not is_agreed:
             actions = (each for step in part.report["steps"] for each in step)
-            deleted = {each["id"]: each["deletedVolumes"] for each in actions if each.get("deletedVolumes")}
+            deleted = {
+                each["id"]: each["deletedVolumes"] for each in actions if each.get("deletedVolumes")
+            }
             confirmed = service.confirm_deletion(deleted)
     for part in parts:  # A refused upload must not leave the file half applied.
         part.prepared.upload(part.client)
@@ -89,16 +95,19 @@ def apply(
                 stateful.define(client, definition, is_forced=is_forced, waits=waits)
             elif kind == SERVICE:
                 service.deploy(
-                    client, definition, is_forced=is_forced, is_agreed=is_agreed, waits=waits, confirmed=confirmed
+                    client,
+                    definition,
+                    is_forced=is_forced,
+                    is_agreed=is_agreed,
+                    waits=waits,
+                    confirmed=confirmed,
                 )
             elif kind == ELASTIC:
                 elastic.define(client, definition, ELASTIC_WAIT_S if waits else 0)
             elif kind == CRON:
                 cron.define(client, definition)
             elif kind == BATCH:
-                from quorate.cli.commands.batch.submission import apply_jobs
-
-                apply_jobs(client, definition)
+                batch.apply_jobs(client, definition)
         except CommandError as error:
             if not (rest := dict.fromkeys(each.kind.name for each in parts[index + 1 :])):
                 raise
@@ -106,18 +115,19 @@ def apply(
             raise CommandError(f"{error}\nquorate: {skipped}") from None
 
 
-def _check(cluster: SchedulerTarget, file: str, variables: Variables, *, is_forced: bool) -> list[Part]:
+def _check(
+    cluster: SchedulerTarget, file: str, variables: Variables, *, is_forced: bool
+) -> list[Part]:
     """Let each scheduler check its documents. Raises: DefinitionError with all their problems."""
     if file.endswith(".aurora"):
         raise MisuseError(escape(f"{file} is in Aurora's language; use `quorate aurora`"))
     whole, requests = split_by_kind(parse_definition(file, variables))
     problems, parts = list(whole.problems), []
     for kind, definition in requests:
-        client = SchedulerClient(replace(cluster, group=kind.scheduler.group, name=kind.scheduler.name))
+        client = SchedulerClient(
+            replace(cluster, group=kind.scheduler.group, name=kind.scheduler.name)
+        )
         try:
-            if kind == BATCH:
-                from quorate.cli.commands.batch.submission import add_content_keys
-
             prepared = prepare(client, kind, definition, is_forced=is_forced)
             if kind == BATCH:
                 add_content_keys(prepared.definition)

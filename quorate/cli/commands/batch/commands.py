@@ -12,6 +12,8 @@ from quorate.cli.commands.frameworks.options import (
     ListOutput,
     SchedulerTarget,
     ServeOptions,
+    Var,
+    VarFile,
     on_scheduler,
     serve_options,
 )
@@ -92,6 +94,8 @@ def submit(
     ] = "",
     wait: Wait = False,
     key: Key = "",
+    var: Var = None,
+    var_file: VarFile = None,
     name: Annotated[str, _option(QUEUE, "NAME", "Name of the job.", "the program's name")] = "",
     array: Annotated[
         str, _option(QUEUE, "INDEXES", "Run once for each index, such as 1-100, in $BATCH_INDEX.")
@@ -152,9 +156,11 @@ def apply(
     *,
     wait: Wait = False,
     key: Key = "",
+    var: Var = None,
+    var_file: VarFile = None,
 ) -> None:
     """Queue the jobs in a file, as `quorate batch submit --file` does."""
-    _submit(scheduler, {"file": file, "wait": wait, "key": key})
+    _submit(scheduler, {"file": file, "wait": wait, "key": key, "var": var, "var_file": var_file})
 
 
 def _submit(scheduler: SchedulerTarget, options: dict[str, Any]) -> None:

@@ -8,9 +8,8 @@ from protocol.support.text import escape
 from quorate.cli.commands.frameworks.client import ApiError, SchedulerClient
 from quorate.cli.commands.frameworks.definitions import Definition
 from quorate.cli.commands.frameworks.loader import load_definition
-from quorate.cli.commands.frameworks.options import NO_VARIABLES, Variables
+from quorate.cli.commands.frameworks.options import NO_VARIABLES, SchedulerTarget, Variables
 from quorate.cli.commands.frameworks.workload_kinds import CRON
-from quorate.cli.commands.frameworks.options import SchedulerTarget
 from quorate.cli.target import CommandError
 
 API = "/v1/scheduler"

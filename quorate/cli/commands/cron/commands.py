@@ -10,10 +10,10 @@ from quorate.cli.commands.frameworks.options import (
     DefinitionFile,
     ListOutput,
     SchedulerTarget,
+    ServeOptions,
     Var,
     VarFile,
     Variables,
-    ServeOptions,
     on_scheduler,
     serve_options,
 )
@@ -75,7 +75,9 @@ def serve(
 
 @app.command("apply")
 @on_cron
-def apply(scheduler: SchedulerTarget, file: DefinitionFile, var: Var = None, var_file: VarFile = None) -> None:
+def apply(
+    scheduler: SchedulerTarget, file: DefinitionFile, var: Var = None, var_file: VarFile = None
+) -> None:
     """Create or replace the jobs in a file. If one is not valid, nothing changes."""
     from quorate.cli.commands.cron import changes
 

@@ -11,9 +11,8 @@ from quorate.cli.commands.elastic.failures import explain_failure
 from quorate.cli.commands.frameworks.client import ApiError, SchedulerClient
 from quorate.cli.commands.frameworks.definitions import Definition
 from quorate.cli.commands.frameworks.loader import load_definition
-from quorate.cli.commands.frameworks.options import NO_VARIABLES, Variables
+from quorate.cli.commands.frameworks.options import NO_VARIABLES, SchedulerTarget, Variables
 from quorate.cli.commands.frameworks.workload_kinds import ELASTIC
-from quorate.cli.commands.frameworks.options import SchedulerTarget
 from quorate.cli.target import CommandError
 
 CLUSTERS = "/v1/clusters"
@@ -22,7 +21,9 @@ POLL_S = 0.3
 Json = dict[str, Any]
 
 
-def create(scheduler: SchedulerTarget, file: str, wait_s: float, variables: Variables = NO_VARIABLES) -> None:
+def create(
+    scheduler: SchedulerTarget, file: str, wait_s: float, variables: Variables = NO_VARIABLES
+) -> None:
     """Create or update the cluster in a file. Raises: CommandError."""
     client = SchedulerClient(scheduler)
     define(client, load_definition(client, file, ELASTIC, variables), wait_s)

@@ -9,10 +9,10 @@ from quorate.cli.commands.frameworks.options import (
     DefinitionFile,
     ListOutput,
     SchedulerTarget,
+    ServeOptions,
     Var,
     VarFile,
     Variables,
-    ServeOptions,
     on_scheduler,
     serve_options,
 )
@@ -49,7 +49,13 @@ def serve(options: ServeOptions) -> None:
 @app.command("apply")
 @app.command("create")
 @on_elastic
-def create(scheduler: SchedulerTarget, file: DefinitionFile, wait: Wait = 600, var: Var = None, var_file: VarFile = None) -> None:
+def create(
+    scheduler: SchedulerTarget,
+    file: DefinitionFile,
+    wait: Wait = 600,
+    var: Var = None,
+    var_file: VarFile = None,
+) -> None:
     """Create the cluster in a file, or update its definition, and wait until it accepts work."""
     from quorate.cli.commands.elastic import changes
 

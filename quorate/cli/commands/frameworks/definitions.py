@@ -45,6 +45,8 @@ class Definition:
 
     def problem_at(self, path: str, text: str) -> Problem:
         """Return a problem of the field that has this path in `value`."""
+        if isinstance(self.value, dict) and "jobs" not in self.value:
+            path = path.removeprefix("/jobs(0)")  # A single batch job is sent in a list.
         item = _ITEM.match(path) if isinstance(self.value, list) else None
         if item and int(item[1]) < len(self.origins):
             field = self.origins[int(item[1])] + path[item.end() :]

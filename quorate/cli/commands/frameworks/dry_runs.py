@@ -1,12 +1,14 @@
 """Let a scheduler check a definition without changing anything, and print the planned changes."""
 
 import json
-import os
+from collections.abc import Collection
+from itertools import takewhile
 from typing import Any
 
 import typer
 
 from protocol.support.text import escape
+from quorate.cli.commands.frameworks.batch_files import batch_request
 from quorate.cli.commands.frameworks.client import ApiError, SchedulerClient
 from quorate.cli.commands.frameworks.definitions import FORCE, Definition
 from quorate.cli.commands.frameworks.workload_kinds import BATCH, SERVICE, STATEFUL, WorkloadKind
@@ -20,9 +22,14 @@ Json = dict[str, Any]
 
 
 def dry_run(
-    client: SchedulerClient, kind: WorkloadKind, definition: Definition, *, is_forced: bool = False
+    client: SchedulerClient,
+    kind: WorkloadKind,
+    definition: Definition,
+    *,
+    is_forced: bool = False,
+    ignored: Collection[int] = (),
 ) -> Json:
-    """Return the scheduler's report. It is empty if the scheduler is too old to make one.
+    """Return the scheduler's report. It is empty after an `ignored` status or from an old replica.
 
     Raises: DefinitionError, also for the problems that the definition already has; CommandError.
     """
@@ -30,13 +37,13 @@ def dry_run(
     if kind in (SERVICE, STATEFUL):
         query = {"dryRun": "true"} | ({"force": "true"} if is_forced else {})
     elif kind == BATCH:
-        from quorate.cli.commands.batch.submission import submission_of
-
-        body = submission_of(definition)
+        body = batch_request(definition)
     try:
-        report: Json = client.request("POST", kind.plan_route, body, query=query, is_idempotent=True)
+        report: Json = client.request(
+            "POST", kind.plan_route, body, query=query, is_idempotent=True
+        )
     except ApiError as error:
-        if error.status in (404, 405) and query is None:
+        if error.status in ignored or (error.status in (404, 405) and query is None):
             report = {}
         elif error.status in (400, 409, 413, 422):
             raise definition.refusal(error.body, str(error).replace(*FORCE)) from None
@@ -65,7 +72,8 @@ def print_fields(fields: list[Json]) -> None:
     """Print each changed field. Long values are cut to the part where they start to differ."""
     for each in fields:
         texts = [json.dumps(each[side], ensure_ascii=False) for side in ("from", "to")]
-        start = len(os.path.commonprefix(texts)) - CONTEXT_CHARACTERS
+        equal = takewhile(lambda pair: pair[0] == pair[1], zip(*texts, strict=False))
+        start = len(list(equal)) - CONTEXT_CHARACTERS
         if start > 0 and max(map(len, texts)) > VALUE_CHARACTERS_MAX:
             texts = [f"…{text[start:]}" for text in texts]
         old, new = map(_brief, texts)

@@ -6,6 +6,7 @@ version. A change of either therefore changes the definition, which restarts the
 
 from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
 import msgspec
@@ -49,9 +50,9 @@ class Prepared:
     async def _upload(self, masters: "OperatorClient") -> None:
         from schedulers.uploads import UploadError, upload
 
-        for role, local in self.uploads:
+        for role, local in {(at, each.source): (at, each) for at, each in self.uploads}.values():
             try:
-                stored = await upload(masters, role, local.source, local.entry["path"])
+                stored = await upload(masters, role, local.source, "")
             except UploadError as error:
                 raise CommandError(escape(str(error))) from None
             if stored.digest != local.entry["digest"]:
@@ -78,7 +79,9 @@ def load_definition(
     return prepared.definition
 
 
-def prepare(client: SchedulerClient, kind: WorkloadKind, definition: Definition, *, is_forced: bool) -> Prepared:
+def prepare(
+    client: SchedulerClient, kind: WorkloadKind, definition: Definition, *, is_forced: bool
+) -> Prepared:
     """Read the local files and look up the secrets. The definition's value is changed in place.
 
     Nothing is stored. A valid definition that refers to neither causes no request.
@@ -90,20 +93,23 @@ def prepare(client: SchedulerClient, kind: WorkloadKind, definition: Definition,
         for path, fields in workloads.items()
         for local in local_files(fields, path, definition.directory)
     ]
-    found = [(f"{local.path}/source", _describe(local)) for _, local in files]
+    described: dict[Path, Json] = {}  # Many workloads often have the same file.
+    found = [(f"{local.path}/source", _describe(local, described)) for _, local in files]
     definition = definition.with_problems([each for each in found if each[1]])
     stored = [(path, local) for path, local in files if local.entry.get("digest")]
     secret_users = {path: each for path, each in workloads.items() if any(secret_uses(each))}
     if not (definition.problems or stored or secret_users):
         return Prepared(definition)
-    # Only the scheduler knows the role of a workload that names none.
-    roles = _roles(client, workloads, dry_run(client, kind, definition, is_forced=is_forced))
+    # Only the scheduler knows the role of a workload that names none. Without its versions, an
+    # unchanged workload looks changed, so only the final request decides permissions and conflicts.
+    report = dry_run(client, kind, definition, is_forced=is_forced, ignored=(403, 409))
+    roles = _roles(client, workloads, report)
     if secret_users:
         _resolve_secrets(client, kind, [(roles[at], each) for at, each in secret_users.items()])
     return Prepared(definition, [(roles[path], local) for path, local in stored])
 
 
-def _describe(local: LocalFile) -> str:
+def _describe(local: LocalFile, described: dict[Path, Json]) -> str:
     """Replace `source` by the content or its digest. Return the problem, if there is one."""
     from schedulers.uploads import UploadError, describe_upload
 
@@ -114,10 +120,11 @@ def _describe(local: LocalFile) -> str:
     if other := next((each for each in ("content", "secret", "digest") if each in entry), None):
         return f"a file has either source or {other}; remove one"
     try:
-        described = describe_upload(local.source, "")
+        if local.source not in described:
+            described[local.source] = msgspec.to_builtins(describe_upload(local.source, ""))
     except UploadError as error:
         return str(error)
-    for name, value in msgspec.to_builtins(described).items():
+    for name, value in described[local.source].items():
         entry.setdefault(name, value)
     return ""
 
@@ -144,7 +151,7 @@ def _resolve_secrets(
     try:
         versions = _with_masters(client, look_up)
     except (CommandError, QuorateError) as error:
-        if not all(use.is_alias for _, use in uses):
+        if kind != BATCH and not all(use.is_alias for _, use in uses):
             raise CommandError(f"cannot look up the versions of the secrets: {error}") from None
         _warn([f"cannot look up the versions of the secrets: {error}"])
         return

@@ -14,9 +14,16 @@ from schedulers.services.stateful.definition import SetDefinition
 
 @cache
 def scalar_fields() -> tuple[set[str], set[str]]:
-    """Return the names of the numeric fields and of the boolean ones. A list counts as its items."""
+    """Return the names of the numeric and of the boolean fields. A list counts as its items."""
     settings = (find_adapter(each).settings_type for each in ADAPTERS)
-    kinds = (SetDefinition, Pod, CronJob, BatchJob, Cluster, *settings)  # A set has an app's fields.
+    kinds = (
+        SetDefinition,
+        Pod,
+        CronJob,
+        BatchJob,
+        Cluster,
+        *settings,
+    )  # A set has an app's fields.
     numbers, booleans, seen = set[str](), set[str](), set[type]()
     queue = [("", each) for each in inspect.multi_type_info(kinds)]
     for name, info in queue:  # The queue grows with the parts of each type.

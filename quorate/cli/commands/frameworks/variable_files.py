@@ -67,7 +67,7 @@ def _read_assignments(source: str, lines: list[tuple[int, str]]) -> dict[str, st
 
 
 def _unquote(text: str) -> str:
-    if text.startswith(("“", "‘")):  # noqa: RUF001 - Word processors write these.
+    if text.startswith(("“", "‘")):
         raise ValueError("the value starts with a typographic quote; use a straight one")
     if not text.startswith(('"', "'")):
         return re.split(r"\s+#", text, maxsplit=1)[0]

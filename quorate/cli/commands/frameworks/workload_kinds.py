@@ -46,22 +46,24 @@ def of_kind(definition: Definition, kind: WorkloadKind) -> Definition:
     """Return a file for the command of one kind, without `kind`. Raises: DefinitionError."""
     if kind == ELASTIC:  # Its scheduler reads the field.
         return definition
-    problems = []
-    for path, fields, _ in _documents(definition.value):
+    problems, value = [], definition.value
+    objects = {"": value} | {path: fields for path, fields, _ in _documents(value)}
+    for path, fields in objects.items():
         if (named := fields.pop("kind", None) if isinstance(fields, dict) else None) is None:
             continue
         if (found := _named_kind(named)) is None:
             problems.append((f"{path}/kind", _unknown_kind(named)))
         elif found != kind:
-            problems.append((f"{path}/kind", f"expected {kind.name}; use `quorate apply` for {named}"))
-    if isinstance(definition.value, dict) and _named_kind(definition.value.get("kind")) == kind:
-        del definition.value["kind"]  # It stands beside `jobs`.
+            problem = f"expected {kind.name}; use `quorate apply` for {named}"
+            problems.append((f"{path}/kind", problem))
     if problems:
         definition.with_problems(problems).require_valid()
     return definition
 
 
-def split_by_kind(definition: Definition) -> tuple[Definition, list[tuple[WorkloadKind, Definition]]]:
+def split_by_kind(
+    definition: Definition,
+) -> tuple[Definition, list[tuple[WorkloadKind, Definition]]]:
     """Return the file with the problems found so far, and one request for each kind in it.
 
     Each elastic cluster has a request of its own. The requests are in the order of application.
@@ -103,8 +105,10 @@ def split_by_kind(definition: Definition) -> tuple[Definition, list[tuple[Worklo
 
 
 def _documents(value: Any) -> Iterator[tuple[str, Any, Any]]:
-    """Yield each workload's path and fields, and the `kind` beside the list `jobs` that holds it."""
-    listed = {f"/({n})": each for n, each in enumerate(value)} if type(value) is list else {"": value}
+    """Yield each workload's path and fields, and the `kind` beside any enclosing `jobs`."""
+    listed = (
+        {f"/({n})": each for n, each in enumerate(value)} if type(value) is list else {"": value}
+    )
     for path, each in listed.items():
         is_wrapper = isinstance(each, dict) and each.keys() - {"kind"} == {"jobs"}
         if is_wrapper and isinstance(each["jobs"], list):

@@ -9,11 +9,10 @@ from protocol.support.flags import confirm
 from protocol.support.text import count_of, escape
 from quorate.cli.commands.frameworks.client import ApiError, SchedulerClient
 from quorate.cli.commands.frameworks.definitions import Definition
-from quorate.cli.commands.frameworks.loader import load_definition
-from quorate.cli.commands.frameworks.options import NO_VARIABLES, Variables
-from quorate.cli.commands.frameworks.workload_kinds import SERVICE
 from quorate.cli.commands.frameworks.dry_runs import print_fields
-from quorate.cli.commands.frameworks.options import SchedulerTarget
+from quorate.cli.commands.frameworks.loader import load_definition
+from quorate.cli.commands.frameworks.options import NO_VARIABLES, SchedulerTarget, Variables
+from quorate.cli.commands.frameworks.workload_kinds import SERVICE
 from quorate.cli.commands.service.paths import API, Json, service_path
 from quorate.cli.commands.service.progress import follow_deployment
 from quorate.cli.commands.service.surviving_volumes import warn_of_surviving_volumes
@@ -21,7 +20,13 @@ from quorate.cli.target import CommandError
 
 
 def apply(
-    scheduler: SchedulerTarget, file: str, variables: Variables = NO_VARIABLES, *, is_forced: bool, is_agreed: bool = False, waits: bool
+    scheduler: SchedulerTarget,
+    file: str,
+    variables: Variables = NO_VARIABLES,
+    *,
+    is_forced: bool,
+    is_agreed: bool = False,
+    waits: bool,
 ) -> None:
     """Deploy a definition file. Raises: CommandError."""
     client = SchedulerClient(scheduler)
@@ -30,7 +35,13 @@ def apply(
 
 
 def deploy(
-    client: SchedulerClient, definition: Definition, *, is_forced: bool, is_agreed: bool, waits: bool, confirmed: int = 0
+    client: SchedulerClient,
+    definition: Definition,
+    *,
+    is_forced: bool,
+    is_agreed: bool,
+    waits: bool,
+    confirmed: int = 0,
 ) -> None:
     """Deploy a loaded file, whose user has `confirmed` the deletion of this many volumes.
 
@@ -38,14 +49,18 @@ def deploy(
     """
     query = {"force": "true"} if is_forced else {}
     report = _confirming(
-        lambda limit: _send_file(client, definition, query | limit), is_agreed=is_agreed, allowed=confirmed
+        lambda limit: _send_file(client, definition, query | limit),
+        is_agreed=is_agreed,
+        allowed=confirmed,
     )
     print_steps(report)
     warn_of_volumes(client.scheduler, report)
     _follow(client, report["deploymentId"], waits=waits)
 
 
-def plan(scheduler: SchedulerTarget, file: str, form: str, variables: Variables = NO_VARIABLES) -> None:
+def plan(
+    scheduler: SchedulerTarget, file: str, form: str, variables: Variables = NO_VARIABLES
+) -> None:
     """Print the steps for a definition file. Raises: CommandError if it would be refused."""
     client = SchedulerClient(scheduler)
     definition = load_definition(client, file, SERVICE, variables, is_dry=True)

@@ -9,10 +9,10 @@ from quorate.cli.commands.frameworks.options import (
     DefinitionFile,
     ListOutput,
     SchedulerTarget,
+    ServeOptions,
     Var,
     VarFile,
     Variables,
-    ServeOptions,
     on_scheduler,
     serve_options,
 )
@@ -52,7 +52,8 @@ def apply(
     yes: Yes = False,
     force: Force = False,
     detach: Detach = False,
-    var: Var = None, var_file: VarFile = None,
+    var: Var = None,
+    var_file: VarFile = None,
 ) -> None:
     """Deploy the apps, pods or groups in a file. Exit with 1 if the deployment fails.
 
@@ -66,7 +67,13 @@ def apply(
 
 @app.command("plan")
 @on_services
-def plan(scheduler: SchedulerTarget, file: DefinitionFile, output: Output = "table", var: Var = None, var_file: VarFile = None) -> None:
+def plan(
+    scheduler: SchedulerTarget,
+    file: DefinitionFile,
+    output: Output = "table",
+    var: Var = None,
+    var_file: VarFile = None,
+) -> None:
     """Show the steps that `apply` would take. Exit with 1 if it would be refused."""
     from quorate.cli.commands.service import changes
 

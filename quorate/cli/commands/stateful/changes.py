@@ -6,9 +6,8 @@ from protocol.support.text import escape
 from quorate.cli.commands.frameworks.client import ApiError, SchedulerClient
 from quorate.cli.commands.frameworks.definitions import Definition
 from quorate.cli.commands.frameworks.loader import load_definition
-from quorate.cli.commands.frameworks.options import NO_VARIABLES, Variables
+from quorate.cli.commands.frameworks.options import NO_VARIABLES, SchedulerTarget, Variables
 from quorate.cli.commands.frameworks.workload_kinds import STATEFUL
-from quorate.cli.commands.frameworks.options import SchedulerTarget
 from quorate.cli.commands.service.paths import Json
 from quorate.cli.commands.service.surviving_volumes import warn_of_surviving_volumes
 from quorate.cli.commands.stateful.paths import SETS, set_path
@@ -17,15 +16,30 @@ from quorate.cli.target import CommandError
 
 
 def apply(
-    scheduler: SchedulerTarget, file: str, variables: Variables = NO_VARIABLES, *, is_forced: bool, is_dry: bool, waits: bool
+    scheduler: SchedulerTarget,
+    file: str,
+    variables: Variables = NO_VARIABLES,
+    *,
+    is_forced: bool,
+    is_dry: bool,
+    waits: bool,
 ) -> None:
     """Create or update the sets in a definition file. Raises: CommandError."""
     client = SchedulerClient(scheduler)
-    definition = load_definition(client, file, STATEFUL, variables, is_dry=is_dry, is_forced=is_forced)
+    definition = load_definition(
+        client, file, STATEFUL, variables, is_dry=is_dry, is_forced=is_forced
+    )
     define(client, definition, is_forced=is_forced, is_dry=is_dry, waits=waits)
 
 
-def define(client: SchedulerClient, definition: Definition, *, is_forced: bool, is_dry: bool = False, waits: bool) -> None:
+def define(
+    client: SchedulerClient,
+    definition: Definition,
+    *,
+    is_forced: bool,
+    is_dry: bool = False,
+    waits: bool,
+) -> None:
     """Create or update the sets of a loaded file. Raises: CommandError."""
     query = {"force": is_forced, "dryRun": is_dry}
     try:

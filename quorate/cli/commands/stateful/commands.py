@@ -44,7 +44,8 @@ def apply(
     ] = False,
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Only validate the file.")] = False,
     detach: Detach = False,
-    var: Var = None, var_file: VarFile = None,
+    var: Var = None,
+    var_file: VarFile = None,
 ) -> None:
     """Create or update the sets in a file. Exit with 1 if a member keeps failing."""
     from quorate.cli.commands.stateful import changes
