@@ -115,3 +115,46 @@ def test_bad_file_is_refused_with_line_and_field(team, tmp_path, name, text, mes
 def test_bad_flag_is_named(team):
     with pytest.raises(MisuseError, match="--max-parallel: it applies only to an array"):
         batch(team, "submit", "--max-parallel", "2", "true")
+
+
+def test_local_script_runs_with_its_interpreter(team, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    Path("job.sh").write_text('#!/bin/bash\nparts=(a b c)\necho "${parts[$1]} $(cat in/data)"\n')
+    Path("data").write_text("sent")
+    flags = (*SMALL, "--wait", "--upload", "data:in/")
+    job = batch(team, "submit", *flags, "./job.sh", "1").stdout.strip()
+    assert batch(team, "logs", job).stdout == "b sent\n"
+    array = batch(team, "submit", *flags, "--array", "2-2", "./job.sh $BATCH_INDEX").stdout.strip()
+    assert batch(team, "logs", f"{array}.2").stdout == "c sent\n"
+    assert batch(team, "list", "-a", "--name", "job.sh", "-o", "name").stdout.split() == [
+        job,
+        array,
+    ]
+    assert "had already ended" in batch(team, "remove", job).stdout
+
+
+def test_sources_of_a_file_are_sent_to_the_schedulers_default_role(team, tmp_path):
+    (tmp_path / "input").mkdir()
+    (tmp_path / "input/data").write_text("x" * 10_000)
+    file = tmp_path / "job.yaml"
+    text = "command: wc -c < in/data\ncpus: 0.1\nfiles:\n  - {path: in, source: input}\n"
+    file.write_text(text)
+    job = batch(team, "apply", str(file), "--wait").stdout.strip()
+    assert batch(team, "logs", job).stdout == "10000\n"
+    file.write_text(text.replace("input", "absent"))
+    with pytest.raises(DefinitionError, match=r"line 4: .*absent"):
+        batch(team, "apply", str(file))
+
+
+def test_run_sends_a_script_and_uses_a_secret(cluster, tmp_path):
+    (tmp_path / "value").write_text("hunter2")
+    assert (
+        cluster.quorate(
+            "secret", "set", "db", "--role", "default", "--file", str(tmp_path / "value")
+        ).returncode
+        == 0
+    )
+    (tmp_path / "job.sh").write_text('echo "$1 $PASSWORD $(cat /etc/app/key)"\n')
+    flags = ("--secret-env", "PASSWORD=db", "--secret-file", "/etc/app/key=db")
+    ran = cluster.quorate("run", *flags, str(tmp_path / "job.sh"), "a  b")
+    assert (ran.returncode, ran.stdout) == (0, "a  b hunter2 hunter2\n"), ran.stderr

@@ -107,6 +107,14 @@ def test_pi_is_computed_across_two_agents(mpi):
     assert (ran.returncode, ran.stdout) == (0, "pi is 3.14159265 (ranks: 4, agents: 2)\n"), ran
 
 
+def test_a_local_script_and_an_upload_reach_both_agents(mpi, tmp_path):
+    (tmp_path / "pi.py").write_text(f"#!/usr/bin/env python\n{PI}")
+    (tmp_path / "start.sh").write_text('exec python "$1"\n')
+    for words in (["./pi.py"], ["--upload", "pi.py:in/", "./start.sh", "in/pi.py"]):
+        ran = mpi.run("-n", 2, "-ppn", 1, *words, cwd=tmp_path)
+        assert (ran.returncode, ran.stdout[-22:]) == (0, "(ranks: 2, agents: 2)\n"), ran
+
+
 def test_two_jobs_that_each_need_six_of_ten_cpus_both_finish(mpich):
     arguments = ("-n", 2, "--cpus", 3, "python", "-c", PI)
     for ran in map(finish, [mpich.start(*arguments), mpich.start(*arguments)]):
