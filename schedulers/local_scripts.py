@@ -70,11 +70,13 @@ def find_program(word: str, layout: TaskLayout) -> LocalProgram | None:
         if source.is_relative_to(upload.source):
             path = str(upload.path / source.relative_to(upload.source))
             return LocalProgram(word, _run(interpreter, path, layout), None)
-    if not interpreter or not _is_missing_in_task(word, layout):
+    if not _is_missing_in_task(word, layout):
         return None
     upload = Upload(source, source.name)
     if "/" in word and not os.path.isabs(word) and layout.starts_in_sandbox:
         return LocalProgram(word, _run(interpreter, upload.path, layout), upload)
+    if not interpreter:  # A compiled program is too large to send as a mere substitute.
+        return None
     exists = '[ -x "$0" ]' if "/" in word else 'command -v "$0" > /dev/null'
     text = f'{exists} && exec "$0" "$@"; {_run_in_sandbox(interpreter, upload.path)}'
     return LocalProgram(word, (SHELL, "-c", text, word), upload)

@@ -1,5 +1,6 @@
 """Add the uploads and the local script of a command line to the task of `quorate run`."""
 
+import os
 from collections.abc import Callable
 from dataclasses import replace
 
@@ -7,7 +8,7 @@ from protocol.messages.values import TaskDescription
 from schedulers.identity import Framework
 from schedulers.local_scripts import TaskLayout, rewrite_command, rewrite_shell_command
 from schedulers.run.errors import JobError
-from schedulers.run.job import JobOptions, Member, make_member
+from schedulers.run.job import Job, JobOptions, Member, make_member
 from schedulers.task_options import parse_upload
 
 SHARED_DIRECTORIES = ("group", "secrets")  # The agent may create these in a sandbox.
@@ -40,13 +41,23 @@ def make_member_with_files(options: JobOptions, find_framework: Callable[[], Fra
     return replace(member, description=task)
 
 
+def advise_upload(job: Job, word: str) -> str:
+    """Return advice for a job whose program was not found, if it is an unsent local file."""
+    task = next(iter(job.members.values())).description
+    if task.command[:1] != (word,) or task.container.files or "/" not in word:
+        return ""
+    return f"to run this host's {word}, add --upload {word}" if os.path.isfile(word) else ""
+
+
 def layout_of(task: TaskDescription, options: JobOptions) -> TaskLayout:
     """Return the sources of a task's files. `task` must have been made from `options`."""
     container = task.container
-    mounts = (*task.volumes, *container.isolation.host_paths, *container.files)
+    mounts = [*SHARED_DIRECTORIES, *(each.path for each in task.volumes)]
+    mounts += (each.path for each in container.isolation.host_paths)
+    mounts += (each.path for each in container.files)
     return TaskLayout(
         uploads=[parse_upload(each) for each in options.uploads],
-        mounts=(*SHARED_DIRECTORIES, *(each.path for each in mounts)),
+        mounts=mounts,
         has_image=bool(container.image.name),
         has_uris=bool(task.uris),
     )

@@ -18,7 +18,7 @@ from protocol.support.library_logging import silence_logging
 from schedulers.identity import DEFAULT_MASTERS, Framework, load_secrets
 from schedulers.run.errors import JobError
 from schedulers.run.job import DETACHED_FAILOVER_S, make_job
-from schedulers.run.local_files import make_member_with_files
+from schedulers.run.local_files import advise_upload, make_member_with_files
 from schedulers.run.options import collect_job, find_given
 from schedulers.run.progress import ProgressPrinter
 from schedulers.run.runner import (
@@ -36,6 +36,7 @@ app = typer.Typer(
     context_settings={"help_option_names": ["-h", "--help"], "allow_interspersed_args": False},
 )
 
+NOT_FOUND = 127
 INSTANCE = "each instance"
 PANEL_RESOURCES = task_flags.RESOURCES
 PANEL_NETWORK = "Network"
@@ -505,6 +506,8 @@ def run(
         raise SystemExit(1) from None
     except KeyboardInterrupt:  # Interrupted while on standby.
         raise SystemExit(128 + signal.SIGINT) from None
+    if status == NOT_FOUND and job and command and (advice := advise_upload(job, command[0])):
+        progress.warn(advice)
     raise SystemExit(status)
 
 

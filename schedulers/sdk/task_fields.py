@@ -3,13 +3,10 @@
 Definitions are stored, so a field is never renamed and a new field has a default.
 """
 
-from collections.abc import Sequence
 from typing import Annotated
 
 import msgspec
 from msgspec import UNSET, Meta, UnsetType
-
-from protocol.messages.values import HostPath
 
 LIST_MAX = 64
 
@@ -82,13 +79,3 @@ class OptionalTaskFields(msgspec.Struct, frozen=True, kw_only=True, forbid_unkno
             host_paths=self.host_paths or (),
             devices=self.devices or (),
         )
-
-
-def parse_host_path(text: str) -> HostPath:
-    """Parse `HOST_PATH[:PATH][:ro]`. Raises: ValueError."""
-    parts = text.split(":")
-    mode = parts.pop().lower() if len(parts) > 1 and parts[-1].lower() in ("ro", "rw") else "rw"
-    if len(parts) > 2:
-        raise ValueError(f"{text!r} is not of the form HOST_PATH[:PATH][:ro]")
-    paths: Sequence[str] = [each.rstrip("/") or each for each in parts]
-    return HostPath(paths[0], paths[-1] or paths[0], is_read_only=mode == "ro")

@@ -22,10 +22,11 @@ from protocol.model import description as rules
 from protocol.model.bounds import SECOND_NS, check_duration, check_texts
 from protocol.model.container_validation import validate_container
 from protocol.model.task_permissions import validate_isolation
+from protocol.parsing.host_paths import parse_host_path
 from protocol.resources import EMPTY, Resources
 from protocol.support.decision import Refused
 from schedulers.field_error import FieldError
-from schedulers.sdk.task_fields import File, Limits, SecretValue, TaskFields, parse_host_path
+from schedulers.sdk.task_fields import File, Limits, SecretValue, TaskFields
 
 MEBIBYTE = 1 << 20
 GRACE_MAX_NS = 86_400 * SECOND_NS  # The default of the masters' limit.

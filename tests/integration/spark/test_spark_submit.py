@@ -98,6 +98,15 @@ def test_driver_runs_in_the_cluster_with_uploaded_files(cluster, submit, tmp_pat
 
 
 @pytest.mark.long
+def test_driver_and_executors_get_the_shared_flags(submit, tmp_path):
+    (tmp_path / "note").write_text("sent")
+    flags = ("--upload", "note", "--env", "COLOR=red", "--cpus", "0.5", "--mem", "1GiB")
+    arguments = ("--deploy-mode", "cluster", "--num-executors", "1", JOBS / "surroundings.py")
+    with submit(*flags, *arguments) as application:
+        assert "driver: red sent; executor: red sent" in application.finish()
+
+
+@pytest.mark.long
 def test_agents_get_spark_from_an_archive(submit, home, sum_job):
     def pack(directory):
         directory.mkdir()

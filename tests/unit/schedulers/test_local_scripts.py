@@ -9,6 +9,8 @@ import pytest
 
 from schedulers import local_scripts
 from schedulers.local_scripts import TaskLayout, rewrite_command, rewrite_shell_command
+from schedulers.run.job import JobOptions, make_job
+from schedulers.run.local_files import advise_upload
 from schedulers.task_options import Upload
 
 SCRIPT = '#!/bin/bash -u\nparts=(a b)\necho "${parts[1]} $*"\n'
@@ -29,7 +31,7 @@ def home(tmp_path, monkeypatch):
 
 def run_in_sandbox(command, program):
     sandbox = Path("../sandbox").resolve()
-    shutil.copyfile(program.upload.source, sandbox / program.upload.path)
+    shutil.copy(program.upload.source, sandbox / program.upload.path)
     environment = {"PATH": os.defpath, "QUORATE_SANDBOX": str(sandbox)}
     return subprocess.check_output(command, cwd=sandbox, env=environment, text=True)
 
@@ -41,6 +43,10 @@ def test_script_runs_with_its_interpreter_and_arguments(word):
 
 def test_script_without_an_interpreter_runs_in_the_shell():
     assert run_in_sandbox(*rewrite_command(["./plain", "1"], TaskLayout())) == "plain 1\n"
+
+
+def test_compiled_program_runs_directly():
+    assert run_in_sandbox(*rewrite_command(["./compiled", "1"], TaskLayout())) == "1\n"
 
 
 def test_script_may_start_a_shell_command():
@@ -64,7 +70,7 @@ def test_agents_own_file_takes_precedence(home):
         ("/bin/echo", TaskLayout()),
         ("{home}/job.sh", TaskLayout()),
         ("date", TaskLayout()),
-        ("./compiled", TaskLayout()),
+        ("./compiled", TaskLayout(starts_in_sandbox=False)),
         ("./missing.sh", TaskLayout()),
         ("./bin", TaskLayout()),
         ("./job.sh", TaskLayout(has_image=True)),
@@ -76,6 +82,12 @@ def test_agents_own_file_takes_precedence(home):
 def test_command_that_the_agents_may_have_is_unchanged(word, layout, home):
     command = (word.format(home=home), "1")
     assert rewrite_command(command, layout) == (command, None)
+
+
+def test_run_advises_an_upload_only_for_a_local_file():
+    for word, advice in (("./job.sh", "add --upload ./job.sh"), ("./missing.sh", "")):
+        given = advise_upload(make_job(JobOptions((word,), image="debian")), word)
+        assert given.partition(", ")[2] == advice
 
 
 def test_uploaded_program_runs_from_its_destination(home):

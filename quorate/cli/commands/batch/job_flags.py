@@ -70,10 +70,8 @@ def job_of(given: Mapping[str, Any]) -> Json:
     except ValueError as error:
         raise MisuseError(str(error)) from None
     container = task.container
-    mounts = (
-        "secrets",
-        *(each.path for each in (*container.isolation.host_paths, *container.files)),
-    )
+    mounts = ["secrets", *(each.path for each in container.files)]
+    mounts += (each.path for each in container.isolation.host_paths)
     layout = TaskLayout(uploads, mounts, has_image="image" in job, has_uris="uris" in job)
     if isinstance(command := job.get("command", ()), str):
         text, program = rewrite_shell_command(command, layout)

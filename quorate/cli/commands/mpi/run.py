@@ -77,7 +77,7 @@ def _with_local_programs(
     programs: Sequence[Program], layout: TaskLayout
 ) -> tuple[tuple[Program, ...], tuple[Upload, ...]]:
     """Return the programs with the commands that run local files, and all files to send."""
-    rewritten, scripts = [], {}
+    rewritten, scripts = [], dict[str, Upload]()
     for each in programs:
         command, local = rewrite_command(each.command, layout)
         # Of several scripts with one name, only the first can be sent.
