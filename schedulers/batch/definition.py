@@ -46,7 +46,7 @@ class Definition(TaskFields, frozen=True):
     uris: Annotated[tuple[str, ...], Meta(max_length=64)] = ()
     image: Annotated[str, Meta(max_length=1024)] = ""
     user: Text = ""  # The Unix user. Empty: the agent's default.
-    role: Text = ""  # Empty: the scheduler's first role at the time of the submission.
+    role: Text = ""  # Empty: the default role at the time of the submission.
 
 
 def need_of(job: Definition) -> Need:

@@ -60,7 +60,7 @@ def login(
         typer.Option(
             "--role",
             metavar="ROLE",
-            help="The role in which `quorate run` starts jobs that name none.",
+            help="The role of the workloads and secrets that name none.",
             show_default="the only role in which the principal may run tasks",
         ),
     ] = "",

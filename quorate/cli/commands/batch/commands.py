@@ -117,7 +117,7 @@ def submit(
         str, _option(QUEUE, "DURATION", "Kill an attempt after this time.", "no limit")
     ] = "",
     role: Annotated[
-        str, _option(QUEUE, "NAME", "Role whose resources the job uses.", "the scheduler's first")
+        str, _option(QUEUE, "NAME", "Role whose resources the job uses.", "the login's role")
     ] = "",
     cpus: Annotated[str, task_flags.cpus_flag(ELEMENT, "1")] = "",
     mem: Annotated[str, task_flags.mem_flag(ELEMENT, "256MiB")] = "",
@@ -293,7 +293,7 @@ def set_weight(
     role: Annotated[
         str,
         typer.Option(
-            metavar="NAME", help="Role in which it applies.", show_default="the scheduler's first"
+            metavar="NAME", help="Role in which it applies.", show_default="the login's role"
         ),
     ] = "",
 ) -> None:

@@ -59,8 +59,13 @@ def fit(
         ),
     ] = None,
     role: Annotated[
-        str, typer.Option(metavar="NAME", help="Role whose quota and reservations apply.")
-    ] = "default",
+        str,
+        typer.Option(
+            metavar="NAME",
+            help="Role whose quota and reservations apply.",
+            show_default="the login's role, or default",
+        ),
+    ] = "",
     any_region: Annotated[
         bool, typer.Option("--any-region", help="Also use agents outside the masters' region.")
     ] = False,
@@ -88,7 +93,7 @@ def fit(
             gpus=gpus,
             ports=ports,
             resources=resources,
-            role=role,
+            role=role or target.role or "default",
             constraints=constraints or (),
             is_region_aware=any_region,
         )
