@@ -7,18 +7,17 @@ copies, and the cache is emptied when the agent starts.
 import asyncio
 import contextlib
 import itertools
-import posixpath
+import stat
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
 from agent.disk.usage import FILE_BYTES
 from agent.disk.walk import remove_tree
-from agent.fetcher.disk_budget import DiskBudget, FixedBounds
-from agent.fetcher.extract.archive import unpack
-from agent.fetcher.extract.members import Kind, list_tar_members
-from agent.fetcher.extract.tar import BadArchive, refuse_unreadable
+from agent.fetcher.extract.client import Kind, unpack_in_worker
+from agent.fetcher.extract.tar import BadArchive
 from agent.fetcher.fetcher import FetchFailed
+from agent.fetcher.transfer import Transfer
 from agent.tasks.provisioner import PendingLaunch
 from protocol.messages.agent import ContentFetched, FetchContent
 from protocol.messages.values import TaskFile
@@ -129,26 +128,24 @@ def _store(directory: Path, content: bytes, file: TaskFile) -> int:
         return len(content) + FILE_BYTES
     archive = directory / "archive"
     archive.write_bytes(content)
-    size_bytes = _measure_archive(str(archive))
     (directory / CONTENT).mkdir()
-    unpack(str(archive), str(directory / CONTENT), FixedBounds(UPLOAD_BYTES_MAX, DiskBudget()))
+    unpack_in_worker(Kind.TAR, str(archive), str(directory / CONTENT), Transfer(UPLOAD_BYTES_MAX))
     archive.unlink()
-    return size_bytes
+    return _measure_folder(directory / CONTENT)
 
 
-def _measure_archive(path: str) -> int:
-    """Return the unpacked size. Raises: BadArchive if a task's copy could exceed the limits."""
-    directories, data_bytes, count = {""}, 0, 0
-    with refuse_unreadable():
-        for count, member in enumerate(list_tar_members(path), 1):
-            name = member.name.rstrip("/")
-            data_bytes += member.size_bytes
+def _measure_folder(folder: Path) -> int:
+    """Return the size of a copy. Raises: BadArchive if it is more than one upload may hold."""
+    pending, count, data_bytes = [folder], 0, 0
+    while pending:
+        for path in pending.pop().iterdir():
+            status, count = path.lstat(), count + 1
+            if stat.S_ISDIR(status.st_mode):
+                pending.append(path)
+            elif stat.S_ISREG(status.st_mode):
+                data_bytes += status.st_size  # Each hard link becomes a copy.
+            elif not stat.S_ISLNK(status.st_mode):
+                raise BadArchive(f"{path.name!r} is not a file, a directory or a symbolic link")
             if count > ENTRIES_MAX or data_bytes > UPLOAD_BYTES_MAX:
                 raise BadArchive("the archive unpacks to more than one upload may hold")
-            if member.kind not in (Kind.FILE, Kind.DIRECTORY, Kind.SYMBOLIC_LINK):
-                raise BadArchive(f"{name!r} is not a file, a directory or a symbolic link")
-            if posixpath.dirname(name) not in directories:
-                raise BadArchive(f"{name!r} is not in a directory of the archive")
-            if member.kind is Kind.DIRECTORY:
-                directories.add(name)
     return data_bytes + (count + 1) * FILE_BYTES

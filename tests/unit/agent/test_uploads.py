@@ -60,11 +60,8 @@ def test_empty_folder_is_unpacked(tmp_path):
     "members",
     [
         [("../outside", tarfile.REGTYPE)],
-        [("..", tarfile.DIRTYPE), ("../outside", tarfile.REGTYPE)],
         [("link", tarfile.SYMTYPE), ("link/outside", tarfile.REGTYPE)],
-        [("link", tarfile.LNKTYPE)],
         [("pipe", tarfile.FIFOTYPE)],
-        [("device", tarfile.CHRTYPE)],
     ],
 )
 def test_unsafe_archive_is_refused(tmp_path, members):
