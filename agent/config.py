@@ -9,8 +9,8 @@ import msgspec
 
 from agent.paths import Paths
 from agent.resource_settings import separate_reservations
-from protocol.messages.values import Attribute, StaticReservation
-from protocol.model.task_permissions import validate_permission
+from protocol.messages.values import Attribute, HostPath, Isolation, StaticReservation
+from protocol.model.task_permissions import validate_isolation, validate_permission
 from protocol.parsing.addresses import is_host, parse_address
 from protocol.parsing.attributes import parse_attribute_list
 from protocol.resources import check_name, parse_resources
@@ -96,6 +96,9 @@ class AgentConfig(TlsConfig, frozen=True, forbid_unknown_fields=True, kw_only=Tr
     # "writable-root", "pinned", "path:PATH[:ro]", "device:PATH" and "user:NAME". A trailing "*" is
     # a wildcard. At most 48 are allowed.
     allow: tuple[str, ...] = ()
+    # Host folders that are mounted into every task at the same path, each as "PATH" or "PATH:ro".
+    # Tasks need no permission in `allow` for them.
+    default_mounts: tuple[str, ...] = ()
     # Seconds between the kill signal and SIGKILL, unless the task or the kill request sets its own
     # grace period.
     kill_grace_s: Seconds = 5.0
@@ -184,6 +187,12 @@ class AgentConfig(TlsConfig, frozen=True, forbid_unknown_fields=True, kw_only=Tr
         """The directories of the additional disks, keyed by resource name."""
         disks = {f"disk.{name}": path for name, path in self.disks.items()}
         return disks | {f"mount.{name}": path for name, path in self.mounts.items()}
+
+    @property
+    def default_host_paths(self) -> tuple[HostPath, ...]:
+        """The entries of `default_mounts`, with each folder before those below it."""
+        parsed = map(_parse_default_mount, self.default_mounts)
+        return tuple(sorted(parsed, key=lambda each: each.source))
 
     @property
     def secrets(self) -> tuple[str, ...]:
@@ -324,6 +333,7 @@ def _problems(config: AgentConfig) -> list[str]:
             "set the port with `listen`"
         )
     found += _disk_problems(config)
+    found += _mount_problems(config)
     found += _network_problems(config)
     found += _slack_problems(config)
     found += _permission_problems(config)
@@ -349,6 +359,31 @@ def _disk_problems(config: AgentConfig) -> list[str]:
             found.append(f"disks: {name}: {path!r} is not an absolute path")
     if len(set(config.disk_directories.values())) < len(config.disk_directories):
         found.append("disks: a directory is given twice")
+    return found
+
+
+def _parse_default_mount(text: str) -> HostPath:
+    path = text.removesuffix(":ro") if text.endswith(":ro") else text.removesuffix(":rw")
+    path = path.rstrip("/") or path
+    return HostPath(path, path, is_read_only=text.endswith(":ro"))
+
+
+def _mount_problems(config: AgentConfig) -> list[str]:
+    mounts = config.default_host_paths
+    if error_text := validate_isolation(Isolation(host_paths=mounts)):
+        return [f"default_mounts: {error_text}"]
+    found, paths = [], [each.source for each in mounts]
+    private = (os.path.realpath(config.work_dir), "/proc", "/sys", "/dev")
+    for path in dict.fromkeys(paths):
+        if ":" in path:
+            found.append(f"default_mounts: {path!r} is not of the form PATH or PATH:ro")
+        if paths.count(path) > 1:
+            found.append(f"default_mounts: {path} is given twice")
+        found += [
+            f"default_mounts: {path} overlaps {other}; choose another folder"
+            for other in private
+            if os.path.commonpath((path, other)) in (path, other)
+        ]
     return found
 
 

@@ -34,7 +34,7 @@ from agent.tasks.busy_ports import BusyPorts, PortInUse
 from agent.tasks.environment import TOKEN, environment_of
 from agent.tasks.file_placement import check_paths, place_files
 from agent.tasks.group_barrier import GroupBarrier
-from agent.tasks.mounts import Mounts
+from agent.tasks.mounts import Mounts, with_default_mounts
 from agent.tasks.provisioner import PendingLaunch, Provisioner
 from agent.tasks.refused_bind import explain_refused_bind
 from agent.tasks.runtime import PythonRuntime, with_host_paths
@@ -196,6 +196,8 @@ class TaskStarter:
         check_paths(description.container.files, has_mounts=has_mounts)
         secrets = await self.secret_sources.read(start)
         spec = self._spec_of(start, state, sandbox, account, str(changes or ""))
+        if has_mounts:  # Otherwise the task sees the host's folders anyway.
+            spec = with_default_mounts(spec, description, self._config.default_host_paths)
         self.provisioner.masked.check_host_paths(spec.isolation.host_paths, spec.sandbox)
         if is_in_image:
             if not has_mounts:

@@ -1,10 +1,12 @@
-"""Prepares the volumes and the group directory that are mounted into a sandbox."""
+"""Prepares the volumes, the group directory and the default mounts of a container."""
 
 import errno
 import os
+from collections.abc import Sequence
+from dataclasses import replace
 from typing import NamedTuple
 
-from agent.containerizer.interface import MountedVolume
+from agent.containerizer.interface import ContainerSpec, MountedVolume
 from agent.core.state import State
 from agent.core.volumes import is_unmade
 from agent.disk.enforcer import DiskEnforcer
@@ -13,6 +15,7 @@ from agent.fetcher.extract.archive import Owner
 from agent.paths import Paths
 from agent.tasks.group_barrier import DIRECTORY, share_directory
 from protocol.messages.agent import Launch
+from protocol.messages.values import HostPath, TaskDescription
 from protocol.model.task import members_of
 
 
@@ -53,3 +56,14 @@ class Mounts:
             first = members_of(launch.launch, group)[0]
             ready.append(MountedVolume(share_directory(self._paths, first, owner), DIRECTORY))
         return Mounted(tuple(ready), tuple(groups))
+
+
+def with_default_mounts(
+    spec: ContainerSpec, description: TaskDescription, defaults: Sequence[HostPath]
+) -> ContainerSpec:
+    """Add the agent's default mounts, except at or below a path that the task itself fills."""
+    own = [each.path or each.source for each in spec.isolation.host_paths]
+    own += [each.path for each in (*description.volumes, *description.container.files)]
+    kept = [each for each in defaults if not any(f"{each.path}/".startswith(f"{p}/") for p in own)]
+    host_paths = (*kept, *spec.isolation.host_paths)
+    return replace(spec, isolation=replace(spec.isolation, host_paths=host_paths)) if kept else spec

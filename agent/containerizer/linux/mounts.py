@@ -4,6 +4,7 @@ A tree can be cloned in one mount namespace, restricted, and attached in another
 """
 
 import ctypes
+import errno
 import os
 import struct
 
@@ -93,6 +94,28 @@ def restrict(tree: int, attributes: int, users: int = -1, *, is_recursive: bool 
     flags = AT_EMPTY_PATH | (AT_RECURSIVE if is_recursive else 0)
     result = libc.syscall(SYS_MOUNT_SETATTR, tree, b"", flags, values, MOUNT_ATTR.size)
     check(int(result), "mount_setattr")
+
+
+def restrict_host_path(tree: int, attributes: int, users: int) -> bool:
+    """Like `restrict`, but omit the id mapping and return False if the file system refuses it."""
+    try:
+        restrict(tree, attributes, users)
+    except OSError as error:
+        # EINVAL: the file system has no idmapped mounts. EPERM: the mount is already idmapped.
+        if users < 0 or error.errno not in (errno.EINVAL, errno.EPERM):
+            raise
+        restrict(tree, attributes)
+        return False
+    return True
+
+
+def can_idmap(path: str, users: int) -> bool:
+    """Return whether a host path supports idmapped mounts. Raises: StepError, OSError."""
+    tree = open_named_tree(path)
+    try:
+        return restrict_host_path(tree, NOSUID_NODEV, users)
+    finally:
+        os.close(tree)
 
 
 def move_mount(tree: int, target: str, *, follow_symlinks: bool = True) -> None:

@@ -31,6 +31,7 @@ from agent.containerizer.linux.mounts import (
     open_named_tree,
     open_tree,
     restrict,
+    restrict_host_path,
     unmount,
 )
 from agent.containerizer.linux.namespaces import CLONE_NEWNS, join_namespaces, unshare_namespaces
@@ -251,7 +252,7 @@ def open_root_mounts(spec: LaunchSpec, users: int, *, has_top: bool = True) -> R
         restrict(files[-1][0], NOSUID_NODEV | READ_ONLY)
     for source, path, is_read_only in spec.paths:
         paths.append((open_named_tree(source), path))
-        restrict(paths[-1][0], NOSUID_NODEV | (READ_ONLY if is_read_only else 0), users)
+        restrict_host_path(paths[-1][0], NOSUID_NODEV | (READ_ONLY if is_read_only else 0), users)
     devices = {path.removeprefix("/dev/"): os.stat(path) for path in spec.devices}
     binds = open_binds(spec.binds, users, spec.high_ids)
     temporary = open_temporary_dirs(spec, find_first_id(users))

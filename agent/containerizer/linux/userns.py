@@ -4,6 +4,9 @@ The kernel has per-user limits, for example on processes and inotify watches. It
 host uid, and also to the uid that created the namespace. Each container therefore gets both its own
 range and its own creator.
 
+The exception is a container with a host path that cannot be idmapped, such as NFS. Its host ids
+become the owners of files there, so all such containers use the first range, on every host.
+
 An image may use ids above 65535. Each of them takes the place of one id from 61000 upwards.
 """
 
@@ -16,7 +19,7 @@ from agent.containerizer.linux.processes import open_pidfd
 
 # No distribution assigns these ids. They stay below 2^31, which some programs read as negative.
 USERNS_OWNER_ID_BASE = 1_880_000_000  # Plus a pid, which is at most 2^22.
-FIRST_ID, IDS, RANGES = 1_900_000_000, 65_536, 3_774
+FIRST_ID, IDS, RANGES = 1_900_000_000, 65_536, 3_774  # Without the shared range at FIRST_ID.
 # Distributions and systemd leave these ids unused. The kernel limits an id map to one page.
 SPARE_ID, HIGH_IDS_MAX = 61_000, 128
 CLONE_VM, CLONE_VFORK = 0x100, 0x4000
@@ -24,10 +27,13 @@ STACK_BYTES = 4096
 ANY_CHILD = 0x40000000  # __WALL, which also waits for children without an exit signal.
 PR_SET_SECUREBITS, NO_SETUID_FIXUP = 28, 4
 
+_with_shared_range: set[int] = set()  # The inode numbers of this process's namespaces that have it.
 
-def create_userns(owner: int, high_ids: tuple[int, ...] = ()) -> int:
+
+def create_userns(owner: int, high_ids: tuple[int, ...] = (), *, is_shared: bool = False) -> int:
     """Return a new user namespace. Its creator's uid is unique while the pid `owner` is alive.
 
+    With `is_shared`, it has the shared range, and only the caller and its forks may use it.
     The caller must have no signal handlers that could run meanwhile.
 
     Raises: OSError.
@@ -40,9 +46,11 @@ def create_userns(owner: int, high_ids: tuple[int, ...] = ()) -> int:
         os.seteuid(0)
         libc.prctl(PR_SET_SECUREBITS, 0, 0, 0, 0)
     try:
-        # Only a container's child passes `high_ids`, and it may be in a pid namespace.
-        directory = f"/proc/{_find_host_pid(pid) if high_ids else pid}"
+        # Only a container's child passes these options, and it may be in a pid namespace.
+        directory = f"/proc/{_find_host_pid(pid) if high_ids or is_shared else pid}"
         users = os.open(f"{directory}/ns/user", os.O_RDONLY | os.O_CLOEXEC)
+        if is_shared:
+            _with_shared_range.add(os.fstat(users).st_ino)
         ranges = list_id_ranges(find_first_id(users), high_ids)
         lines = "".join(f"{inside} {outside} {count}\n" for inside, outside, count in ranges)
         for name in ("uid_map", "gid_map"):
@@ -94,7 +102,10 @@ def find_first_id(users: int) -> int:
     The range follows from the namespace's inode number. The kernel assigns the lowest free number,
     so two live namespaces rarely share a range.
     """
-    return FIRST_ID + os.fstat(users).st_ino % RANGES * IDS if users >= 0 else 0
+    if users < 0:
+        return 0
+    inode = os.fstat(users).st_ino
+    return FIRST_ID if inode in _with_shared_range else FIRST_ID + (1 + inode % RANGES) * IDS
 
 
 def read_first_id(pid: int) -> int:

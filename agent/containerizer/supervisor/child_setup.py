@@ -20,6 +20,7 @@ from agent.containerizer.cgroup_setup import (
 )
 from agent.containerizer.linux.bind_mounts import link_binds, make_mount_points
 from agent.containerizer.linux.cgroup_view import open_cgroup_mounts
+from agent.containerizer.linux.mounts import can_idmap
 from agent.containerizer.linux.namespaces import (
     CLONE_NEWCGROUP,
     CLONE_NEWNET,
@@ -121,8 +122,8 @@ class _ChildSetup:
             set_hostname(spec.hostname)
         if spec.is_revocable:
             write_oom_score(REVOCABLE_OOM_SCORE)
-        if spec.high_ids and self._context.template.users >= 0:
-            self._replace_userns(spec.high_ids)
+        if self._context.template.users >= 0:
+            self._choose_userns(spec)
         if spec.runtime:
             self._call_runtime(spec, directory, network)
         account, mounts = self._open_host_resources(spec, is_prebuilt=prebuilt is not None)
@@ -176,11 +177,15 @@ class _ChildSetup:
             raise AbandonedError
         return message.decode(), descriptors[0] if descriptors else -1
 
-    def _replace_userns(self, high_ids: tuple[int, ...]) -> None:
-        """Use a user namespace that maps `high_ids`. The prepared one has a fixed id map."""
-        self.step = "user"
+    def _choose_userns(self, spec: LaunchSpec) -> None:
+        """Replace the prepared user namespace if the task needs high ids or the shared range."""
+        self.step = "root"
         template = self._context.template
-        users = create_userns(int(os.readlink("/proc/self")), high_ids)
+        is_shared = not all(can_idmap(source, template.users) for source, _, _ in spec.paths)
+        if not spec.high_ids and not is_shared:
+            return
+        self.step = "user"
+        users = create_userns(int(os.readlink("/proc/self")), spec.high_ids, is_shared=is_shared)
         set_die_with_parent(is_bound=True)  # A change of the effective uid resets it.
         os.close(template.users)
         self._context = self._context._replace(template=template._replace(users=users))

@@ -50,6 +50,10 @@ def test_numbers_and_switches_may_be_set_as_text() -> None:
             "credentials: pass either --join-token-file FILE, --credentials FILE or, for local "
             "testing, --insecure",
         ),
+        (["default_mounts=shared"], "default_mounts: 'shared': the path must be absolute"),
+        (["default_mounts=/a:/b"], "default_mounts: '/a:/b' is not of the form PATH or PATH:ro"),
+        (["default_mounts=/a,/a/:ro"], "default_mounts: /a is given twice"),
+        (["default_mounts=/var/lib"], "default_mounts: /var/lib overlaps /var/lib/quorate/agent"),
         (["nonsense"], "--set nonsense: must be key=value"),
     ],
 )
