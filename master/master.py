@@ -147,7 +147,9 @@ class Master(ServedMember[State]):
         )
         uploads = UploadService(submit, lambda: self.state)
         operators.route((UploadContent,), uploads.store)
-        agents.on_fetch_content = lambda *request: uploads.fetch(*request, self._loop.epoch)
+        agents.on_fetch_content = lambda peer, agent, request: uploads.fetch(
+            peer, agent, request, self._loop.epoch
+        )
         self._server = Server(
             config.server(credentials),
             {

@@ -63,7 +63,8 @@ def with_default_mounts(
 ) -> ContainerSpec:
     """Add the agent's default mounts, except at or below a path that the task itself fills."""
     own = [each.path or each.source for each in spec.isolation.host_paths]
-    own += [each.path for each in (*description.volumes, *description.container.files)]
+    own += [each.path for each in description.volumes]
+    own += [each.path for each in description.container.files]
     kept = [each for each in defaults if not any(f"{each.path}/".startswith(f"{p}/") for p in own)]
     host_paths = (*kept, *spec.isolation.host_paths)
     return replace(spec, isolation=replace(spec.isolation, host_paths=host_paths)) if kept else spec
