@@ -1,5 +1,6 @@
 """Export a revision of Quorate, and collect the wheels that pip needs to install it offline."""
 
+import os
 import shutil
 import subprocess
 import sys
@@ -25,7 +26,11 @@ def export(revision, directory):
     _git(directory, "init", "-q")
     _git(directory, "add", "--force", ".")
     identity = ("-c", "user.name=tests", "-c", "user.email=tests@example.com")
-    _git(directory, *identity, "commit", "-q", "--no-gpg-sign", "-m", revision or "working tree")
+    # The version comes from the commit, so two exports of the same files need the same date.
+    date = _git(ROOT, "log", "-1", "--format=%cI", revision or "HEAD").decode().strip()
+    environment = os.environ | {"GIT_AUTHOR_DATE": date, "GIT_COMMITTER_DATE": date}
+    commit = ("commit", "-q", "--no-gpg-sign", "-m", revision or "working tree")
+    _git(directory, *identity, *commit, env=environment)
 
 
 def requirements_of(source):
@@ -45,5 +50,5 @@ def wheels_of(source):
     return cached("hosts-wheels", (running, building), install)
 
 
-def _git(directory, *arguments):
-    return subprocess.check_output(["git", "-C", directory, *arguments])
+def _git(directory, *arguments, env=None):
+    return subprocess.check_output(["git", "-C", directory, *arguments], env=env)
