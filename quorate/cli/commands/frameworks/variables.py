@@ -69,7 +69,7 @@ class Substitution:
 
     def _explain(self, name: str) -> str:
         name = name[:80]
-        similar = difflib.get_close_matches(name, self._values, n=1)
+        similar = difflib.get_close_matches(name, self._values, n=1, cutoff=0.8)
         remedy = f"did you mean {similar[0]}?" if similar else f"pass --var {name}=VALUE"
         return f"the variable {name} is not defined; {remedy}"
 
