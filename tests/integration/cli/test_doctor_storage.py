@@ -22,7 +22,7 @@ def test_role_near_its_limit_gets_a_warning_with_the_remedy():
 def test_doctor_asks_each_scheduler(tmp_path, is_secure):
     settings = ["scheduler_bytes_max=4194304"]
     with running_cluster(1, 0, tmp_path, settings, is_secure=is_secure) as cluster:
-        asyncio.run(cluster.embedded.start_schedulers())
+        asyncio.run(cluster.embedded.start_schedulers(["services", "cron"]))
         checks = json.loads(cluster.quorate("doctor", "--only", "cluster", "-o", "json").stdout)
     found = [(c["status"], c["text"].partition(" (")[0]) for c in checks if c["name"] == "storage"]
     assert sorted(found) == [
