@@ -57,8 +57,6 @@ def make_plan(
         raise MisuseError(f"--admin: {problem}")
     if admin == MASTER_PRINCIPAL:
         raise MisuseError(f"--admin: {admin} is the masters' own principal; choose another name")
-    if admin == SCHEDULER:
-        raise MisuseError(f"--admin: {admin} is the schedulers' own principal; choose another name")
     if not re.fullmatch(r"\w[\w.-]{0,62}", cluster):
         raise MisuseError("--cluster: use 1 to 63 letters, digits and _ . -")
     try:
@@ -118,11 +116,15 @@ def make_bootstrap(
     """Return the text of the bootstrap file for an administrator, a token and the schedulers."""
     first_token = BootstrapToken(token.token_id, make_secret_verifier(token.secret), token_ttl_s)
     scheduler = (
-        BootstrapScheduler(SCHEDULER, make_secret_verifier(scheduler_secret))
+        BootstrapScheduler(_scheduler_principal(admin), make_secret_verifier(scheduler_secret))
         if scheduler_secret
         else None
     )
     return format_bootstrap(Bootstrap(admin, make_secret_verifier(secret), first_token, scheduler))
+
+
+def _scheduler_principal(admin: str) -> str:
+    return f"quorate-{SCHEDULER}" if admin == SCHEDULER else SCHEDULER
 
 
 def write_files(plan: Plan) -> None:
@@ -178,7 +180,7 @@ def _generate(plan: Plan) -> dict[Path, str]:
             Path(name, templates.SCHEDULER_CONFIG): templates.scheduler_config(plan, master),
             Path(name, templates.SCHEDULER_UNIT): templates.scheduler_unit(plan),
             Path(name, templates.SCHEDULER_CREDENTIALS): (
-                f"{SCHEDULER} {scheduler_secret}\nrequire_tls = true\n"
+                f"{_scheduler_principal(plan.admin)} {scheduler_secret}\nrequire_tls = true\n"
             ),
         }
     if not plan.is_in_place:

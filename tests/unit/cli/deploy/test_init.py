@@ -13,6 +13,7 @@ from protocol.credentials import load_credentials
 from protocol.security.bootstrap import load_bootstrap
 from protocol.security.directory import make_secret_verifier
 from protocol.security.tokens import parse_token
+from quorate.cli.commands.deploy.init import make_plan, write_files
 from quorate.cli.target import CommandError, MisuseError
 
 
@@ -106,7 +107,6 @@ def test_even_number_of_masters_is_warned_about(quorate, tmp_path):
         (("--masters", "http://a:7000"), "without a scheme"),
         (("--masters", "../a"), "is not an address"),
         (("--admin", "master"), "the masters' own principal"),
-        (("--admin", "scheduler"), "the schedulers' own principal"),
         (("--admin", "two words"), "--admin: principal"),
         (("--cluster", 'a"\nb'), "--cluster"),
         (("--token-ttl", "2 years"), "--token-ttl"),
@@ -118,3 +118,11 @@ def test_bad_argument_is_refused_before_anything_is_written(quorate, tmp_path, a
     with pytest.raises(MisuseError, match=expected):
         quorate("init", "--masters", "a", "--out", tmp_path / "out", *arguments)
     assert not (tmp_path / "out").exists()
+
+
+def test_administrator_may_have_the_name_of_the_schedulers_principal(tmp_path):
+    write_files(make_plan("127.0.0.1", str(tmp_path), "c", "scheduler", "1h", "/bin/q", True))
+    assert (tmp_path / "admin.credentials").read_text().startswith("scheduler ")
+    principals = {each.read_text().split()[0] for each in tmp_path.glob("*/*credentials")}
+    assert "quorate-scheduler" in principals
+    assert "scheduler" not in principals
