@@ -34,7 +34,8 @@ STORAGE_CAPACITY = Family(
 STORAGE_USED = Family(
     "quorate_scheduler_storage_used_bytes",
     ("role",),
-    "The size of a role's stored state. The empty role is the scheduler's own.",
+    "The size of a role's stored state, with the room that its accepted work has reserved. The "
+    "empty role is the scheduler's own.",
 )
 STORAGE_LIMIT = Family(
     "quorate_scheduler_storage_limit_bytes",

@@ -35,6 +35,7 @@ class Jobs(Mapping[int, Job]):
         self.active_jobs: Counter[str] = Counter()
         self.active_elements: Counter[str] = Counter()
         self.reserved_bytes: Counter[str] = Counter()
+        term.store.count_reserved(self.reserved_bytes)
         self._history = History(term, self.reserved_bytes)
         self._load()
 

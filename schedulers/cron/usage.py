@@ -29,6 +29,7 @@ class Usage:
         self.jobs: Counter[str] = Counter()
         self.dependencies: Counter[str] = Counter()
         self.reserved_bytes: Counter[str] = Counter()
+        term.store.count_reserved(self.reserved_bytes)
         for job in jobs:
             self.update(None, job)
 

@@ -32,7 +32,7 @@ def make_registry(replica: Replica[S], samples: Sampler[S]) -> CollectorRegistry
             room = scheduler.store.room
             yield families.STORAGE_CAPACITY, (), room.capacity_bytes
             for role in sorted({"", *replica.framework.roles, *scheduler.store.roles}):
-                yield families.STORAGE_USED, (role,), room.by_role[role]
+                yield families.STORAGE_USED, (role,), room.use_of(role)
                 if role:
                     yield families.STORAGE_LIMIT, (role,), room.limit_bytes(role)
             yield from samples(scheduler)

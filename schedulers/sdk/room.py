@@ -53,6 +53,7 @@ class Room:
     def __init__(self) -> None:
         self.used_bytes = 0
         self.by_role: Counter[str] = Counter()
+        self.reserved: Mapping[str, int] = {}  # The bytes that accepted work will add, by role.
         self._rows: dict[RowId, tuple[str, int]] = {}
         self._small_bytes = 0  # The growth by small changes since the store became full.
         self.set_quotas(SpaceQuotas())
@@ -80,6 +81,10 @@ class Room:
     def is_full(self) -> bool:
         """Whether all roles together are near the capacity."""
         return self.used_bytes > self.capacity_bytes * FULL_SHARE
+
+    def use_of(self, role: str) -> int:
+        """Return the bytes that count against a role's limit: its rows and its reserved room."""
+        return self.by_role[role] + self.reserved.get(role, 0)
 
     def size_of(self, row: RowId) -> int:
         """Return the recorded size of a row, or 0."""
@@ -120,7 +125,14 @@ class Room:
         """Raises: StoreFullError unless each role may add these bytes. Shrinking always works."""
         total_bytes = sum(added_bytes.values())
         for role, added in added_bytes.items():
-            used, limit = self.by_role[role], self.limit_bytes(role, total_bytes - added)
+            used, limit = self.use_of(role), self.limit_bytes(role, total_bytes - added)
+            if added > limit and (others := self.used_bytes - self.by_role[role]) > limit:
+                raise StoreFullError(
+                    f"the scheduler's storage is full for the role {role}: other roles use "
+                    f"{format_size(others)} of its {format_size(self.capacity_bytes)}, and the "
+                    f"change needs {format_size(added)}; ask an operator to {self.remedy}, or to "
+                    "have the other roles remove workloads"
+                )
             if added > 0 and used + added > limit:
                 raise self._full(f" for the role {role}" if role else "", used, limit, added)
 

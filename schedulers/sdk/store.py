@@ -124,6 +124,13 @@ class Store:
         """Return the bytes that a role may still add. Trim history while this is small."""
         return self.room.free_bytes(role)
 
+    def count_reserved(self, reserved_bytes: Mapping[str, int]) -> None:
+        """Count the bytes that accepted work will still add as a part of each role's use.
+
+        Keep the mapping current. `require_room`, the metrics and `quorate doctor` read it.
+        """
+        self._room.reserved = reserved_bytes
+
     def require_room(self, added_bytes: Mapping[str, int]) -> None:
         """Check that each role may add these bytes. Call it before the first change of a request.
 

@@ -8,6 +8,7 @@ from typing import TypeVar
 
 from msgspec.structs import replace
 
+from protocol.parsing.numbers import show
 from schedulers.sdk import InstanceSpec, Term
 from schedulers.services.definitions.app import App
 from schedulers.services.definitions.pod import Pod
@@ -50,7 +51,10 @@ class Roles:
         """Raises: Invalid unless the scheduler gets offers in the role."""
         self._term.roles.require(role)
         if role not in self.current:
-            reason = f"the scheduler's roles are {', '.join(self.current)}; add one with --role"
+            reason = (
+                f"the scheduler lacks the role {show(role)}; use {' or '.join(self.current)}, or "
+                "ask its operator to add one with --role"
+            )
             raise Invalid("/role", reason)
 
     def for_sdk(self, spec: InstanceSpec, running: InstanceSpec | None) -> InstanceSpec:

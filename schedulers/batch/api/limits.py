@@ -43,9 +43,7 @@ def require_room(scheduler: BatchScheduler, new: Sequence[Job]) -> None:
         ):
             if used[role] > (most := limit_for_role(total, role, used, roles)):
                 raise HttpError(409, f"the role {role} may have at most {most} {subject}; {REMEDY}")
-    scheduler.store.require_room(
-        {role: added + jobs.reserved_bytes[role] for role, added in added_bytes.items()}
-    )
+    scheduler.store.require_room(added_bytes)
 
 
 def require_room_for_weight(
@@ -58,5 +56,4 @@ def require_room_for_weight(
     elif len(weights) >= USERS_MAX:
         raise HttpError(409, f"{USERS_MAX} users have a weight; set one of the weights to 1")
     else:
-        added_bytes = stored_size({owner: 1.0}) + scheduler.jobs.reserved_bytes[role]
-        scheduler.store.require_room({role: added_bytes})
+        scheduler.store.require_room({role: stored_size({owner: 1.0})})

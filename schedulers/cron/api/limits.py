@@ -48,9 +48,7 @@ def require_room(scheduler: CronScheduler, jobs: Sequence[Job]) -> None:
             if after[role] > (most := limit_for_role(total, role, after, roles)):
                 limit = f"the role {role} may have at most {most} {subject}"
                 raise HttpError(409, f"{limit}; remove some")
-    scheduler.store.require_room(
-        {role: added + usage.reserved_bytes[role] for role, added in (+sizes).items()}
-    )
+    scheduler.store.require_room(+sizes)
 
 
 def require_room_for_run(
@@ -62,4 +60,4 @@ def require_room_for_run(
         return
     role = scheduler.role_of(job)
     added = reserved_bytes_of(job) + 2 * stored_size(arguments)  # in the run and in its spec
-    scheduler.store.require_room({role: added + scheduler.usage.reserved_bytes[role]})
+    scheduler.store.require_room({role: added})

@@ -19,8 +19,13 @@ def describe_storage(scheduler: DeclarativeScheduler, request: Request) -> dict[
         "capacity_bytes": room.capacity_bytes,
         "is_full": room.is_full,
         "remedy": room.remedy,
+        "lost_roles": [
+            role
+            for role in sorted(set(scheduler.roles_in_use()))
+            if not scheduler.term.roles.serves(role) and caller.may("view", role)
+        ],
         "roles": [
-            {"role": role, "used_bytes": room.by_role[role], "limit_bytes": room.limit_bytes(role)}
+            {"role": role, "used_bytes": room.use_of(role), "limit_bytes": room.limit_bytes(role)}
             for role in sorted({*scheduler.term.framework.roles, *store.roles})
             if caller.may("view", role)
         ],

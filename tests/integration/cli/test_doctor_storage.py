@@ -18,6 +18,13 @@ def test_role_near_its_limit_gets_a_warning_with_the_remedy():
     assert warning.remedy.endswith("or ask")
 
 
+def test_work_in_a_role_that_the_scheduler_lacks_gets_a_warning():
+    use = StorageUse(1 << 10, 8 << 10, False, "ask", [], lost_roles=("web",))
+    summary, warning = check_storage("cron", use)
+    assert summary.text == "cron uses 1.0 of 8.0 KiB"
+    assert warning.text == "cron cannot start its work in these roles: web"
+
+
 @pytest.mark.parametrize("is_secure", [True, pytest.param(False, marks=pytest.mark.long)])
 def test_doctor_asks_each_scheduler(tmp_path, is_secure):
     settings = ["scheduler_bytes_max=4194304"]

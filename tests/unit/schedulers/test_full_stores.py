@@ -34,6 +34,9 @@ def test_full_scheduler_refuses_growth_and_still_removes(kind, monkeypatch):
                 break
         assert (response.status_code, "storage is full" in response.text) == (409, True)
         assert number and not leader.store.is_aborted
+        if kind in ("cron", "batch"):  # Their reserved room must show before the first refusal.
+            roles = (await client.send("GET", "/quorate/storage", None)).json()["roles"]
+            assert max(each["used_bytes"] / each["limit_bytes"] for each in roles) > 0.8
         monkeypatch.setattr(room, "CAPACITY_BYTES", 1000)
         cluster.kill(client.leader.host)
         client = await Client(cluster, client.kind).subscribed()

@@ -43,6 +43,7 @@ class StorageUse(msgspec.Struct):
     is_full: bool
     remedy: str
     roles: list[RoleUse]
+    lost_roles: tuple[str, ...] = ()  # They have stored work, but the scheduler gets no offers.
 
 
 async def check_schedulers(client: OperatorClient, target: Target) -> list[DiagnosticCheck]:
@@ -103,10 +104,15 @@ def check_storage(name: str, use: StorageUse) -> Iterator[DiagnosticCheck]:
         if each.used_bytes > each.limit_bytes * WARNING_SHARE:
             share = _fraction(each.used_bytes, each.limit_bytes)
             yield warning("storage", f"the role {each.role} uses {share} in {name}", remedy)
+    if use.lost_roles:
+        text = f"{name} cannot start its work in these roles: {summarize(use.lost_roles)}"
+        remedy = "add the roles to the scheduler's list, allow it `run` there, or remove the work"
+        yield warning("schedulers", text, remedy)
 
 
 def _fraction(used_bytes: int, limit_bytes: int) -> str:
-    return f"{used_bytes / 2**20:.1f} of {limit_bytes / 2**20:.1f} MiB"
+    unit, name = (2**10, "KiB") if max(used_bytes, limit_bytes) < 2**20 else (2**20, "MiB")
+    return f"{used_bytes / unit:.1f} of {limit_bytes / unit:.1f} {name}"
 
 
 def _fetch(found: Found, credentials: Credentials) -> StorageUse:

@@ -61,6 +61,7 @@ async def test_a_schedule_in_a_removed_role_waits_and_can_be_removed(cluster):
     await asyncio.sleep(65)
     assert await aurora.states() == ["PENDING"]
     assert not cluster.launches
+    assert (await aurora.call("GET", "/quorate/storage"))["lost_roles"] == ["web-team"]
     refusal = await aurora.call("POST", "/v1/cron", {"job": definition}, status=409)
     assert "--role web-team" in refusal["message"]
     await aurora.call("POST", "web/kill", {})

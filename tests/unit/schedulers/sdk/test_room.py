@@ -205,3 +205,11 @@ async def test_unused_specs_count_as_free_room(cluster, monkeypatch):
         scheduler.store.require_room({"default": 60_000})
         scheduler.instances.declare("job", spec_of(f"{number} {'x' * 60_000}"))
         await scheduler.store.flush()
+
+
+def test_role_without_any_room_learns_that_the_other_roles_have_it():
+    room = Room()
+    room.resize(("rows", "large"), room.capacity_bytes)
+    room.charge(("rows", "large"), "web")
+    with pytest.raises(StoreFullError, match=r"role data: other roles use 6\.0 MiB of its 6\.0"):
+        room.require({"data": 100})
