@@ -77,6 +77,8 @@ class Storage:
     def trim(self) -> None:
         """Trim each role's spare versions until they leave as much room as they take."""
         history = self._catalog.history
+        if any(history.spare_bytes(e) > self._store.free_bytes(e) for e in history.roles()):
+            self._store.reclaim()  # Otherwise the time of the last sweep decides what is kept.
         for role in history.roles():
             spare = history.spare_bytes(role)
             allowed = min(HISTORY_BYTES_MAX, (spare + self._store.free_bytes(role)) // 2)
