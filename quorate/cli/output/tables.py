@@ -343,7 +343,7 @@ COLUMNS: dict[type, tuple[Column, ...]] = {
         Column("COMMITTED", lambda v, _: _known(v, v.committed), is_number=True),
         Column("APPLIED", lambda v, _: _known(v, v.applied), is_number=True),
         Column("LAG", lambda v, _: str(v.lag) if v.member else "-", is_number=True),
-        Column("VERSION", lambda v, _: v.version or "-"),
+        Column("VERSION", lambda v, _: v.version or "-", shrinks=True),
     ),
 }
 
