@@ -5,6 +5,7 @@ role, and is the only class that knows this private protocol of the pinned pysyn
 """
 
 import _socket
+import contextlib
 import copy
 import pickle
 import socket
@@ -12,9 +13,10 @@ from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 
 from pysyncobj import SyncObjConsumer
-from pysyncobj.batteries import ReplList, ReplSet
+from pysyncobj.batteries import ReplList, ReplLockManager, ReplSet
 from pysyncobj.syncobj import AsyncResult
 
+from protocol.errors import QuorateError
 from rlog.objects.codec import ValueCodec
 
 # Importing pysyncobj replaces this function with a Windows version for the whole process.
@@ -37,12 +39,21 @@ class Consumers:
 
     def __init__(
         self,
-        objects: Mapping[str, SyncObjConsumer],
+        objects: Mapping[str, SyncObjConsumer | ReplLockManager],
         codec: ValueCodec,
         submit: Callable[[Call, Callback | None], None],
     ) -> None:
         """Raises: TypeError or ValueError if an object cannot be replicated."""
-        self._objects = dict(objects)
+        # A lock manager is a wrapper around the consumer that holds its locks.
+        self._objects = {
+            name: each._consumer() if isinstance(each, ReplLockManager) else each
+            for name, each in objects.items()
+        }
+        self._renewals = {
+            (name, "prolongate_v0")
+            for name, each in objects.items()
+            if isinstance(each, ReplLockManager)
+        }
         self._codec = codec
         self._submit = submit
         self._newest: dict[tuple[int, str], str] = {}
@@ -67,11 +78,19 @@ class Consumers:
     def _getFuncName(self, key: tuple[int, str]) -> str:  # noqa: N802 - pysyncobj calls it
         return self._newest[key]
 
+    def _getLeader(self) -> object:  # noqa: N802
+        """Return a value other than None, which a lock manager requires before each renewal."""
+        return self
+
     def _applyCommand(self, command: bytes, callback: Callback | None, kind: int) -> None:  # noqa: N802
         # The decorator pickled these bytes a moment ago in this process. They never leave it.
         match pickle.loads(command):  # noqa: S301
             case ((target, method), args, kwargs):
                 self._submit(Call(target, method, args, kwargs), callback)
+            case ((target, method), args) if (target, method) in self._renewals:
+                # An exception would end the lock manager's thread, and with it all later renewals.
+                with contextlib.suppress(QuorateError):
+                    self._submit(Call(target, method, args, {}), callback)
             case ((target, method), args):
                 self._submit(Call(target, method, args, {}), callback)
             case (target, method):
@@ -132,9 +151,11 @@ class Consumers:
             raise ValueError(f"this program has no object named {unknown[0]!r}")
         for name, initial in self._codec.decode(self._initial).items():
             consumer = self._objects[name]
-            for attribute in consumer._serialize():
+            state = initial | saved.get(name, {})
+            # Other threads may be reading, so an attribute that stays is never absent.
+            for attribute in consumer._serialize().keys() - state.keys():
                 vars(consumer).pop(attribute, None)
-            consumer._deserialize(initial | saved.get(name, {}))
+            consumer._deserialize(state)
 
 
 def _refuse_nested_call(call: Call, callback: Callback | None) -> None:
