@@ -1,4 +1,17 @@
-"""The allocation pass, which turns free resources into offers."""
+"""The allocation pass, which turns free resources into offers.
+
+A change that frees resources or adds demand marks agents as dirty (`soft.touched`), and a timer
+then runs `run_allocation_pass`. A pass serves gangs first, because they need several agents at
+once; if it makes or rescinds a gang's offers, it ends there. Otherwise it takes a bounded batch of
+dirty agents, and a few agents on which quotas withheld resources. It passes their free resources to
+the cached `Allocator` (`soft.ledger`), which grants them in fair-share order within quotas and
+holds. Each grant becomes an offer, other frameworks join the offers that may be shared, and
+revocable resources are offered last. `PassDone` records the agents that still have idle resources,
+and the pass schedules another one while dirty agents remain.
+
+`serve_request` answers a new resource request from those idle agents without waiting for a pass.
+Offers and the lists of agents are the leader's soft state, so a new leader starts without them.
+"""
 
 from collections.abc import Container, Iterable, Sequence
 from dataclasses import replace
