@@ -13,6 +13,10 @@ EXPORTS = {
         "FieldError File Limits SecretValue TaskFields TaskTemplate "
         "VolumeSpec is_failure run_replica stored_size"
     ),
+    "schedulers.sdk.http": (
+        "Caller HttpError Listener LocalRoute Request Response Route "
+        "event_stream json_response listen read_json serve_replica"
+    ),
     "schedulers.ends": "TaskEnd classify_end describe_end",
     "quorate.testing": "SimulatedAgent SimulatedCluster SimulatedReplica SimulatedTask simulate",
     "quorate.events.stream": "EventStream",

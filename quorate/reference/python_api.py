@@ -35,6 +35,8 @@ def render() -> Iterator[str]:
 
 def _class(kind: type) -> Iterator[str]:
     own = [each for each in kind.__mro__ if each.__module__.startswith(OWN_PACKAGES)]
+    if not own:
+        yield f"The class `{kind.__module__}.{kind.__name__}`."
     if issubclass(kind, Exception):
         yield f"Subclass of `{kind.__mro__[1].__name__}`."
     for each in own[:1] if issubclass(kind, Exception | msgspec.Struct) else own:
