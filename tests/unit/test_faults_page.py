@@ -1,4 +1,4 @@
-"""The tests and scripts named in the fault table of CONTRIBUTING.md exist."""
+"""The tests and scripts named in the fault table exist."""
 
 import re
 from pathlib import Path
@@ -8,7 +8,7 @@ PROOF = re.compile(r"`(tests/[\w/]+\.(?:py|txt))(?:::(\w+))?`")
 
 
 def test_every_proof_that_is_named_exists() -> None:
-    proofs = PROOF.findall((ROOT / "CONTRIBUTING.md").read_text())
+    proofs = PROOF.findall((ROOT / "tests/faults/README.md").read_text())
     assert len(proofs) > 20
     missing = [
         (path, name)
