@@ -1,4 +1,4 @@
-"""The migration page agrees with the gateways' tables, the command line and the settings."""
+"""The Mesos pages agree with the gateways' tables, the command line and the settings."""
 
 import re
 from pathlib import Path
@@ -16,12 +16,13 @@ from quorate.gateway.mesos.wire.schema import enum_names
 from tests.unit.gateway.test_mesos_master import Master
 
 PAGE = (Path(__file__).parents[3] / "docs/guide/mesos.md").read_text()
+CALLS = (Path(__file__).parents[3] / "docs/reference/mesos-calls.md").read_text()
 
 
 def row(name):
-    """Return the supported and the unsupported names of a row in the table of calls."""
-    (line,) = (each for each in PAGE.splitlines() if each.startswith(f"| {name} |"))
-    return tuple(set(re.findall(r"`([^`]+)`", cell)) for cell in line.split("|")[2:4])
+    """Return the supported and the unsupported names in a section of the page of calls."""
+    section = CALLS.split(f"\n## {name}\n")[1].partition("\n## ")[0]
+    return tuple(set(re.findall(r"`([^`]+)`", part)) for part in section.split("**Unsupported:**"))
 
 
 def split(type_name, is_supported):
