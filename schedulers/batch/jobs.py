@@ -69,6 +69,12 @@ class Jobs(Mapping[int, Job]):
         """Return an element's attempts."""
         return self.runs.get(job.element_id(position), NO_RUN)
 
+    def runs_of(self, job: Job) -> list[tuple[int, Run]]:
+        """Return the position and the attempts of each element that has a record, in order."""
+        ids = self._run_ids.get(job.id, ())
+        found = ((self.element(each)[1], self.runs[each]) for each in ids)
+        return sorted(found, key=lambda each: each[0])
+
     def add(self, job: Job) -> None:
         """Store a new job and set its ID. IDs are never reused."""
         job.id = self._counters["last_id"] = self._counters.get("last_id", 0) + 1

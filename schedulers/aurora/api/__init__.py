@@ -1,8 +1,9 @@
 """The routes of the Aurora scheduler's JSON API."""
 
-from schedulers.aurora.api import discovery, jobs, updates
+from schedulers.aurora.api import discovery, jobs, updates, workloads
 from schedulers.aurora.scheduler import AuroraScheduler
 from schedulers.sdk.http import Route
+from schedulers.sdk.http.workloads import workloads_route
 
 JOB = "/v1/jobs/{cluster}/{role}/{environment}/{name}"
 
@@ -23,3 +24,4 @@ ROUTES: list[Route[AuroraScheduler]] = [
         ("GET", "/v2/quorate/discovery", discovery.list_endpoints),
     )
 ]
+ROUTES.append(workloads_route(workloads.list_entries))

@@ -1,8 +1,9 @@
 """The routes of the batch scheduler's HTTP API."""
 
-from schedulers.batch.api import changes, queries
+from schedulers.batch.api import changes, queries, workloads
 from schedulers.batch.scheduler import BatchScheduler
 from schedulers.sdk.http import Route
+from schedulers.sdk.http.workloads import workloads_route
 
 ROUTES: list[Route[BatchScheduler]] = [
     Route(method, path, handler, checks_access=True)
@@ -16,3 +17,4 @@ ROUTES: list[Route[BatchScheduler]] = [
         ("PUT", "/v1/weight", changes.set_weight),
     )
 ]
+ROUTES.append(workloads_route(workloads.list_entries))

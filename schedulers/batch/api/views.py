@@ -69,8 +69,8 @@ def why_impossible(scheduler: BatchScheduler, job: Job) -> str:
     return shortage and f"it would not fit an empty cluster: {shortage}"
 
 
-def why_queued(scheduler: BatchScheduler, job: Job) -> str:
-    """Return why the job's queued elements have not started."""
+def why_queued(scheduler: BatchScheduler, job: Job, *, has_place: bool = True) -> str:
+    """Return why the job's queued elements have not started, and its place in the queue."""
     record, hosts = job.record, scheduler.agents.hosts
     if job.counts[State.RETRYING] >= RETRYING_MAX:
         return f"{RETRYING_MAX} of its elements wait for a retry"
@@ -82,6 +82,8 @@ def why_queued(scheduler: BatchScheduler, job: Job) -> str:
         (hosts is not None and explain_shortage(job.need, hosts))
         or f"it waits for an offer, and `quorate explain {record.role}` shows the role's quota"
     ]
+    if not has_place:
+        return reasons[0]
     account = scheduler.dispatcher.accounts[record.role][record.owner]
     place = (-record.definition.priority, job.id)
     entries = (each for bucket in account.buckets.values() for each in bucket.heap)

@@ -1,8 +1,9 @@
 """The routes of Chronos' REST API, and a few additional ones for the command line."""
 
-from schedulers.cron.api import changes, queries
+from schedulers.cron.api import changes, queries, workloads
 from schedulers.cron.scheduler import CronScheduler
 from schedulers.sdk.http import LocalRoute, Route
+from schedulers.sdk.http.workloads import workloads_route
 
 _SCHEDULER: list[Route[CronScheduler]] = [
     Route("GET", "/jobs", queries.list_jobs),
@@ -44,3 +45,4 @@ ROUTES: list[Route[CronScheduler] | LocalRoute[CronScheduler]] = [
     LocalRoute("GET", "/isMaster", queries.is_leader, checks_access=True),
     LocalRoute("GET", "/v1/scheduler/isMaster", queries.is_leader, checks_access=True),
 ]
+ROUTES.append(workloads_route(workloads.list_entries))

@@ -1,8 +1,9 @@
 """The routes of Myriad's REST API, and those that manage several clusters."""
 
-from schedulers.elastic.api import clusters, myriad
+from schedulers.elastic.api import clusters, myriad, workloads
 from schedulers.elastic.scheduler import ElasticScheduler
 from schedulers.sdk.http import Route
+from schedulers.sdk.http.workloads import workloads_route
 
 ROUTES: list[Route[ElasticScheduler]] = [
     Route(method, path, handler, checks_access=True)
@@ -27,3 +28,4 @@ ROUTES: list[Route[ElasticScheduler]] = [
         ),
     )
 ]
+ROUTES.append(workloads_route(workloads.list_entries))

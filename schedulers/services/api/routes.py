@@ -7,6 +7,7 @@ from typing import Any
 from starlette.convertors import PathConvertor, register_url_convertor
 
 from schedulers.sdk.http import HttpError, Request, Route
+from schedulers.sdk.http.workloads import workloads_route
 from schedulers.services.api import (
     apps,
     deployments,
@@ -17,6 +18,7 @@ from schedulers.services.api import (
     server,
     stateful,
     tasks,
+    workloads,
 )
 from schedulers.services.discovery.listing import list_endpoints
 from schedulers.services.errors import Conflict, Invalid, Missing
@@ -136,3 +138,4 @@ ROUTES: list[Route[ServicesScheduler]] = [
     for methods, path, handler in HANDLERS
     for method in methods.split()
 ]
+ROUTES.append(workloads_route(workloads.list_entries))
