@@ -24,6 +24,7 @@ COMMANDS = {
     "run": Entry("schedulers.run.main:app", WORK, "Run a command in the cluster and wait for it."),
     "apply": _entry("apply.commands:apply_app", WORK, "Create or update the workloads in a file."),
     "plan": _entry("apply.commands:plan_app", WORK, "Show what applying a file would change."),
+    "workload": _entry("workload.commands:app", WORK, "List the workloads of all kinds."),
     "service": _entry("service.commands:app", WORK, "Run and update services."),
     "stateful": _entry(
         "stateful.commands:app", WORK, "Run Kafka, Cassandra and other stateful sets."

@@ -29,6 +29,10 @@ class RefusedError(CommandError):
         self.reason = reason
 
 
+class UnknownNameError(CommandError):
+    """The masters know no object with the name that the user gave."""
+
+
 class MisuseError(CommandError):
     """The command line is not valid, regardless of the cluster's state."""
 

@@ -51,6 +51,10 @@ AURORA = Kind("aurora", "aurora", 8081, 9723, 5.0, "schedulers.aurora.api")
 ELASTIC = Kind("elastic", "elastic", 8192, 9724, 5.0, "schedulers.elastic.api")
 
 KINDS = {kind.name: kind for kind in (SERVICES, CRON, BATCH, AURORA, ELASTIC)}
+# The kinds of workloads, with the scheduler that runs each.
+WORKLOAD_KINDS = {"service": SERVICES, "stateful": SERVICES} | {
+    kind.group: kind for kind in (CRON, BATCH, AURORA, ELASTIC)
+}
 
 
 def kind_of(name: str, labels: Iterable[Label]) -> Kind | None:

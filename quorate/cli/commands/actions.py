@@ -26,7 +26,7 @@ from protocol.support.text import count_of
 from protocol.transport.operator_client import OperatorClient
 from quorate.cli.client import ask, connect, list_all, run, send_over
 from quorate.cli.commands.agent.drain import print_truncated
-from quorate.cli.target import CommandError, RefusedError, Target
+from quorate.cli.target import CommandError, RefusedError, Target, UnknownNameError
 
 SECOND_NS = 1_000_000_000
 CANDIDATES_MAX = 10
@@ -82,7 +82,9 @@ async def find_task(
         views = living
     if not views:
         kind = "task" if is_all else "running task"
-        raise CommandError(f"no {kind} {name}; see `quorate task list{' -a' if is_all else ''}`")
+        raise UnknownNameError(
+            f"no {kind} {name}; see `quorate task list{' -a' if is_all else ''}`"
+        )
     keys = {f"{view.status.framework_id}/{view.status.task_id}": None for view in views}
     if len(keys) > 1:
         listed = "\n".join(f"  {key}" for key in list(keys)[:CANDIDATES_MAX])

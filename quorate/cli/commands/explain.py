@@ -15,15 +15,21 @@ from protocol.messages.operator import (
 from protocol.transport.operator_client import OperatorClient
 from quorate.cli.client import connect, list_all, run, send_over
 from quorate.cli.commands.actions import find_task
-from quorate.cli.target import CommandError, Target
+from quorate.cli.target import CommandError, Target, UnknownNameError
 
 
 def explain(target: Target, name: str, form: str) -> None:
-    """Explain the framework, role or task with this name, looked up in that order.
+    """Explain the framework, role, task or workload with this name, looked up in that order.
 
     Raises: CommandError.
     """
-    findings = run(_ask(target, name))
+    try:
+        findings = run(_ask(target, name))
+    except UnknownNameError as error:
+        from quorate.cli.commands.workload.findings import explain_workload
+        from quorate.cli.commands.workload.names import find_workload_instead
+
+        findings = explain_workload(find_workload_instead(target, name, error).workload)
     if form == "json":
         sys.stdout.write(json.dumps([_plain(each) for each in findings], indent=2) + "\n")
         return
@@ -58,7 +64,7 @@ async def _resolve_request(client: OperatorClient, name: str) -> Explain:
     if any(view.role == name for view in await list_all(client, ListRoles())):
         return Explain(role=name)
     if not await list_all(client, ListTasks(task=name)):
-        raise CommandError(
+        raise UnknownNameError(
             f"no framework, role or task is named {name}; see `quorate framework list`, "
             "`quorate role list` and `quorate task list -a`"
         )

@@ -43,9 +43,10 @@ class ApiError(CommandError):
 class SchedulerClient:
     """Sends requests with the user's credentials to the leader, or to the replica at `--url`."""
 
-    def __init__(self, scheduler: SchedulerTarget) -> None:
-        """Raises: MisuseError if the credentials are missing or not valid."""
+    def __init__(self, scheduler: SchedulerTarget, deadline_s: float | None = None) -> None:
+        """`deadline_s` replaces `DEADLINE_S`. Raises: MisuseError for unusable credentials."""
         self.scheduler = scheduler
+        self.deadline_s = deadline_s
         self.url = scheduler.url  # The address of the latest request.
         try:
             target = find_target(scheduler.masters, scheduler.credentials, scheduler.is_insecure)
@@ -62,6 +63,10 @@ class SchedulerClient:
         except CredentialsError as error:
             raise MisuseError(str(error)) from None
         self._certificate, self._token = "", SchedulerToken()  # Both come from the masters.
+
+    def use_endpoint(self, url: str, certificate: str, token: SchedulerToken) -> None:
+        """Send requests to an endpoint that the masters have named, until one of them fails."""
+        self.url, self._certificate, self._token = url, certificate, token
 
     def request(
         self,
@@ -126,7 +131,7 @@ class SchedulerClient:
             headers[ROLE_HEADER] = role
         content = None if body is None else json.dumps(body).encode()
         target = quote(path, errors="replace") + (f"?{urlencode(query, True)}" if query else "")
-        deadline = time.monotonic() + DEADLINE_S
+        deadline = time.monotonic() + (DEADLINE_S if self.deadline_s is None else self.deadline_s)
         rejections = closures = 0
         while True:
             connection, prefix = self._make_connection()
@@ -169,7 +174,7 @@ class SchedulerClient:
                     f"{where} did not confirm the change ({reason}); it may have been applied, so "
                     "check before you retry"
                 )
-            if time.monotonic() > deadline or closures >= CLOSURES_MAX:
+            if time.monotonic() >= deadline or closures >= CLOSURES_MAX:
                 raise CommandError(
                     f"{where} is unavailable ({reason}); check that "
                     f"`quorate {self.scheduler.group} serve` is running"

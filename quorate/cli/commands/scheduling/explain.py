@@ -16,13 +16,11 @@ def explain(
     target: Target,
     name: Annotated[
         str,
-        typer.Argument(
-            metavar="FRAMEWORK|ROLE|TASK", help="ID or name of the framework, role or task."
-        ),
+        typer.Argument(metavar="NAME", help="ID or name of the framework, role, task or workload."),
     ],
     output: Output = "table",
 ) -> None:
-    """Explain why a framework or role does or does not receive offers, or why a task is waiting."""
+    """Explain why a task or workload is waiting, or whether a framework or role gets offers."""
     from quorate.cli.commands.explain import explain
 
     explain(target, name, output)

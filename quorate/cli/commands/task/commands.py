@@ -8,7 +8,7 @@ from protocol.support.flag_values import duration_flag
 from quorate.cli.completion import complete_ids
 from quorate.cli.nouns import noun_of
 from quorate.cli.options import Follow, Output, Plan, Stderr, Tail, Task, on_cluster
-from quorate.cli.target import Target
+from quorate.cli.target import CommandError, Target
 from quorate.cli.user_command import CommandAfterName
 
 app = noun_of("tasks", "List, inspect, enter, resize and kill tasks.")
@@ -17,16 +17,39 @@ app = noun_of("tasks", "List, inspect, enter, resize and kill tasks.")
 @app.command("logs")
 @on_cluster
 def read_logs(
-    target: Target, task: Task, *, follow: Follow = False, stderr: Stderr = False, tail: Tail = None
+    target: Target,
+    task: Task,
+    *,
+    follow: Follow = False,
+    stderr: Stderr = False,
+    tail: Tail = None,
+    previous: Annotated[
+        bool,
+        typer.Option("-p", "--previous", help="Read the task of a workload that failed last."),
+    ] = False,
 ) -> None:
     """Print a task's output.
 
-    If TASK is the ID or name of a framework, print the output of all its tasks.
+    If TASK is the ID or name of a framework, print the output of all its tasks. Any other name
+    is looked up as a workload, such as /web or cron:backup.
     """
     from quorate.cli.commands.task.logs import LogOptions, print_log
 
     options = LogOptions("stderr" if stderr else "stdout", follow, tail)
-    if not print_log(target, task, options):
+    if previous:
+        from quorate.cli.commands.workload.tasks import print_previous_log
+
+        print_previous_log(target, task, options)
+        return
+    try:
+        is_task = print_log(target, task, options)
+    except CommandError as error:
+        from quorate.cli.commands.workload.names import find_workload_instead
+        from quorate.cli.commands.workload.tasks import print_workload_logs
+
+        print_workload_logs(target, find_workload_instead(target, task, error), options)
+        return
+    if not is_task:
         from quorate.cli.commands.task.framework_logs import print_framework_logs
 
         print_framework_logs(target, task, options)
@@ -59,7 +82,8 @@ def run_in_task(
 ) -> None:
     """Run a command in a task's container, forward stdin to it, and exit with its status.
 
-    Every word after the name of the program is passed to the program.
+    Every word after the name of the program is passed to the program. If TASK is the name of a
+    workload, the command runs in its first running task.
     """
     from quorate.cli.commands.task.exec import run_in_task
 

@@ -9,7 +9,7 @@ from protocol.messages.operator import AttachToTask, ExecInTask
 from quorate.cli.client import run
 from quorate.cli.commands.task.agent_access import open_task
 from quorate.cli.commands.task.terminal import join
-from quorate.cli.target import MisuseError, Target
+from quorate.cli.target import CommandError, MisuseError, Target
 
 DETAIL_CHARS_MAX = 200  # The part of a command that the audit trail records.
 
@@ -22,7 +22,7 @@ def run_in_task(
     has_terminal: bool,
     is_interactive: bool = False,
 ) -> int:
-    """Run a command in a task's container and return its exit status.
+    """Run a command in a task's container, or in a task of a workload, and return its exit status.
 
     Raises: CommandError, MisuseError.
     """
@@ -32,6 +32,13 @@ def run_in_task(
         # Scripts pass -it out of habit, and kubectl continues in the same way.
         sys.stderr.write("quorate: stdin or stdout is not a terminal; continuing without --tty\n")
         has_terminal = False
+    try:
+        return run(_run_in_task(target, task, command, has_terminal))
+    except CommandError as error:
+        from quorate.cli.commands.workload.names import find_workload_instead
+        from quorate.cli.commands.workload.tasks import choose_running_task
+
+        task = choose_running_task(target, find_workload_instead(target, task, error))
     return run(_run_in_task(target, task, command, has_terminal))
 
 

@@ -1,0 +1,1 @@
+"""`quorate workload`, and the use of a workload's name in `logs`, `exec` and `explain`."""
