@@ -19,6 +19,7 @@ from quorate.gateway.api import (
     services,
     session,
     tasks,
+    workloads,
 )
 from quorate.gateway.call import Call
 from quorate.gateway.gateway import Gateway
@@ -62,6 +63,7 @@ ROUTES: Mapping[Key, Handler] = {
     ("GET", "deployments"): services.list_deployments,
     ("GET", "service"): services.show_service,
     **{("POST", f"service/{verb}"): services.change_service for verb in services.VERBS},
+    ("GET", "all-workloads"): workloads.list_all_workloads,
     ("GET", "jobs"): jobs.list_jobs,
     ("GET", "job"): jobs.show_job,
     ("POST", "job/run"): jobs.run_job,

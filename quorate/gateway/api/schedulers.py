@@ -1,4 +1,4 @@
-"""Find the services and cron schedulers, and send them requests on behalf of the caller."""
+"""Find the built-in schedulers, and send them requests on behalf of the caller."""
 
 import asyncio
 import contextlib
@@ -17,16 +17,16 @@ from protocol.security import delegation
 from quorate.cli.output.json_views import plain_resources
 from quorate.gateway.api.frameworks import find_framework, visible_frameworks
 from quorate.gateway.call import Call, Json
+from quorate.schedulers.kinds import KINDS
 from schedulers.sdk.http.endpoint import Endpoint
 from schedulers.sdk.http.errors import HttpError, unavailable
 
-KINDS = ("services", "cron")
 DEADLINE_S = 10.0
 RESPONSE_BYTES_MAX = 32 << 20  # Several times the summary of the most jobs that a scheduler holds.
 
 
 async def list_schedulers(call: Call) -> Json:
-    kind, state = call.choice("kind", KINDS), await call.state()
+    kind, state = call.choice("kind", tuple(KINDS)), await call.state()
     found = [each for each in visible_frameworks(call, state) if _kind_of(each) == kind]
     found = [each for each in found if _key_of(state, each)]
     found.sort(key=lambda each: (not each.is_connected, each.name != kind, each.name))
@@ -80,7 +80,7 @@ async def ask_scheduler(
     framework = find_framework(call, call.gateway.mirror.state, framework_id)
     endpoint = Endpoint.of_labels(framework.labels)
     if endpoint is None or _kind_of(framework) not in KINDS:
-        raise HttpError(404, f"framework {framework_id} is not a services or cron scheduler")
+        raise HttpError(404, f"framework {framework_id} is not a built-in scheduler")
     if not framework.is_connected:
         raise unavailable(f"the scheduler {framework.name} is not running")
     try:

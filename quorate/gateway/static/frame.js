@@ -14,6 +14,7 @@ const SECTIONS = {
   agents: "Agents",
   roles: "Roles",
   frameworks: "Frameworks",
+  workloads: "Workloads",
   services: "Services",
   jobs: "Jobs",
   tasks: "Tasks",

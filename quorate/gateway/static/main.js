@@ -17,6 +17,7 @@ import { rolePage, rolesPage } from "./pages/roles.js";
 import { servicePage, servicesPage } from "./pages/services.js";
 import { taskPage, tasksPage } from "./pages/tasks.js";
 import { topologyPage } from "./pages/topology.js";
+import { workloadsPage } from "./pages/workloads.js";
 
 const REFRESH_MS = 3000;
 
@@ -30,6 +31,7 @@ const PAGES = new Map([
   ["role", [rolePage, "roles"]],
   ["frameworks", [frameworksPage, "frameworks"]],
   ["framework", [frameworkPage, "frameworks"]],
+  ["workloads", [workloadsPage, "workloads"]],
   ["services", [servicesPage, "services"]],
   ["service", [servicePage, "services"]],
   ["jobs", [jobsPage, "jobs"]],

@@ -28,6 +28,7 @@ PAGES = {
     "role": (["Roles", "data"], "Guarantee"),
     "frameworks": (["Frameworks"], "3 frameworks"),
     "framework": (["Frameworks", "services"], "Failover timeout"),
+    "workloads": (["Workloads"], "waiting for extract"),
     "services": (["Services"], "succeeded"),
     "service": (["Services", "/shop/web"], "exec sleep 3600"),
     "jobs": (["Jobs"], "30 2 29 2 *"),
@@ -117,6 +118,16 @@ def test_login_refuses_a_wrong_secret(page, scene, tmp_path):
     page.keyboard.type("wrong\n")
     expect(page.get_by_role("alert")).to_have_text("The principal or its secret is wrong.")
     page.screenshot(path=tmp_path / "login.png")
+
+
+def test_workloads_are_filtered_by_kind_and_link_to_their_pages(page, scene):
+    log_in(page, scene, ADMIN)
+    follow(page, "Workloads")
+    expect(page.locator("main")).to_contain_text("4 workloads")
+    page.get_by_role("combobox", name="Kind").select_option("service")
+    expect(page.locator("main tbody tr")).to_have_count(1)
+    page.locator("main").get_by_role("link", name="/shop/web").click()
+    expect(page.locator("main")).to_contain_text("exec sleep 3600")
 
 
 @pytest.mark.parametrize("name", PAGES)

@@ -9,6 +9,7 @@ const PATHS = {
   roles: "M12 3.5a8.5 8.5 0 1 0 8.5 8.5H12zM15.5 4.5a8 8 0 0 1 4 4h-4z",
   frameworks: "M12 4l8 4-8 4-8-4zM4 12l8 4 8-4M4 16l8 4 8-4",
   services: "M12 3l8 4.5v9L12 21l-8-4.5v-9zM4 7.5l8 4.5 8-4.5M12 12v9",
+  workloads: "M4 6h2M9 6h11M4 12h2M9 12h11M4 18h2M9 18h11",
   jobs: "M3 9.5h5v5H3zM16 4h5v5h-5zM16 15h5v5h-5zM8 12h4M16 6.5h-4v11h4",
   tasks: "M9 6h11M9 12h11M9 18h11M4 6h1M4 12h1M4 18h1",
   reservations: "M4 6h16v14H4zM4 11h16M8 3v5M16 3v5",

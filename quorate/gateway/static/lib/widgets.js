@@ -6,10 +6,10 @@ import { current, href, hrefWith, navigate } from "./router.js";
 
 const TONES = {
   good: "running active connected reachable leader succeeded success finished ready healthy open done voter",
-  info: "staging starting deploying queued pending announced dynamic follower scheduled",
+  info: "staging starting deploying updating queued pending announced dynamic follower scheduled",
   warning: "killing draining drained deactivated disconnected degraded canary paused waiting stopping "
     + "retrying ending candidate learner missed skipped suspended",
-  bad: "failed failure error unreachable gone dropped unhealthy",
+  bad: "failed failing stalled failure error unreachable gone dropped unhealthy",
 };
 
 export function toneOf(state) {
