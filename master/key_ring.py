@@ -35,7 +35,8 @@ class KeyRing:
         self.problem = ""  # The reason why the file could not be read the last time.
         self._path, self._master = path, master
         self.reload()
-        reload_on_hangup(self)
+        if path:
+            reload_on_hangup(self)
 
     def reload(self) -> None:
         """Read the file. If it is unusable, log the reason and keep the current keys."""
