@@ -95,7 +95,7 @@ def running_scene(directory, masters=1):
 def _populate(scene):
     embedded = scene.embedded
     scene.run("ticker", TICKER, "--role", "data", "--cpus", "1", "--mem", "128MiB")
-    asyncio.run(embedded.start_schedulers())
+    asyncio.run(embedded.start_schedulers(["services", "cron"]))
     applying = []
     for noun, definitions in (("service", SERVICES), ("cron", JOBS)):
         path = embedded.directory / f"{noun}.json"

@@ -44,7 +44,7 @@ def test_capture_of_a_secured_cluster_with_schedulers_shows_no_command_or_secret
 
     def body(_):
         with capturing() as capture, secure_cluster(tmp_path / "cluster") as cluster:
-            asyncio.run(cluster.embedded.start_schedulers())
+            asyncio.run(cluster.embedded.start_schedulers(["services", "cron"]))
             applied = cluster.quorate("service", "apply", str(definition))
             assert applied.returncode == 0, applied.stderr
             (task,) = cluster.ask("task", "list")

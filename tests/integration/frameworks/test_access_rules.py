@@ -112,6 +112,7 @@ def requests_for_web_team(teams):
         f"{SETS}/{{id}}::run": {"command": "repair"},
         f"{JOBS}/iso8601": JOB | moved,
         f"{JOBS}/jobs": JOB | moved,
+        f"{JOBS}/plan": JOB | moved,
         f"{JOBS}/dependency": {"name": "child", "command": "true", "parents": ["report"]} | moved,
         f"{JOBS}/job/{{name}}/task/{{task}}/progress": {"numAdditionalElementsProcessed": 1},
         "POST /v2/apps": APP | {"id": "/shop/new"},
