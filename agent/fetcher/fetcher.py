@@ -136,7 +136,7 @@ class Fetcher:
             archive = cache.receive()
             held.callback(cache.drop, archive)
             source = None
-            if local := local_path(uri.value):
+            if local := local_path(uri.value, self._rules.schemes):
                 source = held.enter_context(open_file(local, self._reader, self._rules.masked))
                 key = _identify_file(source, wanted)
             else:
@@ -163,7 +163,7 @@ class Fetcher:
     def _write(self, uri: Uri, out: IO[bytes]) -> None:
         """Write the content of a URI to `out` and verify its checksum."""
         wanted = parse_digest(uri.checksum) if uri.checksum else ""
-        if local := local_path(uri.value):
+        if local := local_path(uri.value, self._rules.schemes):
             with open_file(local, self._reader, self._rules.masked) as source:
                 check_digest(self._transfer.copy(source, out), wanted)
         else:

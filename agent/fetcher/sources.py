@@ -14,8 +14,13 @@ from agent.fetcher.masked_paths import MaskedPaths
 OURS = ("", "file", "local", "http", "https")
 
 
-def local_path(value: str) -> str:
-    """Return the path of `file:///path` or `/path`, or "" for any other URI."""
+def local_path(value: str, schemes: tuple[str, ...] = ()) -> str:
+    """Return the path of `file:///path` or `/path`, or "" for any other URI.
+
+    If the operator allows fsspec's scheme `local`, its URIs are paths too, with the same checks.
+    """
+    if "local" in schemes and value.startswith("local:///"):
+        return value.removeprefix("local://")
     split = urllib.parse.urlsplit(value)
     if split.scheme == "file" and split.netloc in ("", "localhost"):
         return urllib.parse.unquote(split.path)

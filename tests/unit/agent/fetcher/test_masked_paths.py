@@ -68,7 +68,7 @@ def test_masked_archive_is_neither_extracted_nor_shared(is_shared, secrets, sand
 
 
 def test_redirect_and_fsspec_reach_no_local_file(secrets, sandbox, rules):
-    with pytest.raises(FetchFailed, match="can be fetched"):
+    with pytest.raises(FetchFailed, match=MASKED):
         fetch(sandbox, Uri(f"local://{secrets}/data/password"), rules=rules)
     with (
         web(redirecting(f"file://{secrets}/data/password")) as url,
