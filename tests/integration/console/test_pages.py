@@ -167,7 +167,8 @@ def test_team_sees_only_its_own_role(page, scene):
     follow(page, "Roles")
     expect(page.locator("tbody tr td:first-child")).to_have_text(["data"])
     follow(page, "Services")
-    expect(page.get_by_role("alert")).to_contain_text("lacks the permission `view` in role default")
+    expect(region(page, "0 services")).to_be_visible()  # The scheduler admits any team.
+    expect(page.locator("main")).not_to_contain_text("/shop/web")
     follow(page, "Capacity")
     expect(page.locator("main")).to_contain_text("lacks the permission `view` in the whole cluster")
 

@@ -184,7 +184,7 @@ def test_only_the_own_realm_is_removed_from_a_name():
         kerberos.to_principal("admin\\@NOT.HERE@HERE", "HERE")
 
 
-def test_missing_package_names_the_extra(monkeypatch):
+def test_missing_package_names_its_installation(monkeypatch):
     monkeypatch.setitem(sys.modules, "gssapi", None)
-    with pytest.raises(KerberosError, match=r"quorate\[kerberos\]"):
+    with pytest.raises(KerberosError, match="pip install gssapi"):
         kerberos.Initiator(HOST)
